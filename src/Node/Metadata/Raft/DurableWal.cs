@@ -7,13 +7,15 @@ namespace Ublk.Node.Metadata.Raft;
 /// <summary>
 /// The library's log with what it lacks, by implementing the methods anew through which it is written:
 /// a follower acknowledges entries when they are durable, not before, and loses none to a message that comes
-/// late; a snapshot is installed when nothing is being flushed; and a leader writes nothing after it has lost
-/// its leadership.
+/// late; a crash while entries are replaced leaves a sound log; a snapshot is installed when nothing is being
+/// flushed; and a leader writes nothing after it has lost its leadership.
 /// </summary>
+/// <param name="directory">Where it lies.</param>
 /// <param name="options">The library's.</param>
 /// <param name="machine">The machine.</param>
 /// <param name="time">Clock of the pause before a snapshot.</param>
-internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine machine, TimeProvider time)
+internal sealed class DurableWal(
+    RaftDirectory directory, WriteAheadLog.Options options, IStateMachine machine, TimeProvider time)
     : WriteAheadLog(options, machine), IAuditTrail<IRaftLogEntry>
 {
     // The library's flusher reads the snapshot's index before it takes its lock. Woken once more for what is
@@ -21,6 +23,7 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
     private static readonly TimeSpan s_flusherPause = TimeSpan.FromMilliseconds(50);
 
     private readonly SemaphoreSlim _appending = new(1, 1);
+    private volatile Exception? _cutFailure;
 
     /// <summary>Why the log has failed; null when it has not. Costs little.</summary>
     public Exception? Failure
@@ -29,7 +32,7 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
         {
             // Entry 0 is always applied, and a failure comes first.
             Task probe = WaitForApplyAsync(0).AsTask();
-            return probe.Exception?.InnerException;
+            return _cutFailure ?? probe.Exception?.InnerException;
         }
     }
 
@@ -37,17 +40,15 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
         ILogEntryProducer<T> entries, long startIndex, bool skipCommitted, CancellationToken token)
     {
-        bool hasEntries = entries.RemainingCount > 0;
+        List<ReceivedEntry> received = await ReceivedEntry.ReadAllAsync(entries, token).ConfigureAwait(false);
         await _appending.WaitAsync(token).ConfigureAwait(false);
         try
         {
-            var rest = new UnknownEntries<T>(entries);
-            long first = startIndex + await rest.SkipAsync(
-                await TermsAsync(startIndex, entries.RemainingCount, token).ConfigureAwait(false))
-                .ConfigureAwait(false);
-            if (rest.RemainingCount > 0)
+            ThrowIfCutFailed();
+            int known = await CountKnownAsync(received, startIndex, token).ConfigureAwait(false);
+            if (known < received.Count)
             {
-                await AppendAsync(rest, first, skipCommitted, token).ConfigureAwait(false);
+                await WriteFromAsync(startIndex + known, received[known..], token).ConfigureAwait(false);
             }
         }
         finally
@@ -55,10 +56,8 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
             _appending.Release();
         }
 
-        if (hasEntries)
-        {
-            await FlushAsync(token).ConfigureAwait(false);
-        }
+        // Also for a message without entries: its answer acknowledges all that lies before it.
+        await FlushAsync(token).ConfigureAwait(false);
     }
 
     // A snapshot from the leader.
@@ -94,6 +93,7 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
         await _appending.WaitAsync(token).ConfigureAwait(false);
         try
         {
+            ThrowIfCutFailed();
             if (entry is IInputLogEntry { Context: Proposal proposal })
             {
                 proposal.Leadership.ThrowIfCancellationRequested();
@@ -108,21 +108,84 @@ internal sealed class DurableWal(WriteAheadLog.Options options, IStateMachine ma
         }
     }
 
-    // Terms of what the log has from an index on. What is committed, and may be in the snapshot only, agrees.
-    private async ValueTask<long?[]> TermsAsync(long first, long count, CancellationToken token)
+    // The library takes the last entry of a message for the log's end, so one that comes late or twice would
+    // cut off what has been acknowledged since. By the rule of Raft only another term ends what is there.
+    private async ValueTask<int> CountKnownAsync(
+        List<ReceivedEntry> received, long first, CancellationToken token)
     {
-        long last = Math.Min(LastEntryIndex, first + count - 1);
-        var terms = new long?[Math.Max(0, last - first + 1)];
-        long open = Math.Max(first, LastCommittedEntryIndex + 1);
-        if (open <= last)
+        // What is committed, and may be in the snapshot only, agrees.
+        int known = (int)Math.Clamp(LastCommittedEntryIndex + 1 - first, 0, received.Count);
+        long last = Math.Min(LastEntryIndex, first + received.Count - 1);
+        if (first + known <= last)
         {
-            using LogEntryReader entries = await ReadAsync(open, last, token).ConfigureAwait(false);
-            for (int at = 0; at < entries.Count; at++)
+            using LogEntryReader own = await ReadAsync(first + known, last, token).ConfigureAwait(false);
+            for (int at = 0; at < own.Count && own[at].Term == received[known].Term; at++)
             {
-                terms[open - first + at] = entries[at].Term;
+                known++;
             }
         }
 
-        return terms;
+        return known;
+    }
+
+    // The library replaces an entry in place, in two files, while its checkpoint still counts the old ones: a
+    // crash would leave half an entry, or old entries behind new ones. So the stored log is cut first.
+    private async ValueTask WriteFromAsync(long first, List<ReceivedEntry> entries, CancellationToken token)
+    {
+        Action? cut = null;
+        if (first <= LastEntryIndex)
+        {
+            // Afterwards the library takes all that lies before for durable.
+            await FlushAsync(token).ConfigureAwait(false);
+            cut = () => CutBehind(first - 1);
+        }
+
+        await AppendAsync(new NewEntries(entries, cut), first, skipCommitted: false, CancellationToken.None)
+            .ConfigureAwait(false);
+    }
+
+    private void CutBehind(long last)
+    {
+        try
+        {
+            directory.WriteCheckpoint(LastCommittedEntryIndex, last);
+        }
+        catch (Exception failure)
+        {
+            _cutFailure = failure;
+            throw;
+        }
+    }
+
+    // Where the stored log ends is not known then.
+    private void ThrowIfCutFailed()
+    {
+        if (_cutFailure is { } failure)
+        {
+            throw new IOException($"the log could not be cut: {failure.Message}", failure);
+        }
+    }
+
+    // The library asks for the first entry when it holds the lock that keeps its flusher from the checkpoint.
+    private sealed class NewEntries(List<ReceivedEntry> entries, Action? beforeFirst)
+        : ILogEntryProducer<ReceivedEntry>
+    {
+        private int _taken;
+
+        public ReceivedEntry Current => entries[_taken - 1];
+
+        public long RemainingCount => Math.Max(0, entries.Count - _taken);
+
+        public ValueTask<bool> MoveNextAsync()
+        {
+            if (_taken == 0)
+            {
+                beforeFirst?.Invoke();
+            }
+
+            return ValueTask.FromResult(_taken++ < entries.Count);
+        }
+
+        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }
 }

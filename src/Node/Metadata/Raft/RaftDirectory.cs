@@ -130,11 +130,22 @@ internal sealed class RaftDirectory : IDisposable
     /// </summary>
     public void Begin()
     {
-        byte[] nothingYet = new byte[CheckpointBytes];
-        BinaryPrimitives.WriteUInt32LittleEndian(nothingYet, CheckpointVersion);
         Directory.CreateDirectory(LogPath);
-        using var file = new FileStream(CheckpointPath, FileMode.CreateNew, FileAccess.Write);
-        file.Write(nothingYet);
+        File.Open(CheckpointPath, FileMode.CreateNew).Dispose();
+        WriteCheckpoint(committed: 0, last: 0);
+    }
+
+    /// <summary>Says durably where the log ends; in place, for the library keeps the file open.</summary>
+    /// <param name="committed">The last committed entry.</param>
+    /// <param name="last">The last entry.</param>
+    public void WriteCheckpoint(long committed, long last)
+    {
+        Span<byte> bytes = stackalloc byte[CheckpointBytes];
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes, CheckpointVersion);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[4..], committed);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[12..], last);
+        using var file = new FileStream(CheckpointPath, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        file.Write(bytes);
         file.Flush(flushToDisk: true);
     }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace Ublk.Node.Metadata.Raft;
@@ -12,9 +13,8 @@ namespace Ublk.Node.Metadata.Raft;
 /// </summary>
 internal sealed partial class RaftLog
 {
-    // Rounds of heartbeats after a change: the first two find out where a new voter is, the next one
-    // tells that the configuration is committed; the rest is for one that was slow.
-    private const int SpreadRounds = 6;
+    // How often a voter is told of a change before it is left to hear of it with a later heartbeat.
+    private const int TellAttempts = 10;
 
     // How often a new voter is asked that does not follow: one busy moment of its host is no reason to leave
     // two voters, of which none may be lost.
@@ -190,9 +190,35 @@ internal sealed partial class RaftLog
 
         // A voter acts by a configuration when it hears that it is committed. Were the leader lost before
         // that, the others would go on asking for the votes of the old ones, which may not be enough.
-        for (int round = 0; round < SpreadRounds; round++)
+        (long term, _) = await LeadAsync(cancellationToken).ConfigureAwait(false);
+        await Task.WhenAll(_raft.Members.Where(member => member.IsRemote)
+            .Select(member => TellVoterAsync(member, term, cancellationToken))).ConfigureAwait(false);
+    }
+
+    // The library's rounds end with the answers of a majority. A heartbeat of our own says what one voter
+    // has: it is accepted only where the last committed entry, which is of this leader's term, is there.
+    private async Task TellVoterAsync(
+        IRaftClusterMember voter, long term, CancellationToken cancellationToken)
+    {
+        long committed = _wal.LastCommittedEntryIndex;
+        for (int attempt = 0; attempt < TellAttempts; attempt++)
         {
             await _raft.ForceReplicationAsync(cancellationToken).ConfigureAwait(false);
+            try
+            {
+                Result<ReplicationStatus> answer = await voter
+                    .AppendEntriesAsync<EmptyLogEntry, EmptyLogEntry[]>(
+                        term, [], committed, term, committed, cancellationToken).ConfigureAwait(false);
+                if (answer.Value.Result is
+                    HeartbeatResult.Replicated or HeartbeatResult.ReplicatedWithLeaderTerm)
+                {
+                    return;
+                }
+            }
+            catch (MemberUnavailableException)
+            {
+                await Task.Delay(s_addPause, _options.Time, cancellationToken).ConfigureAwait(false);
+            }
         }
     }
 }

@@ -174,6 +174,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     /// <param name="time">Clock of its waits.</param>
     internal static DurableWal OpenWal(
         RaftDirectory directory, IStateMachine machine, TimeProvider time) => new(
+        directory,
         new WriteAheadLog.Options
         {
             Location = directory.LogPath,

@@ -39,6 +39,20 @@ public sealed class RaftMembershipTests
         await leader.Log.GrowToThreeAsync(others[0].EndPoint, others[1].EndPoint);
     }
 
+    // The leader and the fast voter are a majority without the slow one.
+    [Fact]
+    public async Task ASlowVoterKnowsOfAChangeWhenItEnds()
+    {
+        await using RaftTestCluster cluster = await RaftTestCluster.OneAsync();
+        Member slow = cluster.NewMember();
+        using var line = new SlowLine(slow.EndPoint, TimeSpan.FromMilliseconds(200));
+        await slow.StartAsync(cluster.Options(slow) with { Listen = line.Behind });
+        Member fast = await cluster.StartAsync(cluster.NewMember());
+        await cluster.ChangeAsync(leader => leader.Log.GrowToThreeAsync(fast.EndPoint, slow.EndPoint));
+        await slow.StopAsync();
+        Assert.Equal(3, (await RaftRecovery.LookAsync(slow.Directory)).Voters.Count);
+    }
+
     [Fact]
     public async Task ALostVoterIsReplaced()
     {

@@ -1,0 +1,52 @@
+using DotNext.IO;
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+
+namespace Ublk.Node.Metadata.Raft;
+
+/// <summary>
+/// An entry from the leader, in memory. The library reads entries from the connection while it appends them,
+/// and where the connection breaks, it takes those that it has replaced so far for durable.
+/// </summary>
+/// <param name="Term">Its term.</param>
+/// <param name="CommandId">The library's.</param>
+/// <param name="IsConfiguration">Whether it says who votes.</param>
+/// <param name="Content">Its bytes.</param>
+internal sealed record ReceivedEntry(long Term, int? CommandId, bool IsConfiguration, byte[] Content)
+    : IRaftLogEntry
+{
+    /// <inheritdoc/>
+    bool IDataTransferObject.IsReusable => true;
+
+    /// <inheritdoc/>
+    long? IDataTransferObject.Length => Content.Length;
+
+    /// <summary>Reads a message to its end.</summary>
+    /// <typeparam name="T">Entries of the transport.</typeparam>
+    /// <param name="message">The message.</param>
+    /// <param name="token">Gives up.</param>
+    public static async ValueTask<List<ReceivedEntry>> ReadAllAsync<T>(
+        ILogEntryProducer<T> message, CancellationToken token)
+        where T : IRaftLogEntry
+    {
+        List<ReceivedEntry> entries = [];
+        while (await message.MoveNextAsync().ConfigureAwait(false))
+        {
+            T entry = message.Current;
+            if (entry.IsSnapshot)
+            {
+                throw new InvalidDataException("the leader has sent a snapshot among its entries");
+            }
+
+            entries.Add(new ReceivedEntry(
+                entry.Term, entry.CommandId, entry.IsConfiguration,
+                await entry.ToByteArrayAsync(token: token).ConfigureAwait(false)));
+        }
+
+        return entries;
+    }
+
+    /// <inheritdoc/>
+    ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) =>
+        writer.Invoke(Content, token);
+}

@@ -1,0 +1,50 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Ublk.Tests.Unit.Metadata.Raft;
+
+/// <summary>Stands before a voter and holds its answers back for a while.</summary>
+internal sealed class SlowLine : IDisposable
+{
+    private readonly TcpListener _listener;
+    private readonly TimeSpan _delay;
+
+    public SlowLine(IPEndPoint front, TimeSpan delay)
+    {
+        _delay = delay;
+        _listener = new TcpListener(front);
+        _listener.Start();
+        _ = AcceptAsync();
+    }
+
+    /// <summary>Where the voter is to listen.</summary>
+    public IPEndPoint Behind { get; } = RaftTestCluster.FreeEndPoint();
+
+    public void Dispose() => _listener.Dispose();
+
+    private static async Task CarryAsync(TcpClient from, TcpClient to, TimeSpan delay)
+    {
+        byte[] buffer = new byte[16 << 10];
+        while (await from.GetStream().ReadAsync(buffer) is > 0 and int count)
+        {
+            await Task.Delay(delay);
+            await to.GetStream().WriteAsync(buffer.AsMemory(0, count));
+        }
+    }
+
+    // Ends with a failure when the listener is closed.
+    private async Task AcceptAsync()
+    {
+        while (true)
+        {
+            _ = CarryAsync(await _listener.AcceptTcpClientAsync());
+        }
+    }
+
+    private async Task CarryAsync(TcpClient accepted)
+    {
+        using TcpClient near = accepted, far = new() { NoDelay = true };
+        await far.ConnectAsync(Behind);
+        _ = await Task.WhenAny(CarryAsync(near, far, TimeSpan.Zero), CarryAsync(far, near, _delay));
+    }
+}
