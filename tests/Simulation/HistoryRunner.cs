@@ -4,27 +4,33 @@ using Ublk.Tests.Simulation.World;
 namespace Ublk.Tests.Simulation;
 
 /// <summary>
-/// Runs one history after the other, each from its own seed, until there are enough, time is up, or one
-/// breaks a promise. Started by eng/sim, which has checked the options.
+/// Runs one history after the other, each from its own seed, until there are enough, time is up, or many
+/// have broken a promise. Started by eng/sim, which has checked the options.
 /// </summary>
 internal sealed class HistoryRunner
 {
     private const int SeedsAtOnce = 16;
 
+    // A run of hours goes on after a failure; after so many the next ones tell nothing new.
+    private const int MaxFailures = 20;
+
     private readonly Lock _lock = new();
     private readonly TimeProvider _time = TimeProvider.System;
     private readonly long _begin = TimeProvider.System.GetTimestamp();
+    private readonly HistoryKind _kind;
     private readonly ulong _first;
     private readonly ulong _end;
     private readonly TimeSpan _limit;
     private ulong _next;
     private long _done;
+    private long _secondLosses;
     private ulong _fingerprint;
-    private volatile bool _hasFailed;
+    private int _failed;
     private (ulong Seed, Exception Why)? _failure;
 
-    private HistoryRunner(ulong first, ulong seeds, double minutes)
+    private HistoryRunner(HistoryKind kind, ulong first, ulong seeds, double minutes)
     {
+        _kind = kind;
         _first = first;
         _next = first;
         _end = seeds == 0 ? ulong.MaxValue : first + seeds;
@@ -32,11 +38,13 @@ internal sealed class HistoryRunner
     }
 
     /// <summary>Runs histories.</summary>
+    /// <param name="kind">Which.</param>
     /// <param name="args">First seed, seeds (0: no limit), minutes (0: no limit), jobs.</param>
     /// <returns>0, or 1 when a promise was broken.</returns>
-    public static async Task<int> RunAsync(string[] args)
+    public static async Task<int> RunAsync(HistoryKind kind, string[] args)
     {
         var runner = new HistoryRunner(
+            kind,
             ulong.Parse(args[0], CultureInfo.InvariantCulture),
             ulong.Parse(args[1], CultureInfo.InvariantCulture),
             double.Parse(args[2], CultureInfo.InvariantCulture));
@@ -56,7 +64,7 @@ internal sealed class HistoryRunner
         using var pools = new WorldPools();
         while (TryTake(out ulong seed, out ulong end))
         {
-            for (; seed < end && !_hasFailed; seed++)
+            for (; seed < end; seed++)
             {
                 RunOne(seed, pools);
             }
@@ -65,11 +73,11 @@ internal sealed class HistoryRunner
 
     private void RunOne(ulong seed, WorldPools pools)
     {
-        ulong fingerprint = 0;
+        SimulatedHistory history = default;
         Exception? why = null;
         try
         {
-            fingerprint = SimulatedHistory.Run(seed, pools);
+            history = SimulatedHistory.Run(_kind, seed, pools);
         }
         catch (Exception exception)
         {
@@ -79,12 +87,13 @@ internal sealed class HistoryRunner
         lock (_lock)
         {
             _done++;
-            _fingerprint += fingerprint;
-            bool isFirst = _failure is not { } failure || seed < failure.Seed;
-            if (why is not null && isFirst)
+            _fingerprint += history.Fingerprint;
+            _secondLosses += history.HasSecondLoss ? 1 : 0;
+            if (why is not null)
             {
-                _failure = (seed, why);
-                _hasFailed = true;
+                _failed++;
+                _failure = _failure?.Seed < seed ? _failure : (seed, why);
+                Console.Error.WriteLine($"seed {seed} failed: {why.Message.Split('\n')[0]}");
             }
         }
     }
@@ -95,7 +104,7 @@ internal sealed class HistoryRunner
         {
             seed = _next;
             end = Math.Min(_end, seed + SeedsAtOnce);
-            bool isOver = _hasFailed || _time.GetElapsedTime(_begin) >= _limit;
+            bool isOver = _failed >= MaxFailures || _time.GetElapsedTime(_begin) >= _limit;
             if (isOver || seed >= _end)
             {
                 return false;
@@ -111,14 +120,16 @@ internal sealed class HistoryRunner
         TimeSpan time = _time.GetElapsedTime(_begin);
         if (_failure is { } failure)
         {
-            Console.Error.WriteLine($"seed {failure.Seed} failed: {failure.Why}");
-            Console.Error.WriteLine($"its world: {SimulationOptions.Draw(failure.Seed)}");
-            Console.Error.WriteLine($"replay it: eng/sim --first {failure.Seed} --seeds 1");
+            Console.Error.WriteLine($"the history of seed {failure.Seed}: {failure.Why}");
+            Console.Error.WriteLine($"its world: {SimulationOptions.Draw(_kind, failure.Seed)}");
+            string kind = _kind == HistoryKind.SecondLoss ? " --second-loss" : "";
+            Console.Error.WriteLine($"replay it: eng/sim{kind} --first {failure.Seed} --seeds 1");
         }
 
         double perMinute = _done / Math.Max(time.TotalMinutes, 1e-9);
         Console.WriteLine(
-            $"{_done} histories from seed {_first}, {(_failure is null ? 0 : 1)} failed, in " +
+            $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
+            $"{_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");
         return _failure is null ? 0 : 1;
     }

@@ -11,7 +11,8 @@ namespace Ublk.Tests.Simulation;
 /// that does not fail without the mistake. One that does not come to an end proves nothing. Started by
 /// eng/sim, which has checked the options.
 /// </summary>
-internal sealed class MistakeSearch : IDisposable
+/// <param name="kind">In which histories.</param>
+internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
 {
     // What no history from seed 1 to 200 shows: schedules see it, or later histories (docs/TESTING.md).
     // Looked for only where it is named.
@@ -42,15 +43,16 @@ internal sealed class MistakeSearch : IDisposable
     public void Dispose() => _pools.Dispose();
 
     /// <summary>Looks for mistakes and prints a table of what was found.</summary>
+    /// <param name="kind">In which histories.</param>
     /// <param name="args">Most seeds for each; then the mistakes, or nothing for all of them.</param>
     /// <returns>0, or 1 when one was not found.</returns>
-    public static int Run(string[] args)
+    public static int Run(HistoryKind kind, string[] args)
     {
         ulong seeds = ulong.Parse(args[0], CultureInfo.InvariantCulture);
         Mistake[] mistakes = args.Length > 1
             ? [.. args[1..].Select(Enum.Parse<Mistake>)]
             : [.. Enum.GetValues<Mistake>().Skip(1).Except(s_unseen)];
-        using var search = new MistakeSearch();
+        using var search = new MistakeSearch(kind);
         int missed = 0;
         foreach (Mistake mistake in mistakes)
         {
@@ -99,7 +101,7 @@ internal sealed class MistakeSearch : IDisposable
         Mistakes.Made = mistake;
         try
         {
-            _ = SimulatedHistory.Run(seed, _pools);
+            _ = SimulatedHistory.Run(kind, seed, _pools);
             return null;
         }
         catch (HistoryException failure)

@@ -10,12 +10,12 @@ internal static class Program
     {
         if (args.Length > 0 && args[0] == Histories)
         {
-            return HistoryRunner.RunAsync(args[1..]);
+            return HistoryRunner.RunAsync(Enum.Parse<HistoryKind>(args[1]), args[2..]);
         }
 
         if (args.Length > 1 && args[0] == Mistakes)
         {
-            return Task.FromResult(MistakeSearch.Run(args[1..]));
+            return Task.FromResult(MistakeSearch.Run(Enum.Parse<HistoryKind>(args[1]), args[2..]));
         }
 
         // What the generated entry point of a test program does.

@@ -1,13 +1,27 @@
+using Ublk.Tests.Simulation.Cluster;
 using Ublk.Tests.Simulation.World;
 
 namespace Ublk.Tests.Simulation;
 
-/// <summary>The history that eng/sim runs for a seed.</summary>
-internal static class SimulatedHistory
+/// <summary>What the faults of a history are aimed at.</summary>
+internal enum HistoryKind
 {
-    /// <summary>Runs it.</summary>
+    /// <summary>Faults of all kinds at random times; at the end a disk decays and is scrubbed.</summary>
+    Mixed,
+    /// <summary>A short one: a replica is copied to, another one is lost, a few faults follow.</summary>
+    SecondLoss,
+}
+
+/// <summary>A history that has kept all promises.</summary>
+/// <param name="Fingerprint">Equal for two runs of one seed.</param>
+/// <param name="HasSecondLoss">Whether a whole replica was lost while another one was copied to.</param>
+internal readonly record struct SimulatedHistory(ulong Fingerprint, bool HasSecondLoss)
+{
+    /// <summary>Runs the history of a seed.</summary>
+    /// <param name="kind">Which of its histories.</param>
     /// <param name="seed">The seed.</param>
     /// <param name="pools">Memory; may be used by one history at a time.</param>
-    /// <returns>Equal for two runs of one seed.</returns>
-    public static ulong Run(ulong seed, WorldPools pools) => Cluster.ClusterHistory.Run(seed, pools);
+    /// <exception cref="Judge.HistoryException">A promise was broken.</exception>
+    public static SimulatedHistory Run(HistoryKind kind, ulong seed, WorldPools pools) =>
+        ClusterHistory.Run(SimulationOptions.Draw(kind, seed), pools);
 }

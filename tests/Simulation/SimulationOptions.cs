@@ -61,6 +61,9 @@ internal sealed record SimulationOptions
     /// <summary>The seed.</summary>
     public required ulong Seed { get; init; }
 
+    /// <summary>What its faults are aimed at.</summary>
+    public HistoryKind Kind { get; init; }
+
     /// <summary>N.</summary>
     public int Replicas { get; init; } = 3;
 
@@ -142,6 +145,12 @@ internal sealed record SimulationOptions
     /// <summary>Longest time between two faults in nanoseconds.</summary>
     public long MaxFaultPauseNs { get; init; } = LatencyModel.Second;
 
+    /// <summary>What fails is back, and a lost writer is replaced, within five times this.</summary>
+    public long OutageNs { get; init; } = LatencyModel.Second;
+
+    /// <summary>Time between two copies that nobody waits for; 0 leaves it to each writer.</summary>
+    public long CopyIntervalNs { get; init; }
+
     /// <summary>Whether any fault happens to nodes.</summary>
     public bool HasFaults => Array.Exists(_weights, weight => weight > 0);
 
@@ -187,6 +196,12 @@ internal sealed record SimulationOptions
     }
 
     /// <summary>The world of a seed.</summary>
+    /// <param name="kind">For which of its histories.</param>
+    /// <param name="seed">The seed.</param>
+    public static SimulationOptions Draw(HistoryKind kind, ulong seed) =>
+        kind == HistoryKind.Mixed ? Draw(seed) : Draw(seed).ForSecondLoss();
+
+    /// <summary>The world of a seed's mixed history.</summary>
     /// <param name="seed">The seed.</param>
     public static SimulationOptions Draw(ulong seed)
     {
@@ -242,6 +257,42 @@ internal sealed record SimulationOptions
             },
             MaxFaultPauseNs = pause,
             _weights = weights,
+        };
+    }
+
+    // The same disks, network and habits of the host, with a replica to spare. Outages and leases are short:
+    // waiting costs the simulator as much as working.
+    private SimulationOptions ForSecondLoss()
+    {
+        var random = new SimulationRandom(Seed).Fork();
+        int replicas = random.Chance(800) ? 3 : random.Between(4, 5);
+        long outage = random.Between(40, 160) * LatencyModel.Millisecond;
+        int operations = random.Between(20, 50), depth = Math.Min(Workload.QueueDepth, random.Between(2, 12));
+        return this with
+        {
+            Kind = HistoryKind.SecondLoss,
+            Replicas = replicas,
+            WriteQuorum = random.Chance(800) ? replicas / 2 + 1 : random.Between(1, replicas - 1),
+            Nodes = replicas + (random.Chance(200) ? 1 : 0),
+            VolumeBytes = (long)random.Between(2, 4) << 20,
+            LeaseMs = random.Between(100, 300),
+            OutageNs = outage,
+            CopyIntervalNs = outage << random.Below(3),
+            MaxFaultPauseNs = outage << random.Below(3),
+            KeepsForAbsent = random.Chance(100),
+            HasChecksums = HasChecksums && random.Chance(400),
+            Network = Network with
+            {
+                LatestNewsNs = Math.Min(Network.LatestNewsNs, outage), TimeoutNs = outage << random.Below(2),
+            },
+            Workload = Workload with
+            {
+                Operations = operations,
+                QueueDepth = depth,
+                MaxBytes = Math.Min(Workload.MaxBytes, 32 << 10),
+                MaxPauseNs = random.Between(2, 16) * outage * depth / operations,
+            },
+            _weights = [.. _weights[..(int)FaultKind.Rot], 0],
         };
     }
 

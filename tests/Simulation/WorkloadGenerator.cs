@@ -31,6 +31,9 @@ internal sealed class WorkloadGenerator(WorkloadOptions options, int blockBytes,
     /// <summary>Whether the host wants no more.</summary>
     public bool IsDone => Count >= options.Operations;
 
+    /// <summary>The host has all of its wishes before it again.</summary>
+    public void Restart() => Count = 0;
+
     /// <summary>The next wish.</summary>
     /// <param name="blocks">Blocks of the volume now.</param>
     public HostWish Next(int blocks)

@@ -19,7 +19,7 @@ internal sealed partial class Admissions : IReplicaAnswers
     private readonly Membership _membership;
     private readonly Join?[] _joins = new Join?[ReplicaMask.Places];
     private readonly RequestIds _ids;
-    private readonly Impasse _impasse = new();
+    private readonly Impasse _impasse;
     private VolumeMachine? _volume;
 
     /// <summary>Nobody has come yet.</summary>
@@ -37,6 +37,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         _effects = effects;
         _promotion = promotion;
         _membership = membership;
+        _impasse = new Impasse(options.GivenUp);
         _pace = new CopyPace(options.RegionsAtOnce);
         _watch = new HostWatch(() => Now, _pace.OnAnswered);
         Copies = new RegionCopies(options, ids, effects)
@@ -298,9 +299,9 @@ internal sealed partial class Admissions : IReplicaAnswers
     {
         for (int target = 0; target < _joins.Length && _volume is not null; target++)
         {
-            bool isBusy = Array.Exists(_joins, join => join is { Stage: JoinStage.Comparing });
-            int source = SourceOfVersions(target);
-            if (_joins[target] is { Stage: JoinStage.Waiting } join && source >= 0 && !isBusy)
+            if (_joins[target] is { Stage: JoinStage.Waiting } join &&
+                SourceOfVersions(target) is >= 0 and int source &&
+                !Array.Exists(_joins, other => other is { Stage: JoinStage.Comparing }))
             {
                 join.Stage = JoinStage.Comparing;
                 join.Source = source;

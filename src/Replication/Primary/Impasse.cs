@@ -9,7 +9,8 @@ namespace Ublk.Replication.Primary;
 /// changed. No copy can mend that. But each knows durably what it had there before: so the epoch ends, and
 /// the next one goes on from the highest claim (docs/REPLICATION.md, section 7).
 /// </summary>
-internal sealed class Impasse
+/// <param name="givenUp">Replicas whose claims the next epoch does not wait for.</param>
+internal sealed class Impasse(ReplicaMask givenUp)
 {
     // So long somebody who has the region may take to come back.
     private const long PatienceNs = 1_000_000_000;
@@ -29,7 +30,7 @@ internal sealed class Impasse
     {
         VolumeConfiguration configuration = replicas.Configuration;
         ReplicaMask there = replicas.Connected, sound = there.Outside(_unsound);
-        bool mayRecover = there.HasAll(configuration.Members) ||
+        bool mayRecover = (there | givenUp).HasAll(configuration.Members) ||
             configuration.HasWriteQuorum(sound) && configuration.HasPromiseQuorum(sound);
         bool isStuck = replicas.Counting.IsEmpty && mayRecover && LacksSource(replicas);
         _since = isStuck ? Math.Min(_since, now) : long.MaxValue;

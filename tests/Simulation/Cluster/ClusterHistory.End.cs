@@ -7,6 +7,30 @@ namespace Ublk.Tests.Simulation.Cluster;
 /// <content>What is looked at when all faults have ended.</content>
 internal sealed partial class ClusterHistory
 {
+    private void Finish()
+    {
+        Converge();
+        Decay();
+        RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
+        Judge();
+    }
+
+    // No more faults: everything comes to an end, and the host reads all of the volume.
+    private void Converge()
+    {
+        Calm();
+        RunUntil(() => _client.IsDone && IsWhole && !IsChanging, EndLimitNs, mustCome: true);
+        MendRot();
+        LookAtEverything();
+        RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
+    }
+
+    private void Judge()
+    {
+        CompareImages();
+        _world.Checker.Judge();
+    }
+
     private void LookAtEverything()
     {
         int step = Math.Max(1, (256 << 10) / _options.BlockBytes);

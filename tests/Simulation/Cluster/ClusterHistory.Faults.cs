@@ -30,9 +30,15 @@ internal sealed partial class ClusterHistory
         int other = _random.Below(_nodes.Length);
         if (_random.Chance(200))
         {
-            Want(_random.Below(2 * LatencyModel.Second)); // Somebody takes it for the end of the writer.
+            Want(_random.Below(2 * _options.OutageNs)); // Somebody takes it for the end of the writer.
         }
 
+        Disturb(kind, node, other);
+    }
+
+    private void Disturb(FaultKind kind, int node, int other)
+    {
+        _secondLosses += s_losses.Contains(kind) && IsSecondLoss(node) ? 1 : 0;
         _world.Note($"fault: {kind} {node} {other}");
         switch (kind)
         {
@@ -61,7 +67,7 @@ internal sealed partial class ClusterHistory
                 break;
             case FaultKind.SwitchWriter:
                 _writer?.Release();
-                Want(_random.Below(LatencyModel.Second));
+                Want(_random.Below(_options.OutageNs));
                 break;
             case FaultKind.TwoCandidates:
                 ulong epoch = ++_epoch;
@@ -99,7 +105,7 @@ internal sealed partial class ClusterHistory
         int[] hosts = [.. Enumerable.Range(0, _nodes.Length).OrderBy(_ => _random.NextBits())];
         int late = hosts[0], hit = hosts[1 % hosts.Length], away = hosts[2 % hosts.Length];
         Isolate(late);
-        _world.Clock.After(_random.Below(500 * LatencyModel.Millisecond), () =>
+        _world.Clock.After(_random.Below(_options.OutageNs / 2), () =>
         {
             if (_isCalm)
             {
@@ -109,7 +115,7 @@ internal sealed partial class ClusterHistory
             Join(late);
             Stop(hit, losesPower: _random.Chance(700));
             Isolate(away);
-            Want(_random.Below(LatencyModel.Second));
+            Want(_random.Below(_options.OutageNs));
         });
     }
 
@@ -133,7 +139,7 @@ internal sealed partial class ClusterHistory
         Later(() => Join(node));
     }
 
-    private void Later(Action mend) => _world.Clock.After(_random.Below(5 * LatencyModel.Second), mend);
+    private void Later(Action mend) => _world.Clock.After(_random.Below(5 * _options.OutageNs), mend);
 
     private void Stop(int index, bool losesPower)
     {
@@ -162,7 +168,7 @@ internal sealed partial class ClusterHistory
             Retire(primary);
             if (wasWriter)
             {
-                Want(_random.Below(5 * LatencyModel.Second));
+                Want(_random.Below(5 * _options.OutageNs));
             }
         }
 
@@ -172,7 +178,7 @@ internal sealed partial class ClusterHistory
             return; // It comes back when it is told to.
         }
 
-        long pause = _random.Chance(300) ? 100 * LatencyModel.Millisecond : 3 * LatencyModel.Second;
+        long pause = _random.Chance(300) ? _options.OutageNs / 10 : 3 * _options.OutageNs;
         _world.Clock.After(_random.Below(pause), () => Start(index));
     }
 
@@ -244,7 +250,7 @@ internal sealed partial class ClusterHistory
     {
         _world.Network.HealAll();
         RestartDead();
-        bool isServing = _writer?.Machine.Volume is { } volume &&
+        bool isServing = _writer?.Machine.Volume is { } volume && !WaitsForWhoIsGivenUp(volume) &&
             volume.Replicas.Configuration.HasWriteQuorum(volume.Replicas.InStream);
         if (!isServing && !wasServing && !IsReconciling)
         {
@@ -253,6 +259,10 @@ internal sealed partial class ClusterHistory
 
         Watch(isServing);
     });
+
+    // The operator's word that a replica is lost for good holds from the next attachment on.
+    private bool WaitsForWhoIsGivenUp(VolumeMachine volume) => volume.Replicas.Counting.IsEmpty &&
+        !_writer!.Options.GivenUp.HasAll(_destroyed & volume.Replicas.Configuration.Members);
 
     // Nobody interrupts that when all is well: with a slow disk no attempt would ever come to its end.
     private bool IsReconciling => _isCalm && _primaries.Exists(

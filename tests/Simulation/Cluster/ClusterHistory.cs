@@ -20,14 +20,6 @@ internal sealed partial class ClusterHistory
     private const long FaultsLimitNs = 60 * LatencyModel.Second;
     private const long EndLimitNs = 600 * LatencyModel.Second;
 
-    private static readonly FaultKind[] s_kinds =
-    [
-        FaultKind.KillProcess, FaultKind.LosePower, FaultKind.LosePowerEverywhere, FaultKind.KillEverywhere,
-        FaultKind.Freeze, FaultKind.Cut, FaultKind.Isolate, FaultKind.ResetSession, FaultKind.SwitchWriter,
-        FaultKind.TwoCandidates, FaultKind.ForgetCommand, FaultKind.Corner, FaultKind.ChangeMembers,
-        FaultKind.ReplaceDisk, FaultKind.Grow, FaultKind.Scrub, FaultKind.Rot,
-    ];
-
     private readonly ClusterWorld _world;
     private readonly SimulationOptions _options;
     private readonly SimulationRandom _random;
@@ -82,44 +74,24 @@ internal sealed partial class ClusterHistory
         _client = new HostClient(world);
     }
 
-    /// <summary>Runs a history.</summary>
-    /// <param name="seed">Which.</param>
-    /// <param name="pools">Memory.</param>
-    /// <returns>Equal for two runs of one seed.</returns>
-    /// <exception cref="HistoryException">A promise was broken.</exception>
-    public static ulong Run(ulong seed, WorldPools pools) =>
-        Run(SimulationOptions.Draw(seed).WithOnly(s_kinds), pools);
-
     /// <summary>Runs a history in a given world.</summary>
     /// <param name="options">The world.</param>
     /// <param name="pools">Memory.</param>
-    public static ulong Run(SimulationOptions options, WorldPools pools)
+    /// <exception cref="HistoryException">A promise was broken.</exception>
+    public static SimulatedHistory Run(SimulationOptions options, WorldPools pools)
     {
         pools.Reset();
         var world = new ClusterWorld(options, pools);
         try
         {
-            new ClusterHistory(world).Run();
-            return pools.Clock.Fingerprint;
+            var history = new ClusterHistory(world);
+            history.Run();
+            return new SimulatedHistory(pools.Clock.Fingerprint, history._secondLosses > 0);
         }
         catch (Exception failure)
         {
             throw new HistoryException($"{failure.Message}\n{world.Story()}", failure);
         }
-    }
-
-    // The end of every history: no more faults, everything comes to an end, and is looked at.
-    private void Finish()
-    {
-        Calm();
-        RunUntil(() => _client.IsDone && IsWhole && !IsChanging, EndLimitNs, mustCome: true);
-        MendRot();
-        LookAtEverything();
-        RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
-        Decay();
-        RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
-        CompareImages();
-        _world.Checker.Judge();
     }
 
     private void Run()
@@ -130,6 +102,13 @@ internal sealed partial class ClusterHistory
         }
 
         Want(0);
+        if (_options.Kind == HistoryKind.SecondLoss)
+        {
+            Control();
+            RunSecondLoss();
+            return;
+        }
+
         PlanFault();
         Control();
         RunUntil(() => _client.IsDone, FaultsLimitNs, mustCome: false);
@@ -206,7 +185,7 @@ internal sealed partial class ClusterHistory
         ReplicaHost? local = _hostOn[index];
         if (!node.IsRunning || local is { Machine: null })
         {
-            Want(_random.Below(LatencyModel.Second));
+            Want(_random.Below(_options.OutageNs));
             return;
         }
 
@@ -237,8 +216,7 @@ internal sealed partial class ClusterHistory
             AnswerLimitNs = (_isScripted ? 10_000 : 100 + (int)(epoch * 997 % 9_900)) *
                 LatencyModel.Millisecond,
             RegionsBeforeServing = _isScripted ? RegionsBeforeServing : (int)(epoch % 3),
-            CopyIntervalNs = (_isScripted ? CopyIntervalMs : epoch % 4 == 0 ? (int)(epoch * 991 % 4000) : 0) *
-                LatencyModel.Millisecond,
+            CopyIntervalNs = CopyIntervalOf(epoch),
             Serving = new VolumeOptions
             {
                 WindowOperations = _options.WindowOperations,
@@ -255,6 +233,10 @@ internal sealed partial class ClusterHistory
         }, _hosts, isMember ? local : null));
         Hurry(wish: _wanted);
     }
+
+    private long CopyIntervalOf(ulong epoch) =>
+        _options.CopyIntervalNs > 0 ? _options.CopyIntervalNs : LatencyModel.Millisecond *
+            (_isScripted ? CopyIntervalMs : epoch % 4 == 0 ? (int)(epoch * 991 % 4000) : 0);
 
     // Whoever does not get the volume in time is not waited for.
     private void Hurry(int wish) => _world.Clock.After(20 * LatencyModel.Second, () =>
@@ -308,7 +290,7 @@ internal sealed partial class ClusterHistory
                 Retire(primary);
                 if (wasWriter || _writer is null)
                 {
-                    Want(_random.Below(LatencyModel.Second));
+                    Want(_random.Below(_options.OutageNs));
                 }
 
                 break;

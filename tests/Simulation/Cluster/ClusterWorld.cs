@@ -15,6 +15,8 @@ internal sealed class ClusterWorld
 {
     private const int NotesKept = 400;
 
+    // Why a history has no end is told at its beginning.
+    private readonly List<(long Time, string Text)> _firstNotes = [];
     private readonly Queue<(long Time, string Text)> _notes = new();
     private readonly SimulationRandom _scarcity;
 
@@ -106,6 +108,12 @@ internal sealed class ClusterWorld
     /// <summary>Keeps a line for who looks at a failure.</summary>
     public void Note(string text)
     {
+        if (_firstNotes.Count < NotesKept)
+        {
+            _firstNotes.Add((Clock.Now, text));
+            return;
+        }
+
         if (_notes.Count == NotesKept)
         {
             _ = _notes.Dequeue();
@@ -114,11 +122,11 @@ internal sealed class ClusterWorld
         _notes.Enqueue((Clock.Now, text));
     }
 
-    /// <summary>What happened last.</summary>
+    /// <summary>What happened first, and last.</summary>
     public string Story()
     {
         var story = new StringBuilder();
-        foreach ((long time, string text) in _notes)
+        foreach ((long time, string text) in _firstNotes.Concat(_notes))
         {
             story.AppendLine(CultureInfo.InvariantCulture, $"{time / 1e6:F3} ms {text}");
         }

@@ -16,9 +16,9 @@ internal sealed class HostClient : IBlockCompletion
     private readonly Dictionary<ulong, HostCall> _calls = [];
     private readonly Dictionary<ulong, (PrimaryHost Writer, HostCall Call)> _late = [];
     private readonly World.SimulationRandom _random;
+    private readonly List<int> _written = [0];
     private PrimaryHost? _writer;
     private int _asking;
-    private int _lastBlock;
 
     /// <summary>Has asked for nothing yet.</summary>
     /// <param name="world">The world.</param>
@@ -97,6 +97,23 @@ internal sealed class HostClient : IBlockCompletion
         bool hasBytes = operation is BlockOperation.Read or BlockOperation.Write;
         IoBuffer buffer = hasBytes ? _world.Memory.Rent(count * _world.Options.BlockBytes) : default;
         Submit(new HostWish(operation, isDurable, block, count, PauseNs: 0), buffer);
+    }
+
+    /// <summary>Does a whole workload from now on, however much is done already.</summary>
+    public void GoOn()
+    {
+        _workload.Restart();
+        Ask();
+    }
+
+    /// <summary>Reads the first block of each of the last writes, unless it is held up.</summary>
+    public void ReadWritten()
+    {
+        const int MostReads = 12;
+        for (int at = Math.Max(0, _written.Count - MostReads); at < _written.Count && !IsHeldUp; at++)
+        {
+            Submit(BlockOperation.Read, _written[at], 1);
+        }
     }
 
     /// <inheritdoc/>
@@ -191,7 +208,7 @@ internal sealed class HostClient : IBlockCompletion
             bool isAsked = _late.Values.Any(late => late.Writer == former);
             if (!isAsked && former.Node is { IsRunning: true, IsFrozen: false })
             {
-                int block = _random.Chance(700) ? _lastBlock : _random.Below(_world.Checker.Blocks);
+                int block = _random.Chance(700) ? _written[^1] : _random.Below(_world.Checker.Blocks);
                 block = Math.Min(block, (int)(former.Machine.SizeBytes / _world.Options.BlockBytes) - 1);
                 IoBuffer buffer = _world.Memory.Rent(_world.Options.BlockBytes);
                 int number = _world.Checker.Begin(
@@ -221,7 +238,11 @@ internal sealed class HostClient : IBlockCompletion
         }
 
         _calls.Add((ulong)number, call);
-        _lastBlock = wish.Operation == BlockOperation.Write ? wish.Block : _lastBlock;
+        if (wish.Operation == BlockOperation.Write)
+        {
+            _written.Add(wish.Block);
+        }
+
         _writer!.Submit(RequestFor(call, wish.Block, wish.Count,
             wish.IsDurable ? BlockRequestFlags.ForceUnitAccess : BlockRequestFlags.None), this);
     }

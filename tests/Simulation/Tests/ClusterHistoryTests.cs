@@ -35,7 +35,8 @@ public sealed class ClusterHistoryTests : IDisposable
     [InlineData(900602)]
     [InlineData(901160)]
     [InlineData(1000038414)]
-    public void WhatWasFoundOnceStaysMended(ulong seed) => _ = ClusterHistory.Run(seed, _pools);
+    public void WhatWasFoundOnceStaysMended(ulong seed) =>
+        _ = SimulatedHistory.Run(HistoryKind.Mixed, seed, _pools);
 
     [Fact]
     public void OneSeedIsOneHistory()
@@ -43,7 +44,8 @@ public sealed class ClusterHistoryTests : IDisposable
         using var others = new WorldPools();
         for (ulong seed = 1; seed <= 5; seed++)
         {
-            Assert.Equal(ClusterHistory.Run(seed, _pools), ClusterHistory.Run(seed, others));
+            Assert.All(Enum.GetValues<HistoryKind>(), kind => Assert.Equal(
+                SimulatedHistory.Run(kind, seed, _pools), SimulatedHistory.Run(kind, seed, others)));
         }
     }
 
@@ -64,6 +66,6 @@ public sealed class ClusterHistoryTests : IDisposable
             WriteQuorum = quorum,
             Nodes = replicas,
         };
-        Assert.NotEqual(0ul, ClusterHistory.Run(options, _pools));
+        Assert.NotEqual(0ul, ClusterHistory.Run(options, _pools).Fingerprint);
     }
 }

@@ -10,7 +10,7 @@ public sealed class MistakeTests : IDisposable
 {
     private const ulong Seeds = 60;
 
-    private readonly MistakeSearch _search = new();
+    private readonly MistakeSearch _search = new(HistoryKind.Mixed);
 
     public void Dispose() => _search.Dispose();
 

@@ -21,7 +21,7 @@ internal sealed class NodeClock(SimulationClock world)
         get
         {
             long since = world.Now - _bootedAt;
-            return _offset + since + (long)((Int128)since * DriftPerMillion / Million);
+            return _offset + since + checked(since * DriftPerMillion) / Million;
         }
     }
 
