@@ -32,7 +32,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.CopiedRegionTrusted, Mistake.ViewOfThoseWhoCount,
         Mistake.AnswersMakeWhole, Mistake.FlushWithoutWhatIsTouched, Mistake.SourceKnowsAll,
         Mistake.UnsettledShown, Mistake.LedNotTouched, Mistake.LeaderNotStamped, Mistake.GrantsOfOthersVoid,
-        Mistake.PartedLeaderTrusted, Mistake.FullDiskFails,
+        Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
         Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
     ];
 

@@ -151,6 +151,9 @@ internal sealed record SimulationOptions
     /// <summary>Time between two copies that nobody waits for; 0 leaves it to each writer.</summary>
     public long CopyIntervalNs { get; init; }
 
+    /// <summary>Rewritten regions in a row after which few are compared; 0: few ever are.</summary>
+    public int RewriteStreak { get; init; } = 4;
+
     /// <summary>Whether any fault happens to nodes.</summary>
     public bool HasFaults => Array.Exists(_weights, weight => weight > 0);
 
@@ -236,6 +239,7 @@ internal sealed record SimulationOptions
             SilenceLimitMs = seed % 4 < 2 ? 0 : 200,
             WindowOperations = 16 << random.Below(5),
             WindowBytes = 256L << 10 << random.Below(6),
+            RewriteStreak = seed % 7 is 1 or 4 ? 0 : 4,
             IsMemoryScarce = seed % 8 is 1 or 6,
             HasChecksums = hasChecksums,
             ChecksumPages = checksums.Between(4, 8),

@@ -28,22 +28,23 @@ internal sealed partial class Admissions
         return IsCopying ? _watch.Begin(completion) : completion;
     }
 
-    // Beside the host's requests as many as it does not feel, unless it waits for a replica to count.
+    // Beside the host's requests as many as it does not feel, unless it waits for all of the copy.
     private int RegionsNow(int underWay) => !IsCopying ? 0
-        : _volume is { Replicas.HasWriteQuorum: true } volume
+        : _volume is { Replicas.CanServe: true } volume
         ? _pace.RegionsAt(volume.RequestCount, underWay, Now) : _options.RegionsAtOnce;
 
     /// <summary>Somebody waits for a range: who misses it is brought that first.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    public void CopyFirst(long offsetBytes, long lengthBytes)
+    /// <param name="waiter">Who waits.</param>
+    public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
         (int first, int last) = StoreFormat.RegionsOf(offsetBytes, lengthBytes);
         foreach (Join? join in _joins)
         {
             for (int region = first; region <= last && join is { Stage: JoinStage.Copying }; region++)
             {
-                join.Backlog?.Want(region);
+                join.Backlog?.Want(region, waiter);
             }
         }
 
@@ -90,14 +91,19 @@ internal sealed partial class Admissions
         return null;
     }
 
-    private RegionCopy CopyOf(int region, int source, int target, Join join) => new(
-        Copies, region,
-        _volume!.Absences.Within(target, region, StoreFormat.RangeOfRegion(region, _membership.SizeBytes)),
-        source, ReplicaMask.Of(target), join.HasFailed ? ReplicaMask.Of(target) : default, [],
-        mendsSource: false)
+    private RegionCopy CopyOf(int region, int source, int target, Join join)
     {
-        IsNew = join.Backlog!.New.Contains(region),
-    };
+        (long OffsetBytes, int LengthBytes) range = _volume!.Absences.Within(
+            target, region, StoreFormat.RangeOfRegion(region, _membership.SizeBytes));
+        join.Rewrites ??= new RewriteStreak(_options.RewriteStreak);
+        return new RegionCopy(
+            Copies, region, range, source, ReplicaMask.Of(target),
+            join.HasFailed ? ReplicaMask.Of(target) : default, [], mendsSource: false)
+        {
+            IsNew = join.Backlog!.New.Contains(region) ||
+                range.LengthBytes == StoreFormat.RegionBytes && join.Rewrites.TakeUncompared(),
+        };
+    }
 
     private int SourceFor(int target, int region)
     {
@@ -122,6 +128,11 @@ internal sealed partial class Admissions
         int place = copy.Targets.FirstOutside(default, -1);
         if (place >= 0 && _joins[place] is { Stage: JoinStage.Copying } join)
         {
+            if (copy is { DifferingBlocks: { } blocks, LengthBytes: StoreFormat.RegionBytes })
+            {
+                join.Rewrites?.OnCompared(blocks);
+            }
+
             // After a loss of power the source may not know what was written there last. Nothing above the
             // stream was, or the region would wait for that for ever (seed 1000038414).
             ulong issued = Math.Min(copy.Issued, _volume!.Window.Next - 1);

@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 
 namespace Ublk.Replication.Primary;
@@ -9,10 +10,12 @@ namespace Ublk.Replication.Primary;
 /// <param name="missing">The regions.</param>
 internal sealed class CopyBacklog(GrainMap missing)
 {
-    private readonly Queue<int> _wanted = new();
-    private readonly HashSet<int> _isWanted = [];
+    // By CopyWaiter. The lines take turns: a write is not behind all that a flush needs, nor the reverse.
+    private readonly Queue<int>[] _wanted = [new(), new()];
+    private readonly HashSet<(int Region, int Line)> _isWanted = [];
     private readonly HashSet<int> _taken = [];
     private readonly List<int> _postponed = [];
+    private int _line;
     private int _next;
 
     /// <summary>Regions that are missing; they leave it when they are durably whole.</summary>
@@ -24,24 +27,26 @@ internal sealed class CopyBacklog(GrainMap missing)
     /// <summary>Whether nothing is left to be taken up.</summary>
     public bool IsEmpty => Missing.Count == _taken.Count;
 
-    /// <summary>Somebody waits for a region: it is the next one.</summary>
+    /// <summary>Somebody waits for a region: it comes before all that nobody waits for.</summary>
     /// <param name="region">The region.</param>
-    public void Want(int region)
+    /// <param name="waiter">Who.</param>
+    public void Want(int region, CopyWaiter waiter)
     {
         if (region < Missing.Grains && Missing.Contains(region) && !_taken.Contains(region) &&
-            _isWanted.Add(region))
+            _isWanted.Add((region, (int)waiter)))
         {
-            _wanted.Enqueue(region);
+            _wanted[(int)waiter].Enqueue(region);
         }
     }
 
     /// <summary>Takes up a region that somebody waits for; −1 for none.</summary>
     public int TakeWanted()
     {
-        while (_wanted.TryDequeue(out int region))
+        while (_isWanted.Count > 0)
         {
-            _ = _isWanted.Remove(region);
-            if (Missing.Contains(region) && _taken.Add(region))
+            _line = (_line + 1) % _wanted.Length;
+            if (_wanted[_line].TryDequeue(out int region) && _isWanted.Remove((region, _line)) &&
+                Missing.Contains(region) && _taken.Add(region))
             {
                 return region;
             }

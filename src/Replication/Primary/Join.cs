@@ -52,6 +52,9 @@ internal sealed class Join(JoinStage stage)
     /// <summary>What it misses, as it has told; null before.</summary>
     public CopyBacklog? Backlog { get; set; }
 
+    /// <summary>What comparing its regions has shown; null before the first copy.</summary>
+    public RewriteStreak? Rewrites { get; set; }
+
     /// <summary>Whether it has told all that it misses.</summary>
     public bool IsListed { get; set; }
 

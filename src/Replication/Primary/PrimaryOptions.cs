@@ -85,6 +85,9 @@ public sealed record PrimaryOptions
     /// <summary>Regions that are compared and copied at once while the host has no request.</summary>
     public int RegionsAtOnce { get; init; } = 8;
 
+    /// <summary>After so many regions in a row that differ all over, most are not compared first.</summary>
+    public int RewriteStreak { get; init; } = 64;
+
     /// <summary>Least time between two copies that nobody waits for, in nanoseconds; 0 for none.</summary>
     public long CopyIntervalNs { get; init; }
 

@@ -75,10 +75,11 @@ internal sealed partial class RegionCopy
     /// <summary>Who is to have them; the source only when it failed.</summary>
     public ReplicaMask Targets { get; }
 
-    /// <summary>
-    /// Whether the target's bytes never were of this volume: then they are not compared first.
-    /// </summary>
+    /// <summary>Whether all of it is expected to differ: then it is not compared first.</summary>
     public bool IsNew { get; init; }
+
+    /// <summary>Blocks that differed before anything was pushed; null where it was not compared.</summary>
+    public int? DifferingBlocks { get; private set; }
 
     /// <summary>Highest operation issued in the range at the source when it was read last.</summary>
     public ulong Issued { get; private set; }
@@ -148,6 +149,7 @@ internal sealed partial class RegionCopy
             }
         }
 
+        DifferingBlocks = _rounds == 1 ? CountWanted() : DifferingBlocks;
         FindCorrupt();
         bool isSame = _corrupt.Count == 0 && !Array.Exists(_wanted, word => word != 0);
         if (isSame)
@@ -167,10 +169,12 @@ internal sealed partial class RegionCopy
         }
     }
 
+    private int CountWanted() => _wanted.Sum(System.Numerics.BitOperations.PopCount);
+
     // Behind what had to be rescued.
     private void Fetch()
     {
-        _blocksLeft = _wanted.Sum(word => System.Numerics.BitOperations.PopCount(word));
+        _blocksLeft = CountWanted();
         if (_blocksLeft > 0)
         {
             _owner.AskBlocks(this, Source, _wanted);

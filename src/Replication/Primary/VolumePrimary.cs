@@ -271,8 +271,8 @@ public sealed partial class VolumePrimary : IVolumeEffects
     void IVolumeEffects.SendFlush(int replica, ulong through) => _effects.Send(replica, new Flush(
         _options.Epoch, new Sequence(through), new Sequence(_volume!.Replicas.Committed)));
 
-    void IVolumeEffects.CopyFirst(long offsetBytes, long lengthBytes) =>
-        _admissions.CopyFirst(offsetBytes, lengthBytes);
+    void IVolumeEffects.CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter) =>
+        _admissions.CopyFirst(offsetBytes, lengthBytes, waiter);
 
     void IVolumeEffects.SendHeartbeat(int replica, long sentAt, ulong acknowledged, ulong committed) =>
         _effects.Send(replica, new Heartbeat(

@@ -35,7 +35,8 @@ public interface IVolumeEffects
     /// <summary>Somebody waits for a range: replicas that miss it are brought that first.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    void CopyFirst(long offsetBytes, long lengthBytes);
+    /// <param name="waiter">Who waits.</param>
+    void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter = CopyWaiter.Request);
 
     /// <summary>Asks for a grant.</summary>
     /// <param name="replica">Whom.</param>
@@ -160,4 +161,13 @@ public sealed record VolumeOptions
 
     /// <summary>After so long without a flush on an idle volume there is one, in ticks.</summary>
     public long IdleFlushInterval { get; init; } = 1_000_000_000;
+}
+
+/// <summary>Who waits for the copy of a region.</summary>
+public enum CopyWaiter : byte
+{
+    /// <summary>A read or a write of it.</summary>
+    Request,
+    /// <summary>The next flush, which may need thousands of regions.</summary>
+    Flush,
 }

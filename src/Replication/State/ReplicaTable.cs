@@ -111,6 +111,17 @@ public sealed partial class ReplicaTable
     /// <param name="isDoubted">Whether.</param>
     public void Doubt(int place, bool isDoubted) => Doubted = Doubted.Set(place, isDoubted);
 
+    /// <summary>A replica is sent operations again: it may have lost what it had reported of them.</summary>
+    /// <param name="place">Its place.</param>
+    /// <param name="position">The last one that it is not sent.</param>
+    internal void Rewind(int place, ulong position)
+    {
+        if (_replicas[place].Applied > position && !Mistakes.Make(Mistake.FormerAppliedKept))
+        {
+            _replicas[place].Applied = position;
+        }
+    }
+
     /// <summary>Takes over a replica's report.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="applied">Its A.</param>

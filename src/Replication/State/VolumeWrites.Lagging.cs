@@ -77,7 +77,7 @@ internal sealed partial class VolumeWrites
             for (int region = _replicas.Touched.NextIn(missing, 0); region >= 0;
                 region = _replicas.Touched.NextIn(missing, region + 1))
             {
-                _effects.CopyFirst((long)region * StoreFormat.RegionBytes, 1);
+                _effects.CopyFirst((long)region * StoreFormat.RegionBytes, 1, CopyWaiter.Flush);
             }
         }
     }

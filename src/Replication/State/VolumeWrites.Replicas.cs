@@ -12,6 +12,7 @@ internal sealed partial class VolumeWrites
         _lags[replica] = new ReplicaLag { AnsweredAt = _clock.Now };
         _kept = _kept.Without(replica);
         _replicas.Move(replica, ReplicaStage.InStream, isCurrent);
+        _replicas.Rewind(replica, applied);
 
         // What it says now replaces what it said before: an answer it has forgotten no longer counts.
         for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)

@@ -33,9 +33,11 @@ internal sealed partial class ClusterHistory
 
     private void LookAtEverything()
     {
+        const int MaxAtOnce = 128;
         int step = Math.Max(1, (256 << 10) / _options.BlockBytes);
         for (int block = 0; block < _world.Checker.Blocks; block += step)
         {
+            RunUntil(() => _client.OpenCount < MaxAtOnce, EndLimitNs, mustCome: true);
             _client.Submit(BlockOperation.Read, block, Math.Min(step, _world.Checker.Blocks - block));
         }
 

@@ -217,6 +217,7 @@ internal sealed partial class ClusterHistory
                 LatencyModel.Millisecond,
             RegionsBeforeServing = _isScripted ? RegionsBeforeServing : (int)(epoch % 3),
             CopyIntervalNs = CopyIntervalOf(epoch),
+            RewriteStreak = _options.RewriteStreak,
             Serving = new VolumeOptions
             {
                 WindowOperations = _options.WindowOperations,

@@ -13,6 +13,7 @@ namespace Ublk.Tests.Simulation.Tests;
 public sealed partial class ScheduleTests : IDisposable
 {
     private const int RegionBlocks = 256;
+    private const int LargeRegions = 96;
     private const int One = RegionBlocks + 10;
     private const int Two = 2 * RegionBlocks + 10;
     private const int Three = 3 * RegionBlocks + 10;
@@ -22,6 +23,7 @@ public sealed partial class ScheduleTests : IDisposable
         new() { Seed = 0, Workload = new WorkloadOptions { Operations = 0 } };
 
     private static readonly SimulationOptions s_smallWindow = s_usual with { WindowOperations = 16 };
+    private static readonly SimulationOptions s_large = s_usual with { VolumeBytes = LargeRegions << 20 };
     private static readonly SimulationOptions s_spareHost = s_usual with { Nodes = 4 };
     private static readonly SimulationOptions s_impatient = s_usual with { RequestLimitMs = 500 };
     private static readonly SimulationOptions s_smallBlocks = s_usual with { BlockBytes = 512 };
@@ -85,12 +87,17 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", AScrubGoesOnWithoutWhoIsGone),
         new("rule 19", ASourceHasWhatItsTargetIsNotSent),
         new("rule 19", ACopyIsSyncedBeforeItCounts),
+        new("rule 20", WhatIsSentAgainIsUnderWay)
+        {
+            World = s_usual with { WriteQuorum = 3, RewriteStreak = 0 },
+        },
         new("rule 20", WhatAVoidedReplicaAnsweredIsWithdrawn),
         new("rule 20", WhatIsAppliedIsNotAppliedAgain),
         new("rule 21", AnIdleVolumeIsNotVoided),
         new("rule 22", OneOfTwoDoesNotServe) { World = s_two },
         new("rule 22", NeitherHalfOfFourServes) { World = s_four },
         new("rule 23", AWriteWaitsForItsRegionOnly),
+        new("rule 23", AWriteIsNotBehindWhatAFlushNeeds) { World = s_large },
         new("rule 23", AFlushNeedsWhatItCovers),
         new("rule 23", AnAnswerMakesNobodyWhole),
         new("rule 23", WhoLagsDoesNotKnowWhatChanged) { World = s_five },
@@ -121,6 +128,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ALostDiskIsReplaced),
         new("S12", AResyncCopiesWhatChanged),
         new("section 7", ACopyYieldsToTheHost),
+        new("section 7", RewrittenRegionsAreNotCompared) { World = s_large },
         new("section 7", WhatWasOnItsWayIsCompared),
         new("section 7", WhatWasLostIsComparedToo),
         new("section 7", AShortAbsenceCostsLittle),
@@ -236,6 +244,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(WhoLagsDoesNotKnowWhatChanged), nameof(Mistake.SourceKnowsAll))]
     [InlineData(nameof(WhatWasOnItsWayIsCompared), nameof(Mistake.AbsenceWithoutWindow))]
     [InlineData(nameof(WhatWasLostIsComparedToo), nameof(Mistake.AbsenceTrusted))]
+    [InlineData(nameof(WhatIsSentAgainIsUnderWay), nameof(Mistake.PushedOverOpen))]
+    [InlineData(nameof(WhatIsSentAgainIsUnderWay), nameof(Mistake.FormerAppliedKept))]
     [InlineData(nameof(ACopyLiesUnderWhatCameSince), nameof(Mistake.PieceOverNewer))]
     [InlineData(nameof(NumbersOfTwoHistoriesMeet), nameof(Mistake.PartedVersionsCompared))]
     [InlineData(nameof(ARepairDoesNotUndoAWrite), nameof(Mistake.RepairOverNewer))]

@@ -79,7 +79,7 @@ public sealed class VolumeMachineAllocationTests
         {
         }
 
-        public void CopyFirst(long offsetBytes, long lengthBytes)
+        public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
         {
         }
 

@@ -172,7 +172,7 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
         });
     }
 
-    public void CopyFirst(long offsetBytes, long lengthBytes)
+    public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
     }
 

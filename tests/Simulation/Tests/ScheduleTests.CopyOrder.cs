@@ -1,0 +1,76 @@
+using Ublk.Tests.Simulation.Cluster;
+
+namespace Ublk.Tests.Simulation.Tests;
+
+/// <content>Many regions are missing: in which order they are copied, and at what cost.</content>
+public sealed partial class ScheduleTests
+{
+    // 2 misses every region, and all but the last were written a moment before 0 dies. A write to the last
+    // one is answered while most of the others, which the next flush needs, are still missing.
+    private static void AWriteIsNotBehindWhatAFlushNeeds(ClusterHistory history)
+    {
+        history.CopyIntervalMs = 2000;
+        history.Serve(1);
+        history.LeaveOut(2);
+        WriteInRegions(history, LargeRegions, blocks: 1);
+        history.FlushDone();
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Lagging.Has(2));
+        history.SlowSync(0, 20_000);
+        WriteInRegions(history, LargeRegions - 1, blocks: 1);
+        history.SlowDisk(2, 50);
+        history.Kill(0);
+        history.Until(() => history.Volume!.Replicas.Counting.Count == 1);
+        history.WriteDone((LargeRegions - 1) * RegionBlocks);
+        int missing = history[2].Machine!.State.Missing.Count;
+        ClusterHistory.Expect(missing > LargeRegions / 2, $"most regions are still missing, not {missing}");
+        history.SlowSync(0, 1);
+        history.FlushDone();
+    }
+
+    // While 2 is away, a third of the regions are rewritten, and of the others the first and the last block.
+    private static void RewrittenRegionsAreNotCompared(ClusterHistory history)
+    {
+        const int Rewritten = LargeRegions / 3, QuestionsOfAComparedRegion = 3;
+        history.Serve(0);
+        history.LeaveOut(2);
+        WriteInRegions(history, Rewritten, RegionBlocks);
+        for (int region = Rewritten; region < LargeRegions; region++)
+        {
+            history.WriteDone(region * RegionBlocks);
+            history.WriteDone((region + 1) * RegionBlocks - 1);
+        }
+
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        int uncompared = QuestionsOfAComparedRegion * LargeRegions - history.Writer.DigestsAsked;
+        ClusterHistory.Expect(
+            uncompared is >= Rewritten / 2 and <= LargeRegions / 2,
+            $"about the {Rewritten} rewritten regions are pushed without a comparison, not {uncompared}");
+    }
+
+    // 2 applies a write that has no quorum yet, loses it with its power, and is sent it again. Its region
+    // must not be pushed without a comparison, which waits for that write.
+    private static void WhatIsSentAgainIsUnderWay(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.SlowDisk(1, 3000);
+        history.Write(One);
+        history.Pass(20);
+        history.LosePower(2);
+        history.Reset(0, 2);
+        history.SlowDisk(2, 50);
+        history.Restart(2);
+        history.SlowDisk(1, 1);
+        history.Done();
+    }
+
+    private static void WriteInRegions(ClusterHistory history, int regions, int blocks)
+    {
+        for (int region = 0; region < regions; region++)
+        {
+            history.Write(region * RegionBlocks, blocks);
+            history.Done();
+        }
+    }
+}
