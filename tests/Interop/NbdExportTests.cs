@@ -53,6 +53,23 @@ public sealed class NbdExportTests
 
     // Zeros that are to be fast or not at all: what a replica may have to write is refused.
     [Fact]
+    public async Task AMirrorTellsItsHoles()
+    {
+        await using Export export = Export.Prepare();
+        string[] images = await FormatAsync(export);
+        string uri = (await export.ServeAsync([.. images, "--mirror", "--nbd", export.File("nbd")]))[0];
+        _ = await Tool.Run(
+            "qemu-io", "-f", "raw", "--discard", "unmap",
+            "-c", "write 1M 2M", "-c", "write -z -u 1M 1M", "-c", "read -P 0 0 2M", uri);
+        string[] extents = (await Tool.Run("nbdinfo", "--map", uri)).Trim().Split('\n');
+        Assert.Equal(
+            $"{2 << 20} {1 << 20} 0 data",
+            string.Join(' ', extents.Single(extent => !extent.Contains("hole", StringComparison.Ordinal))
+                .Split(' ', StringSplitOptions.RemoveEmptyEntries)));
+        Assert.Equal(0, await export.StopAsync());
+    }
+
+    [Fact]
     public async Task AMirrorRefusesZerosThatMayBeSlow()
     {
         await using Export export = Export.Prepare();

@@ -45,6 +45,16 @@ internal static class NbdReplyWriter
         return length + sizeof(ulong);
     }
 
+    /// <summary>All bytes of a read are zeros, and none follow; not in simple replies.</summary>
+    public static int Hole(Span<byte> room, NbdReplyStyle style, in NbdRequest request)
+    {
+        const int HoleBytes = sizeof(ulong) + sizeof(uint);
+        int length = Head(room, style, request, NbdChunk.OffsetHole, HoleBytes);
+        BinaryPrimitives.WriteUInt64BigEndian(room[length..], request.OffsetBytes);
+        BinaryPrimitives.WriteUInt32BigEndian(room[(length + sizeof(ulong))..], (uint)request.LengthBytes);
+        return length + HoleBytes;
+    }
+
     /// <summary>
     /// The request was not done. The text is for people; simple replies have no place for it.
     /// </summary>

@@ -59,7 +59,9 @@ internal readonly record struct NbdRequestRules(
 
     private NbdOutcome CheckRange(in NbdRequest request, long sizeBytes)
     {
-        if (request.LengthBytes == 0)
+        // The protocol leaves an empty range open; qemu-nbd and nbd-server do nothing and succeed. But
+        // there is no empty list of extents.
+        if (request.LengthBytes == 0 && request.Command == NbdCommand.BlockStatus)
         {
             return NbdOutcome.NoLength;
         }

@@ -21,8 +21,8 @@ internal sealed partial class NbdTransmission
     private void Finish(int slot)
     {
         Operation operation = _operations[slot];
-        bool isRead = operation.Request.Command == NbdCommand.Read;
-        if (isRead && operation.Outcome == NbdOutcome.Done && !_isBroken)
+        bool hasRead = operation.Request.Command == NbdCommand.Read && operation.Outcome == NbdOutcome.Done;
+        if (hasRead && !_isBroken && !IsHole(operation))
         {
             _operations.Return(slot);
             AnswerData(operation.Request, operation.FirstPart);
@@ -44,6 +44,20 @@ internal sealed partial class NbdTransmission
         GoOn();
     }
 
+    // By the bytes, not by the filesystem: that is true of every target, and data mostly ends the look at
+    // once. Who forbids fragments expects a chunk of data from other servers.
+    private bool IsHole(in Operation read)
+    {
+        bool isHole = _rules.Style != NbdReplyStyle.Simple && !read.Request.Has(NbdCommandFlags.DontFragment);
+        for (int part = read.FirstPart; isHole && part != NoPart; part = _parts[part].Next)
+        {
+            isHole = !_parts[part].Memory.Span.ContainsAnyExcept((byte)0);
+        }
+
+        return isHole;
+    }
+
+    // A reply without payload.
     private void Answer(in NbdRequest request, NbdOutcome outcome)
     {
         AnsweredCount++;
@@ -53,10 +67,14 @@ internal sealed partial class NbdTransmission
         }
 
         Span<byte> room = _output.GetSpan(NbdReplyWriter.MaxHeadBytes);
-        _output.Advance(outcome == NbdOutcome.Done
-            ? NbdReplyWriter.Done(room, _rules.Style, request)
-            : NbdReplyWriter.Error(
-                room, _rules.Style, request, NbdOutcomes.ErrorOf(outcome), NbdOutcomes.TextOf(outcome)));
+        _output.Advance((outcome, request.Command) switch
+        {
+            (NbdOutcome.Done, NbdCommand.Read) when request.LengthBytes > 0 =>
+                NbdReplyWriter.Hole(room, _rules.Style, request),
+            (NbdOutcome.Done, _) => NbdReplyWriter.Done(room, _rules.Style, request),
+            _ => NbdReplyWriter.Error(
+                room, _rules.Style, request, NbdOutcomes.ErrorOf(outcome), NbdOutcomes.TextOf(outcome)),
+        });
         Flush();
     }
 

@@ -173,7 +173,7 @@ internal sealed partial class NbdTransmission
         }
 
         NbdOutcome outcome = Check(request);
-        if (outcome == NbdOutcome.Done)
+        if (outcome == NbdOutcome.Done && (request.LengthBytes > 0 || request.Command == NbdCommand.Flush))
         {
             Accept(request);
         }

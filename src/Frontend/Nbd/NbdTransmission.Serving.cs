@@ -200,7 +200,9 @@ internal sealed partial class NbdTransmission
     {
         var source = _export.Target as IBlockExtents;
         int count = 0;
-        while (lengthBytes > 0)
+
+        // Neighbours of one kind are merged, so the extents alone do not bound the work.
+        for (int looks = 0; lengthBytes > 0 && looks < 4 * MaxExtents; looks++)
         {
             BlockExtent found = source?.ExtentAt(offsetBytes) ?? new BlockExtent(lengthBytes, IsHole: false);
             long length = Math.Min(found.LengthBytes, lengthBytes);

@@ -142,25 +142,7 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
     }
 
     /// <inheritdoc/>
-    public BlockExtent ExtentAt(long offsetBytes)
-    {
-        long rest = SizeBytes - offsetBytes;
-        if (!_image.TryFindData(offsetBytes, out long data))
-        {
-            return new BlockExtent(rest, IsHole: false);
-        }
-
-        // A block that is stored in part is data.
-        long blockMask = Limits.LogicalBlockBytes - 1;
-        long hole = Math.Min((data & ~blockMask) - offsetBytes, rest);
-        if (hole > 0)
-        {
-            return new BlockExtent(hole, IsHole: true);
-        }
-
-        long end = _image.TryFindHole(data, out long next) ? (next + blockMask) & ~blockMask : SizeBytes;
-        return new BlockExtent(Math.Clamp(end - offsetBytes, blockMask + 1, rest), IsHole: false);
-    }
+    public BlockExtent ExtentAt(long offsetBytes) => BlockExtent.In(_image, this, offsetBytes);
 
     /// <inheritdoc/>
     public void Dispose() => _file.Dispose();

@@ -11,7 +11,7 @@ namespace Ublk.Replication.Runtime;
 /// A volume that is attached to this node, with replicas on this and other nodes, as a frontend sees it.
 /// Reads go to the replica of this node where there is one. On the loop's thread, except where said.
 /// </summary>
-public sealed partial class AttachedVolume : IBlockTarget, IWriterHome
+public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWriterHome
 {
     private const long AttemptPauseNs = 200_000_000, LeaveLimitNs = 1_000_000_000;
     private const long MaxRangeBytes = 1L << 30;
@@ -130,6 +130,9 @@ public sealed partial class AttachedVolume : IBlockTarget, IWriterHome
 
     /// <inheritdoc/>
     public long RefreshSize() => SizeBytes;
+
+    /// <inheritdoc/>
+    public BlockExtent ExtentAt(long offsetBytes) => _writer.ExtentAt(this, offsetBytes);
 
     /// <summary>
     /// Finishes what was asked for, brings it to stable media and gives the volume back. Any thread.

@@ -1,4 +1,5 @@
 using Ublk.Replication.Store;
+using Ublk.Uring;
 
 namespace Ublk.Replication.Runtime;
 
@@ -12,6 +13,9 @@ internal sealed partial class ReplicaDriver
     /// <summary>Whether the kernel and other threads have nothing of it.</summary>
     public bool IsQuiet => _image.InFlightCount == 0 && _checksums is not { InFlightCount: > 0 } &&
         _metadataInFlight == 0 && _elsewhere == 0;
+
+    /// <summary>Its image, to look for holes in.</summary>
+    public BlockImage Image => _files.Image;
 
     /// <summary>The first error that the kernel has answered, −errno; 0 for none.</summary>
     public int FirstError { get; private set; }

@@ -11,7 +11,7 @@ namespace Ublk.Replication.Runtime;
 /// looked at before it is shown. Writes come from blocks of the loop's payload pool and stay
 /// there until every replica that follows has them. On the loop's thread, except where said.
 /// </summary>
-public sealed class ReplicatedTarget : IBlockTarget
+public sealed class ReplicatedTarget : IBlockTarget, IBlockExtents
 {
     private readonly VolumeDriver _driver;
     private readonly Loop _loop;
@@ -79,6 +79,9 @@ public sealed class ReplicatedTarget : IBlockTarget
 
     /// <inheritdoc/>
     public long RefreshSize() => SizeBytes;
+
+    /// <inheritdoc/>
+    public BlockExtent ExtentAt(long offsetBytes) => _driver.ExtentAt(this, offsetBytes);
 
     /// <summary>How far each replica is.</summary>
     public IReadOnlyList<LocalReplicaStatus> Status() => _driver.Status();

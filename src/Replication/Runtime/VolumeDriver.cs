@@ -108,6 +108,10 @@ internal sealed partial class VolumeDriver : IWriterHome, IReplicaKeeper
     public void Submit(in BlockRequest request, IBlockCompletion completion) =>
         _writer.Submit(request, completion);
 
+    /// <inheritdoc cref="WriterDriver.ExtentAt"/>
+    public BlockExtent ExtentAt(IBlockTarget target, long offsetBytes) =>
+        _writer.ExtentAt(target, offsetBytes);
+
     void IWriterHome.OnClosing(int place, CloseReason reason, string text)
     {
         _replicas[place].Problem = text;

@@ -179,6 +179,24 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         Submit(request with { Flags = request.Flags & ~BlockRequestFlags.OnlyFast }, completion);
     }
 
+    /// <summary>What the local replica has at an offset; data where a read would not come from it.</summary>
+    /// <param name="target">The volume.</param>
+    /// <param name="offsetBytes">Below its size, a multiple of its block.</param>
+    public BlockExtent ExtentAt(IBlockTarget target, long offsetBytes)
+    {
+        // One write under way makes data of no more than this.
+        const long MaxHoleBytes = 256 << 20;
+        if (_isLocalGone || _local is not { IsOpen: true, Driver: { } driver } ||
+            Primary.Volume is not { } volume)
+        {
+            return new BlockExtent(target.SizeBytes - offsetBytes, IsHole: false);
+        }
+
+        var found = BlockExtent.In(driver.Image, target, offsetBytes);
+        long hole = Math.Min(found.LengthBytes, MaxHoleBytes);
+        return found.IsHole ? new BlockExtent(hole, volume.MayShowLocalImage(offsetBytes, hole, Now)) : found;
+    }
+
     /// <summary>A replica has sent a message.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="head">The message.</param>

@@ -36,7 +36,7 @@ public interface IVolumeEffects
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     /// <param name="waiter">Who waits.</param>
-    void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter = CopyWaiter.Request);
+    void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter);
 
     /// <summary>Asks for a grant.</summary>
     /// <param name="replica">Whom.</param>

@@ -64,7 +64,7 @@ internal sealed class VolumeReads
         BlockRequest read = request.Request;
         if (!request.HasBytes && !_replicas.IsSettled(read.OffsetBytes, read.LengthBytes))
         {
-            _effects.CopyFirst(read.OffsetBytes, read.LengthBytes);
+            _effects.CopyFirst(read.OffsetBytes, read.LengthBytes, CopyWaiter.Request);
             _waiting.Enqueue(id);
         }
         else if (now >= _replicas.LeaseUntil && !Mistakes.Make(Mistake.LeaseIgnored) &&
@@ -81,6 +81,12 @@ internal sealed class VolumeReads
             Ask(id, slot);
         }
     }
+
+    /// <inheritdoc cref="VolumeMachine.MayShowLocalImage"/>
+    public bool MayShowLocalImage(long offsetBytes, long lengthBytes, long now) =>
+        _local >= 0 && !_isChecked && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
+        now < _replicas.LeaseUntil && !_writes.IsOpenIn(offsetBytes, lengthBytes) &&
+        _replicas.IsSettled(offsetBytes, lengthBytes) && _effects.CanReadLocally(offsetBytes, lengthBytes);
 
     /// <summary>
     /// The lease may have been renewed, a source have come, or a region be whole: who waits goes on.

@@ -53,7 +53,7 @@ internal sealed partial class VolumeWrites
             if (_requests.TryFind(id, out int slot))
             {
                 BlockRequest request = _requests[slot].Request;
-                _effects.CopyFirst(request.OffsetBytes, request.LengthBytes);
+                _effects.CopyFirst(request.OffsetBytes, request.LengthBytes, CopyWaiter.Request);
             }
         }
 
@@ -61,7 +61,8 @@ internal sealed partial class VolumeWrites
         {
             if (!Window[sequence].IsAcknowledged)
             {
-                _effects.CopyFirst(Window[sequence].OffsetBytes, Window[sequence].LengthBytes);
+                _effects.CopyFirst(
+                    Window[sequence].OffsetBytes, Window[sequence].LengthBytes, CopyWaiter.Request);
             }
         }
 
@@ -100,7 +101,7 @@ internal sealed partial class VolumeWrites
         }
 
         _copied.Enqueue(id);
-        _effects.CopyFirst(request.OffsetBytes, request.LengthBytes);
+        _effects.CopyFirst(request.OffsetBytes, request.LengthBytes, CopyWaiter.Request);
         return true;
     }
 }

@@ -93,6 +93,12 @@ internal sealed partial class VolumeWrites
         return _held.Count == 0 && TrySequence(operation);
     }
 
+    /// <summary>Whether an operation on a range is without its quorum.</summary>
+    /// <param name="offsetBytes">Start.</param>
+    /// <param name="lengthBytes">Length.</param>
+    public bool IsOpenIn(long offsetBytes, long lengthBytes) =>
+        _open.TryFindOverlap(offsetBytes, lengthBytes, ulong.MaxValue, out _);
+
     /// <summary>Lets a read wait for the latest operation on its range without its quorum, if any.</summary>
     /// <param name="id">The request.</param>
     /// <param name="request">Its entry.</param>

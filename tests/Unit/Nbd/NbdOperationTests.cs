@@ -14,6 +14,39 @@ public sealed class NbdOperationTests
     private const int FastZero = (int)NbdCommandFlags.FastZero;
     private const int NoHole = (int)NbdCommandFlags.NoHole;
 
+    [Theory]
+    [InlineData(NbdReplyStyle.Structured, NbdCommandFlags.None, 0, true)]
+    [InlineData(NbdReplyStyle.Extended, NbdCommandFlags.None, 0, true)]
+    [InlineData(NbdReplyStyle.Structured, NbdCommandFlags.None, 1, false)]
+    [InlineData(NbdReplyStyle.Structured, NbdCommandFlags.DontFragment, 0, false)]
+    [InlineData(NbdReplyStyle.Simple, NbdCommandFlags.None, 0, false)]
+    internal void ZerosAreReadAsAHole(NbdReplyStyle style, NbdCommandFlags flags, byte last, bool isHole)
+    {
+        using var world = new NbdWorld();
+        NbdClient client = world.Connect(style);
+        byte[] bytes = new byte[2 * Mebibyte];
+        bytes[^1] = last;
+        Assert.Equal(NbdError.None, client.Ask(NbdCommand.Write, 0, bytes.Length, 0, bytes));
+        client.Send(NbdCommand.Read, 7, 0, bytes.Length, (int)flags);
+        NbdReply reply = client.ReceiveOne();
+        Assert.Equal(isHole, reply.IsHole);
+        Assert.Equal(bytes, reply.Data);
+        Assert.True(world.IsWhole);
+    }
+
+    [Theory]
+    [InlineData(NbdCommand.Read)]
+    [InlineData(NbdCommand.Write)]
+    [InlineData(NbdCommand.Trim)]
+    [InlineData(NbdCommand.WriteZeroes)]
+    internal void AnEmptyRangeSucceedsWithoutTheTarget(NbdCommand command)
+    {
+        using var world = new NbdWorld();
+        Assert.All(Enum.GetValues<NbdReplyStyle>(),
+            style => Assert.Equal(NbdError.None, world.Connect(style).Ask(command, 4096, 0)));
+        Assert.Equal(0, world.Target.SubmitCount);
+    }
+
     // FUA is the target's where it has it, a flush behind the write where not, and nothing without a cache.
     [Theory]
     [InlineData(true, true, NbdCommand.Write, 1)]

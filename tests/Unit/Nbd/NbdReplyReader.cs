@@ -9,6 +9,9 @@ namespace Ublk.Tests.Unit.Nbd;
 /// <param name="Data">What was read, or the extents.</param>
 internal sealed record NbdReply(ulong Cookie, NbdError Error, byte[] Data)
 {
+    /// <summary>Whether what was read came without bytes.</summary>
+    public bool IsHole { get; init; }
+
     /// <summary>Length and flags of each extent.</summary>
     public List<(long LengthBytes, NbdExtentFlags Flags)> Extents(NbdReplyStyle style)
     {
@@ -99,6 +102,11 @@ internal sealed class NbdReplyReader(NbdReplyStyle style)
     {
         NbdChunk.None => new(cookie, NbdError.None, []),
         NbdChunk.OffsetData => new(cookie, NbdError.None, payload[8..].ToArray()),
+        NbdChunk.OffsetHole =>
+            new(cookie, NbdError.None, new byte[BinaryPrimitives.ReadUInt32BigEndian(payload[8..])])
+            {
+                IsHole = true,
+            },
         NbdChunk.BlockStatus or NbdChunk.BlockStatusExtended =>
             new(cookie, NbdError.None, payload.ToArray()),
         NbdChunk.Error => new(cookie, (NbdError)BinaryPrimitives.ReadUInt32BigEndian(payload), []),

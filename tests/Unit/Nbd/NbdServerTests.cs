@@ -153,13 +153,15 @@ public sealed class NbdServerTests : IDisposable
         byte[] read = Request(NbdReplyStyle.Structured, NbdCommand.Read, 1, 0, bytes);
         byte[] write =
             Request(NbdReplyStyle.Structured, NbdCommand.Write, 1, 0, bytes, 0, Pattern.Bytes(bytes));
+        byte[] hole = Request(NbdReplyStyle.Structured, NbdCommand.Read, 1, bytes, bytes);
         var talk = new Talker(near, _world.Loop);
         long allocated = Allocation.Steady(() =>
         {
             for (int round = 0; round < 50; round++)
             {
-                talk.Ask(read, depth, depth * (28 + bytes));
                 talk.Ask(write, depth, depth * 20);
+                talk.Ask(read, depth, depth * (28 + bytes));
+                talk.Ask(hole, depth, depth * 32);
             }
         });
         Assert.True(allocated == 0, $"{allocated} bytes in 50 rounds of {2 * depth}");

@@ -41,6 +41,7 @@ public sealed class VolumeMachineTests
                     }
 
                     world.Step();
+                    _ = world.TryShowLocalImage(step % VolumeWorld.Blocks);
                 }
 
                 Heal(world, replicas);
@@ -53,6 +54,25 @@ public sealed class VolumeMachineTests
             Assert.True(IsQuiet(world), $"seed {seed}: {world.Describe()}");
             Assert.True(world.ReadCount > 0);
         }
+    }
+
+    [Fact]
+    public void TheLocalImageIsShownByTheRulesOfARead()
+    {
+        var world = new VolumeWorld(1, 3, 2, s_small);
+        Run(world, 500);
+        world.Submit(BlockOperation.Write, 3, 1, BlockRequestFlags.None);
+        Assert.False(world.TryShowLocalImage(3));
+        Assert.True(world.TryShowLocalImage(4));
+        Run(world, 500);
+        Assert.True(world.TryShowLocalImage(3));
+        Assert.False(world.Machine.MayShowLocalImage(0, 1, now: world.Machine.Replicas.LeaseUntil));
+        world.Machine.OnFenced(world.Now);
+        Assert.False(world.TryShowLocalImage(3));
+
+        var withChecksums = new VolumeWorld(1, 3, 2, s_small with { ChecksLocalReads = true });
+        Run(withChecksums, 500);
+        Assert.False(withChecksums.TryShowLocalImage(3));
     }
 
     [Fact]

@@ -71,6 +71,21 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
     }
 
     /// <summary>Where everything stands, for a message.</summary>
+    /// <summary>Where the local image may be shown as it is, that is judged like a read.</summary>
+    public bool TryShowLocalImage(int block)
+    {
+        bool mayShow = Machine.MayShowLocalImage((long)block * BlockBytes, BlockBytes, Now);
+        if (mayShow)
+        {
+            CheckRead(new HostCall(BlockOperation.Read, block, 1, 0, BlockRequestFlags.None)
+            {
+                Oldest = { _shown[block] }, Bytes = [_replicas[0].Content[block]],
+            });
+        }
+
+        return mayShow;
+    }
+
     public string Describe() => string.Join('\n', [
         $"at {Now}, window {Machine.Window.Base}..{Machine.Window.Next} of {Machine.Window.Bytes} bytes, " +
         $"acknowledged {Machine.Acknowledged}, committed {Machine.Replicas.Committed}, " +

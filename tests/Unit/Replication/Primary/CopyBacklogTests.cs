@@ -1,4 +1,5 @@
 using Ublk.Replication.Primary;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Xunit;
 
@@ -15,11 +16,11 @@ public sealed class CopyBacklogTests
     public void WhatSomebodyWaitsForIsFirst()
     {
         Assert.Equal(10, _backlog.TakeNext());
-        _backlog.Want(13);
-        _backlog.Want(13);
-        _backlog.Want(10); // Under way.
-        _backlog.Want(50); // Not missing.
-        _backlog.Want(1000);
+        _backlog.Want(13, CopyWaiter.Request);
+        _backlog.Want(13, CopyWaiter.Request);
+        _backlog.Want(10, CopyWaiter.Request); // Under way.
+        _backlog.Want(50, CopyWaiter.Request); // Not missing.
+        _backlog.Want(1000, CopyWaiter.Request);
         Assert.Equal(13, _backlog.TakeWanted());
         Assert.Equal(-1, _backlog.TakeWanted());
         Assert.Equal([11, 12, 14, -1], Enumerable.Range(0, 4).Select(_ => _backlog.TakeNext()));
@@ -39,10 +40,10 @@ public sealed class CopyBacklogTests
     {
         Assert.Equal(10, _backlog.TakeNext());
         _backlog.Return(10, isLater: true);
-        _backlog.Want(10);
+        _backlog.Want(10, CopyWaiter.Request);
         Assert.Equal(-1, _backlog.TakeWanted());
         _backlog.OnTick();
-        _backlog.Want(10);
+        _backlog.Want(10, CopyWaiter.Request);
         Assert.Equal(10, _backlog.TakeWanted());
     }
 
