@@ -127,7 +127,8 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
             return;
         }
 
-        if (result > 0 && transfer.Kind != TransferKind.None)
+        bool movesBytes = transfer.Kind is not (TransferKind.None or TransferKind.Allocate);
+        if (result > 0 && movesBytes)
         {
             int left = transfer.Buffer.LengthBytes - result;
             bool canGoOn = left > 0 && (result & (_alignBytes - 1)) == 0;
@@ -142,7 +143,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
 
             result = left == 0 ? 0 : -Errno.EIO;
         }
-        else if (result == 0 && transfer.Kind != TransferKind.None)
+        else if (result == 0 && movesBytes)
         {
             result = -Errno.EIO; // The image ended: shorter than the volume.
         }
@@ -180,10 +181,14 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private void Issue(int slot)
     {
         ref Transfer transfer = ref _transfers[slot];
-        SubmissionEntry entry = transfer.Kind == TransferKind.Read
-            ? Entries.Read(_ringFile, transfer.Buffer, transfer.OffsetBytes)
-            : Entries.Write(_ringFile, transfer.Buffer, transfer.OffsetBytes,
-                transfer.Kind == TransferKind.WriteSync);
+        SubmissionEntry entry = transfer.Kind switch
+        {
+            TransferKind.Read => Entries.Read(_ringFile, transfer.Buffer, transfer.OffsetBytes),
+            TransferKind.Allocate =>
+                Entries.Allocate(_ringFile, transfer.Mode, transfer.OffsetBytes, transfer.RangeBytes),
+            _ => Entries.Write(
+                _ringFile, transfer.Buffer, transfer.OffsetBytes, transfer.Kind == TransferKind.WriteSync),
+        };
         _loop.Submit(entry, this, (ulong)slot);
     }
 
@@ -191,8 +196,12 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         FallocateModes mode, long offsetBytes, long lengthBytes, in TCompletion completion)
     {
         int slot = Rent(completion);
-        _loop.Submit(
-            Entries.Allocate(_ringFile, mode, offsetBytes, lengthBytes), this, (ulong)slot);
+        ref Transfer transfer = ref _transfers[slot];
+        transfer.Kind = TransferKind.Allocate;
+        transfer.Mode = mode;
+        transfer.OffsetBytes = offsetBytes;
+        transfer.RangeBytes = lengthBytes;
+        Issue(slot);
     }
 
     private int Rent(in TCompletion completion)
@@ -207,6 +216,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         Read,
         Write,
         WriteSync,
+        Allocate,
     }
 
     private struct Transfer
@@ -215,5 +225,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         public long OffsetBytes;
         public IoBuffer Buffer;
         public TransferKind Kind;
+        public FallocateModes Mode;
+        public long RangeBytes;
     }
 }

@@ -334,11 +334,13 @@ public sealed partial class BlockImage : IDisposable
         }
 
         FileStatus status = StatusOf(Path);
-        string queue =
-            $"/sys/dev/block/{status.DeviceMajorOfNode}:{status.DeviceMinorOfNode}/queue";
+        string device = $"/sys/dev/block/{status.DeviceMajorOfNode}:{status.DeviceMinorOfNode}";
         try
         {
-            string text = System.IO.File.ReadAllText($"{queue}/write_zeroes_max_bytes");
+            // A partition has no queue of its own; it lies in the directory of its disk.
+            string disk = System.IO.File.Exists($"{device}/partition")
+                ? $"{Directory.ResolveLinkTarget(device, returnFinalTarget: true)!.FullName}/.." : device;
+            string text = System.IO.File.ReadAllText($"{disk}/queue/write_zeroes_max_bytes");
             return long.TryParse(text.Trim(), out long bytes) && bytes > 0;
         }
         catch (IOException)

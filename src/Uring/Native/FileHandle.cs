@@ -92,7 +92,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     public int Reserve(long offsetBytes, long lengthBytes) =>
-        Libc.Result(Libc.Fallocate(Fd, 0, offsetBytes, lengthBytes));
+        Libc.Fallocate(Fd, 0, offsetBytes, lengthBytes);
 
     /// <summary>Cuts or extends the file. Answers 0 or −errno.</summary>
     /// <param name="lengthBytes">New length.</param>
@@ -108,9 +108,9 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
     {
         const int Punch = (int)(FallocateModes.PunchHole | FallocateModes.KeepSize);
         const int Zeros = (int)(FallocateModes.ZeroRange | FallocateModes.KeepSize);
-        int result = Libc.Result(Libc.Fallocate(Fd, Punch, offsetBytes, lengthBytes));
+        int result = Libc.Fallocate(Fd, Punch, offsetBytes, lengthBytes);
         return result == -Errno.EOPNOTSUPP
-            ? Libc.Result(Libc.Fallocate(Fd, Zeros, offsetBytes, lengthBytes)) : result;
+            ? Libc.Fallocate(Fd, Zeros, offsetBytes, lengthBytes) : result;
     }
 
     /// <inheritdoc/>

@@ -15,7 +15,8 @@ internal static unsafe partial class Libc
     public const int ReadOnly = 0;
     public const int ReadWrite = 2;
     public const int Exclusive = 0x80;
-    public const int Direct = 0x4000;
+    private const int DirectOnX64 = 0x4000;
+    private const int DirectOnArm64 = 0x10000;
     public const int CloseOnExec = 0x80000;
     public const int NonBlocking = 0x800;
 
@@ -87,7 +88,7 @@ internal static unsafe partial class Libc
     public static partial int FileLock(int fd, int operation);
 
     [LibraryImport("libc", EntryPoint = "fallocate64", SetLastError = true)]
-    public static partial int Fallocate(int fd, int mode, long offset, long length);
+    private static partial int FallocateOnce(int fd, int mode, long offset, long length);
 
     [LibraryImport("libc", EntryPoint = "ftruncate64", SetLastError = true)]
     public static partial int Truncate(int fd, long length);
@@ -116,6 +117,10 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "geteuid")]
     public static partial uint EffectiveUser();
 
+    /// <summary>O_DIRECT, the one constant here that depends on the processor.</summary>
+    public static int Direct =>
+        RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? DirectOnArm64 : DirectOnX64;
+
     public static int LastError => -Marshal.GetLastPInvokeError();
 
     /// <summary>Result of a call that answers −1 with errno: the value, or −errno.</summary>
@@ -134,6 +139,18 @@ internal static unsafe partial class Libc
 
     public static int RingRegister(int fd, uint opcode, void* argument, uint count) =>
         (int)Checked(SystemCall(SysIoUringRegister, fd, opcode, (long)argument, count, 0, 0));
+
+    /// <summary>fallocate(2), repeated where a signal has interrupted it; 0 or −errno.</summary>
+    public static int Fallocate(int fd, int mode, long offset, long length)
+    {
+        int result;
+        do
+        {
+            result = Result(FallocateOnce(fd, mode, offset, length));
+        }
+        while (result == -Errno.EINTR);
+        return result;
+    }
 
     public static int Open(string path, int flags, uint mode = 0)
     {

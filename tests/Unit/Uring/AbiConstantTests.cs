@@ -113,7 +113,8 @@ public sealed partial class AbiConstantTests
           ReadOnly O_RDONLY
           ReadWrite O_RDWR
           Exclusive O_EXCL
-          Direct O_DIRECT
+          DirectOnX64 O_DIRECT
+          DirectOnArm64 own
           CloseOnExec O_CLOEXEC
           NonBlocking O_NONBLOCK
           GetFlags F_GETFL
@@ -266,6 +267,18 @@ public sealed partial class AbiConstantTests
             constant => constant.Name, AbiFacts.ValueOf, StringComparer.Ordinal);
         Assert.Equal(facts.Member("io_uring_buf_ring", "tail").Offset, own["TailOffset"]);
         Assert.Equal(facts.Size("io_uring_buf"), own["EntryBytes"]);
+    }
+
+    // The file has every size, offset and constant that is another one than on x86-64. Error numbers
+    // are used without being in the map.
+    [Fact]
+    public void OnArm64OnlyDirectDiffers()
+    {
+        string[] used = Map.Split([' ', '\n']);
+        FieldInfo direct = AbiFacts.ConstantsOf(typeof(Libc)).Single(one => one.Name == "DirectOnArm64");
+        IEnumerable<string> differing = File.ReadLines(Repository.Full("tests/Unit/Abi/linux-abi-arm64.txt"))
+            .Where(fact => fact.Split(' ') is not ["const", [not 'E', ..] name, _] || used.Contains(name));
+        Assert.Equal($"const O_DIRECT {AbiFacts.ValueOf(direct)}", Assert.Single(differing));
     }
 
     [Fact]
