@@ -52,6 +52,8 @@ public sealed class FaultMatrixTests
                 await run.LagAsync();
                 await run.TakeOverAsync(Fault.Kill);
                 await run.LagAsync();
+                await run.FailOverAsync();
+                await run.LagAsync();
                 await run.LosePowerAsync(run.Other, run.Third);
                 await run.LagAsync();
                 await run.LosePowerAsync(run.Holder, run.Other);

@@ -111,6 +111,25 @@ internal sealed class FaultRun : IAsyncDisposable
             await WellAsync();
         });
 
+    /// <summary>The node that has the volume dies, and the cluster finds another one by itself.</summary>
+    public Task FailOverAsync() => StepAsync($"failed over, {Describe(new Hit(Fault.Kill, _holder))}",
+        async () =>
+        {
+            // Not the third node: one whose replica is whole is the better host.
+            TestNode from = _cluster.Nodes[_holder], to = _cluster.Nodes[Other];
+            await from.DoAsync("volume", "set", Volume, "--failover", "auto");
+            await from.KillAsync();
+            await TestCluster.UntilServedAsync(to, Volume, to);
+            _holder = Other;
+            _load.Redirect(to.SocketOf(Volume));
+            await _load.GoOnAsync(Requests);
+            await CatchUpAsync();
+            await to.DoAsync("volume", "set", Volume, "--failover", "manual");
+            await from.StartAsync();
+            await TestCluster.UntilServedAsync(from, Volume, to);
+            await WellAsync();
+        });
+
     /// <summary>
     /// The third node was away while something was written everywhere, and is a long way off: from now on it
     /// lags, until the next fault has been met.

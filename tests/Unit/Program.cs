@@ -45,6 +45,10 @@ internal static class Program
             return WireBench.RunAsync();
         }
 
+        // Tests block threads of the pool while they turn a loop, and wait there for work of the same pool.
+        // On busy processors it adds threads too slowly for that.
+        _ = ThreadPool.SetMinThreads(16 * Environment.ProcessorCount, Environment.ProcessorCount);
+
         // What the generated entry point of a test program does.
         bool isHosted = args.Any(arg => arg is "--server" or "--internal-msbuild-node");
         return isHosted

@@ -39,6 +39,14 @@ public sealed class ClusterHistoryTests : IDisposable
         _ = SimulatedHistory.Run(HistoryKind.Mixed, seed, _pools);
 
     [Fact]
+    public void HistoriesThatAimAtASecondLossHaveOne()
+    {
+        int hits = Enumerable.Range(1, 100).Count(
+            seed => SimulatedHistory.Run(HistoryKind.SecondLoss, (ulong)seed, _pools).HasSecondLoss);
+        Assert.InRange(hits, 90, 100);
+    }
+
+    [Fact]
     public void OneSeedIsOneHistory()
     {
         using var others = new WorldPools();

@@ -80,19 +80,11 @@ internal sealed partial class ImagePages(PagePool pool)
     /// <summary>Copies what a read sees now.</summary>
     public void Read(long offsetBytes, Span<byte> bytes)
     {
+        bytes.Clear(); // At once: most pages have no content.
         for (int done = 0; done < bytes.Length;)
         {
             (int page, int at, int length) = Part(offsetBytes + done, bytes.Length - done);
-            Span<byte> part = bytes.Slice(done, length);
-            if (_visible[page] is { } content)
-            {
-                content.AsSpan(at, length).CopyTo(part);
-            }
-            else
-            {
-                part.Clear();
-            }
-
+            _visible[page]?.AsSpan(at, length).CopyTo(bytes[done..]);
             done += length;
         }
     }
