@@ -143,10 +143,10 @@ internal sealed class RunDirectory
 {
     private readonly string _path;
 
-    public RunDirectory()
+    public RunDirectory(string? root = null)
     {
-        _path = Path.Combine(Root, "local");
-        LiveDirectory = Path.Combine(Root, "live");
+        _path = Path.Combine(root ?? Root, "local");
+        LiveDirectory = Path.Combine(root ?? Root, "live");
     }
 
     /// <summary>What this program keeps while the host runs.</summary>
@@ -192,8 +192,8 @@ internal sealed class RunDirectory
 
         try
         {
-            return JsonSerializer.Deserialize(
-                File.ReadAllText(path), LocalJson.Default.LocalDeviceState);
+            // Its server removes it when the device ends, which may be now.
+            return ReadIfThere(path, LocalJson.Default.LocalDeviceState);
         }
         catch (JsonException exception)
         {
