@@ -18,22 +18,25 @@ public sealed class HoleTests
             await alpha.DoAsync("volume", "create", "db", "--size", "1G");
             await alpha.DoAsync("volume", "attach", "db", "--nbd");
             await TestCluster.UntilInSyncAsync(alpha, "db");
-            Assert.Empty(await DataAsync(alpha));
+            await UntilSparseAsync(alpha, []);
 
             await stale.KillAsync();
             long[] places = ScatteredWrites.Places(0, Regions, Mebibyte, blocks: 1);
             await new ScatteredWrites(alpha.SocketOf("db"), "db", places, 1).WriteAsync();
-            Assert.InRange(await CoveringAsync(alpha, places), 1, Regions * Mebibyte / 8);
+            await UntilSparseAsync(alpha, places);
 
             // Its own image is all hole when it begins to serve.
             await alpha.DoAsync("volume", "detach", "db", "--force");
             await stale.StartAsync();
             await stale.DoAsync("volume", "attach", "db", "--nbd");
-            _ = await CoveringAsync(stale, places);
-            await TestCluster.UntilInSyncAsync(stale, "db");
-            Assert.InRange(await CoveringAsync(stale, places), 1, Regions * Mebibyte / 8);
+            await UntilSparseAsync(stale, places);
         });
     }
+
+    // Without a lease, or while its image is stale, a node says "data". No answer may hide a write.
+    private static Task UntilSparseAsync(TestNode node, long[] places) => Wait.UntilAsync(
+        async () => await CoveringAsync(node, places) <= places.Length * Mebibyte / 8,
+        () => $"{node.Name} does not tell the holes of the volume");
 
     // Bytes of data, among which all places must be.
     private static async Task<long> CoveringAsync(TestNode node, long[] places)
