@@ -26,7 +26,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.PageOfAnotherBoot, Mistake.StaleLocalRead, Mistake.FailedWriteNotWaitedFor,
         Mistake.HeldRequestsNumbered, Mistake.HeartbeatsWithoutCommit, Mistake.LeaseNotChecked,
         Mistake.PartedVersionsCompared, Mistake.RepairOverNewer, Mistake.JoinWithoutOperations,
-        Mistake.UncertainWithoutMissing, Mistake.ClaimPerReplica, Mistake.LostBlockNotMarked,
+        Mistake.PushedOverOpen, Mistake.ClaimPerReplica, Mistake.LostBlockNotMarked,
         Mistake.UnacknowledgedNotSent, Mistake.AnswersBeforeStartCount, Mistake.LocalReadTooEarly,
         Mistake.FailedReplicaCounts, Mistake.OldConfigurationPromised, Mistake.GrantEndsWhenAskedAgain,
         Mistake.CopiedRegionTrusted, Mistake.ViewOfThoseWhoCount,
@@ -34,6 +34,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.UnsettledShown, Mistake.LedNotTouched, Mistake.LeaderNotStamped, Mistake.GrantsOfOthersVoid,
         Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
         Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
+        Mistake.PieceBesideFormerWrite,
     ];
 
     private readonly WorldPools _pools = new();

@@ -50,6 +50,13 @@ internal sealed class RangeOrder
     public void Add(int slot, ulong place, long offsetBytes, long lengthBytes) =>
         _ranges.Add(slot, place, offsetBytes, lengthBytes);
 
+    /// <summary>Whether an earlier one is filed on a range.</summary>
+    /// <param name="before">Only what has a lower place in time counts.</param>
+    /// <param name="offsetBytes">Start of the range.</param>
+    /// <param name="lengthBytes">Length.</param>
+    public bool HasEarlier(ulong before, long offsetBytes, long lengthBytes) =>
+        _ranges.TryFindOverlap(offsetBytes, lengthBytes, before, out _);
+
     /// <summary>Puts one in line behind the latest earlier one on a range, if there is one.</summary>
     /// <param name="slot">Who would wait.</param>
     /// <param name="before">Only what has a lower place in time is waited for.</param>

@@ -183,7 +183,7 @@ public sealed partial class ReplicaMachine
         bool isRepair = position != 0 && State.Missing.Contains(region);
         if (isRepair)
         {
-            _resync.Track(region);
+            _resync.Track(region, position);
         }
 
         _reads.Add(session, request, isRepair);

@@ -60,10 +60,11 @@ internal sealed class ReplicaResync
     /// later operations touch.
     /// </summary>
     /// <param name="region">A missing region.</param>
-    public void Track(int region)
+    /// <param name="position">Where the stream is.</param>
+    public void Track(int region, ulong position)
     {
         _ = _tracked.RemoveAll(tracked => tracked.Region == region);
-        _tracked.Add(new TrackedRegion(region));
+        _tracked.Add(new TrackedRegion(region, position));
     }
 
     /// <summary>Whether a region was compared, and is being repaired.</summary>
@@ -110,8 +111,7 @@ internal sealed class ReplicaResync
         int region = ReplicaContext.RegionOf(chunk.OffsetBytes);
         TrackedRegion? tracked = _tracked.Find(known => known.Region == region);
         int slot = Array.FindIndex(_pieces, piece => !piece.IsUsed);
-        slot = IsBeingWritten(chunk.OffsetBytes, chunk.LengthBytes) ? -1 : slot;
-        if (tracked is null || slot < 0)
+        if (tracked is null || slot < 0 || IsBeingWritten(tracked, chunk))
         {
             Release(hasBytes, payload);
             AnswerStatus status = tracked is null ? AnswerStatus.NotCurrent : AnswerStatus.Busy;
@@ -215,10 +215,11 @@ internal sealed class ReplicaResync
         _ = _leaving.RemoveAll(leaving => !leaving.IsRecorded);
     }
 
-    // A piece of an earlier session may still be on its way into the image.
-    private bool IsBeingWritten(long offsetBytes, long lengthBytes) => Array.Exists(_pieces, piece =>
-        piece.IsUsed && piece.OffsetBytes < offsetBytes + lengthBytes &&
-        offsetBytes < piece.OffsetBytes + piece.LengthBytes);
+    // The writer does not know of a piece of an earlier session, nor that an operation is applied anew which
+    // was reported just before a start. Around later operations a piece is written anyway.
+    private bool IsBeingWritten(TrackedRegion tracked, in CopyChunk chunk) => _order.HasEarlier(
+        RangeOrder.PlaceBehind(Mistakes.Make(Mistake.PieceBesideFormerWrite) ? 0 : tracked.Position),
+        chunk.OffsetBytes, chunk.LengthBytes);
 
     // No flush of the primary comes here while something is missing.
     private void WantIfApplied(in LeavingRegion leaving)
@@ -342,7 +343,7 @@ internal sealed class ReplicaResync
         public IoBuffer Payload;
     }
 
-    private sealed record TrackedRegion(int Region)
+    private sealed record TrackedRegion(int Region, ulong Position)
     {
         public bool[] Touched { get; } = new bool[SectorsPerRegion];
     }

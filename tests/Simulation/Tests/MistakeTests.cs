@@ -40,6 +40,16 @@ public sealed class MistakeTests : IDisposable
         Assert.True(seed > 0, $"{mistake} was not seen in {Seeds} histories");
     }
 
+    // These seeds fail with the mistake and hold without it.
+    [Theory]
+    [InlineData(1341390)]
+    [InlineData(1378497)]
+    public void APieceBesideAWriteIsSeen(ulong seed)
+    {
+        using var search = new MistakeSearch(HistoryKind.SecondLoss);
+        Assert.Equal(seed, search.Find(Mistake.PieceBesideFormerWrite, seeds: 1, first: seed).Seed);
+    }
+
     [Fact]
     public void NoMistakeIsMadeUnlessOneIsAskedFor() => Assert.Equal(Mistake.None, Mistakes.Made);
 }

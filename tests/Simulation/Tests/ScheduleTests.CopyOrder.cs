@@ -61,6 +61,9 @@ public sealed partial class ScheduleTests
         history.Reset(0, 2);
         history.SlowDisk(2, 50);
         history.Restart(2);
+        history.Until(() => history.Volume!.Replicas.Lagging.Has(2));
+        history.Pass(30);
+        ClusterHistory.Expect(history.Writer.CopiesPushed == 0, "nothing is pushed beside that write");
         history.SlowDisk(1, 1);
         history.Done();
     }
