@@ -26,7 +26,7 @@ public sealed class HoleTests
             await UntilSparseAsync(alpha, places);
 
             // Its own image is all hole when it begins to serve.
-            await alpha.DoAsync("volume", "detach", "db", "--force");
+            await alpha.DoAsync("volume", "detach", "db", "--force", "--yes");
             await stale.StartAsync();
             await stale.DoAsync("volume", "attach", "db", "--nbd");
             await UntilSparseAsync(stale, places);
