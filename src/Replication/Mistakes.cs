@@ -277,6 +277,8 @@ internal enum Mistake
     /// All of a region is pushed although its source has not applied what its target has. Breaks section 7.
     /// </summary>
     PushedOverOpen,
+    /// <summary>A flush is answered beyond what the region of a failed write claims.</summary>
+    FlushedBeyondBrokenClaim,
     /// <summary>A piece is written while an earlier operation on its range still is.</summary>
     PieceBesideFormerWrite,
     /// <summary>A replica that joins is taken to have applied what it had before it left.</summary>

@@ -15,6 +15,7 @@ internal sealed class ReplicaFlushes
     private readonly Queue<PendingFlush> _pending = new(64);
     private ulong _syncedThrough;
     private bool _isWanted;
+    private bool _isRecording;
 
     /// <summary>Nothing under way.</summary>
     /// <param name="context">The replica.</param>
@@ -27,6 +28,9 @@ internal sealed class ReplicaFlushes
 
     /// <summary>Whether a sync, or the append of its D, is under way.</summary>
     public bool IsBusy { get; private set; }
+
+    /// <summary>D, as it is for a record that is appended now.</summary>
+    public ulong Recorded => _isRecording ? _syncedThrough : _context.Durable;
 
     /// <summary>Syncs begun.</summary>
     public ulong Begun { get; private set; }
@@ -100,6 +104,15 @@ internal sealed class ReplicaFlushes
     public bool OnSynced()
     {
         _syncedThrough = Mistakes.Make(Mistake.DurableOfTheEnd) ? _progress.Applied : _syncedThrough;
+
+        // A write has failed, and its region claims D as it was then. The writer still counts this replica
+        // there: with a higher D it would take for flushed what no recovery finds.
+        if (_context.Breaking.Count > 0 && !Mistakes.Make(Mistake.FlushedBeyondBrokenClaim))
+        {
+            _syncedThrough = _context.Durable;
+        }
+
+        _isRecording = true;
         var entry = new DurableEntry(new HistoryPoint(_context.State.History.Last.Epoch, _syncedThrough));
         return _context.Log.Append(entry, ReplicaContext.Name(ReplicaIo.Sync)) == AppendResult.Queued;
     }
@@ -107,7 +120,7 @@ internal sealed class ReplicaFlushes
     /// <summary>D is durable.</summary>
     public void OnDurable()
     {
-        IsBusy = false;
+        IsBusy = _isRecording = false;
         Ended++;
         Step();
     }
@@ -115,7 +128,7 @@ internal sealed class ReplicaFlushes
     /// <summary>The replica has failed: nobody's flush will come to an end.</summary>
     public void Fail()
     {
-        IsBusy = false;
+        IsBusy = _isRecording = false;
         while (_pending.TryDequeue(out PendingFlush flush))
         {
             Answer(flush, AnswerStatus.Failed);

@@ -59,7 +59,8 @@ public sealed partial class ReplicaMachine
         _context.Breaking.Add((ReplicaContext.RegionOf(offset), end - 1));
         ShowCondition();
         ulong epoch = State.History.Last.Epoch;
-        var claim = new HistoryPoint(epoch, _context.Durable);
+        var claim = new HistoryPoint(
+            epoch, Mistakes.Make(Mistake.FlushedBeyondBrokenClaim) ? _context.Durable : _flushes.Recorded);
         const int Fixed = 64;
         int runs = 0;
         for (int region = ReplicaContext.RegionOf(offset); region < end; region++)

@@ -42,12 +42,13 @@ public sealed class MistakeTests : IDisposable
 
     // These seeds fail with the mistake and hold without it.
     [Theory]
-    [InlineData(1341390)]
-    [InlineData(1378497)]
-    public void APieceBesideAWriteIsSeen(ulong seed)
+    [InlineData(nameof(Mistake.PieceBesideFormerWrite), 1341390)]
+    [InlineData(nameof(Mistake.PieceBesideFormerWrite), 1378497)]
+    [InlineData(nameof(Mistake.FlushedBeyondBrokenClaim), 4060621)]
+    public void ARareMistakeIsSeenByItsSeed(string mistake, ulong seed)
     {
         using var search = new MistakeSearch(HistoryKind.SecondLoss);
-        Assert.Equal(seed, search.Find(Mistake.PieceBesideFormerWrite, seeds: 1, first: seed).Seed);
+        Assert.Equal(seed, search.Find(Enum.Parse<Mistake>(mistake), seeds: 1, first: seed).Seed);
     }
 
     [Fact]
