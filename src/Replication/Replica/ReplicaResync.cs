@@ -122,7 +122,7 @@ internal sealed class ReplicaResync
         _pieces[slot] = new Piece
         {
             IsUsed = true, Session = session, Epoch = chunk.Epoch, Id = chunk.Id, HasBytes = hasBytes,
-            OffsetBytes = chunk.OffsetBytes, LengthBytes = chunk.LengthBytes, Payload = payload,
+            Payload = payload,
         };
         Count++;
         _order.Add(_firstSlot + slot, 0, chunk.OffsetBytes, chunk.LengthBytes);
@@ -336,8 +336,6 @@ internal sealed class ReplicaResync
         public bool HasFailed;
         public int Session;
         public int Parts;
-        public int LengthBytes;
-        public long OffsetBytes;
         public Epoch Epoch;
         public RequestId Id;
         public IoBuffer Payload;
