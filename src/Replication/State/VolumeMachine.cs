@@ -22,7 +22,7 @@ public sealed partial class VolumeMachine
     private readonly VolumeReads _reads;
     private readonly int _local;
     private readonly VolumeClock _clock = new();
-    private long _nextHeartbeat = long.MinValue;
+    private readonly HeartbeatPace _heartbeats;
     private long _nextIdleFlush = long.MinValue;
 
     /// <summary>Starts to serve; the epoch's start record is durable on a write quorum.</summary>
@@ -38,6 +38,7 @@ public sealed partial class VolumeMachine
         _options = options;
         _effects = effects;
         _local = local;
+        _heartbeats = new HeartbeatPace(options.HeartbeatInterval);
         _requests = new HostRequests(options.MaxRequests, effects);
         _replicas = new ReplicaTable(configuration);
         var reading = new RangeIndex(options.MaxRequests);
@@ -276,9 +277,8 @@ public sealed partial class VolumeMachine
             return;
         }
 
-        if (now >= _nextHeartbeat)
+        if (_heartbeats.TryBeat(hasLease: now < _replicas.LeaseUntil, now))
         {
-            _nextHeartbeat = now + _options.HeartbeatInterval;
             foreach (int place in _replicas.Connected)
             {
                 _effects.SendHeartbeat(place, now, Acknowledged, _replicas.Committed);

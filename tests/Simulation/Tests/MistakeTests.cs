@@ -40,17 +40,6 @@ public sealed class MistakeTests : IDisposable
         Assert.True(seed > 0, $"{mistake} was not seen in {Seeds} histories");
     }
 
-    // These seeds fail with the mistake and hold without it.
-    [Theory]
-    [InlineData(nameof(Mistake.PieceBesideFormerWrite), 1341390)]
-    [InlineData(nameof(Mistake.PieceBesideFormerWrite), 1378497)]
-    [InlineData(nameof(Mistake.FlushedBeyondBrokenClaim), 4060621)]
-    public void ARareMistakeIsSeenByItsSeed(string mistake, ulong seed)
-    {
-        using var search = new MistakeSearch(HistoryKind.SecondLoss);
-        Assert.Equal(seed, search.Find(Enum.Parse<Mistake>(mistake), seeds: 1, first: seed).Seed);
-    }
-
     [Fact]
     public void NoMistakeIsMadeUnlessOneIsAskedFor() => Assert.Equal(Mistake.None, Mistakes.Made);
 }

@@ -68,6 +68,36 @@ public sealed partial class ScheduleTests
         history.Done();
     }
 
+    // 2 is voided, and its session is reset with a write under way. It reports that write just before it
+    // joins anew, and applies it once more: the writer takes the region to be at rest, and pushes all of it.
+    private static void APieceWaitsForWhatIsAppliedAgain(ClusterHistory history)
+    {
+        history.CopyIntervalMs = 1000;
+        history.Serve(0);
+        WriteInRegions(history, regions: 2, blocks: 1);
+        history.Pass(20);
+        history.LosePower(2);
+        history.Reset(0, 2);
+        history.Restart(2);
+        history.Until(() => history.Volume!.Replicas.Lagging.Has(2));
+        history.Until(() => history[2].Machine!.State.Missing.Count == 1);
+        history.SlowDisk(1, 3000);
+        history.SlowDisk(2, 550);
+        history.Write(10);
+        history.Pass(20);
+        history.SlowDisk(2, 2000);
+        history.SlowSync(2, 600);
+        history.SlowWay(0, 2, 200);
+        history.Reset(0, 2);
+        history.Pass(800);
+        history.SlowSync(2, 1);
+        history.Until(() => history.Volume!.Replicas.Lagging.Has(2));
+        history.Pass(20);
+        history.SlowDisk(2, 1);
+        history.Pass(2000);
+        history.SlowDisk(1, 1);
+    }
+
     private static void WriteInRegions(ClusterHistory history, int regions, int blocks)
     {
         for (int region = 0; region < regions; region++)

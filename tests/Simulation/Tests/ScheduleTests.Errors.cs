@@ -28,6 +28,32 @@ public sealed partial class ScheduleTests
         history.Done();
     }
 
+    // Only 0 has a write, and records its flush, when another one in that region fails. The region has to
+    // claim what the flush is answered with, or 1 seems to have more there.
+    private static void AWriteFailsDuringAFlush(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.Pass(100);
+        history.WriteDone(One);
+        history.Pass(5);
+        history.Kill(1);
+        history.Until(() => !history.Volume!.Replicas.Connected.Has(1));
+        history.WriteDone(One + 1);
+        history.SlowRing(0, 400);
+        history.Flush();
+        history.Pass(50);
+        history.FailWrites(0);
+        history.Write(One + 2);
+        history.Until(() => history[0].Machine!.State.Condition != ReplicaCondition.Sound);
+        history.Kill(0);
+        history.Mend(0);
+        history.SlowRing(0, 1);
+        history.Restart(0);
+        history.Restart(1);
+        history.Serve(1);
+        history.ReadDone(One + 1);
+    }
+
     // 1 is killed before its ring has that its disk lost what it should have synced.
     private static void AFailureIsKnownAtOnce(ClusterHistory history)
     {

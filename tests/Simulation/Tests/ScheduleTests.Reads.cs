@@ -5,6 +5,15 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <content>What may be shown: section 5 and rules 12 and 13.</content>
 public sealed partial class ScheduleTests
 {
+    // New replicas refuse the first lease, and the next heartbeat is due after two seconds.
+    private static void TheFirstReadWaitsForNoHeartbeat(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.Read(One);
+        history.Pass(500);
+        ClusterHistory.Expect(history.OpenCount == 0, "the read is answered");
+    }
+
     // A read is under way when its writer is frozen; when it goes on, another one has written.
     private static void AFrozenWriterReadsNothing(ClusterHistory history)
     {

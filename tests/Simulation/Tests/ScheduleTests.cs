@@ -73,6 +73,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 3", WithoutItsRingAReplicaHasItsImage) { World = s_usual with { WriteQuorum = 3 } },
         new("rule 14", AFailedReplicaDoesNotCount) { World = s_twoAndHost },
         new("rule 15", AFailedWriteIsMissing),
+        new("rule 15", AWriteFailsDuringAFlush) { World = s_twoAndHost },
         new("rule 16", AFailedRequestMayStillHappen) { World = s_impatient },
         new("rule 16", AHeldRequestHasNoNumber) { World = s_impatient },
         new("rule 17", AWriteIsTornBetweenBlocks) { World = s_smallBlocks },
@@ -86,6 +87,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ARepairDoesNotUndoAWrite),
         new("section 7", AScrubGoesOnWithoutWhoIsGone),
         new("rule 19", ASourceHasWhatItsTargetIsNotSent),
+        new("rule 19", APieceWaitsForWhatIsAppliedAgain) { World = s_usual with { RewriteStreak = 0 } },
         new("rule 19", ACopyIsSyncedBeforeItCounts),
         new("rule 20", WhatIsSentAgainIsUnderWay)
         {
@@ -108,6 +110,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 4", FullDisksWaitForRoom),
         new("section 4", FullDisksAreRead),
         new("section 4", WhoIsFullIsNotWaitedFor),
+        new("section 5", TheFirstReadWaitsForNoHeartbeat) { World = s_usual with { LeaseMs = 10_000 } },
         new("section 5", AFrozenWriterReadsNothing),
         new("section 5", ADeadCandidateWasGrantedNothing),
         new("section 5", AQuestionThatComesLateEndsNoGrant) { World = s_usual with { LeaseMs = 100 } },
@@ -229,6 +232,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AFailureIsKnownAtOnce), nameof(Mistake.FailureForgotten))]
     [InlineData(nameof(AFailedReplicaDoesNotCount), nameof(Mistake.FailedReplicaCounts))]
     [InlineData(nameof(AFailedWriteIsMissing), nameof(Mistake.WriteErrorIgnored))]
+    [InlineData(nameof(AWriteFailsDuringAFlush), nameof(Mistake.FlushedBeyondBrokenClaim))]
+    [InlineData(nameof(APieceWaitsForWhatIsAppliedAgain), nameof(Mistake.PieceBesideFormerWrite))]
     [InlineData(nameof(FullDisksWaitForRoom), nameof(Mistake.FullDiskFails))]
     [InlineData(nameof(AFailedRequestMayStillHappen), nameof(Mistake.FailedWriteNotWaitedFor))]
     [InlineData(nameof(AHeldRequestHasNoNumber), nameof(Mistake.HeldRequestsNumbered))]
