@@ -2,8 +2,8 @@ namespace Ublk.Replication.Store;
 
 /// <summary>
 /// Regions that are stale here, each with the older claim that still holds for it. Sparse: a chunk of 4096
-/// regions takes 8 KiB once one of them is missing; claims are few and are kept once each. Counts runs
-/// and chunks, so that the length of a checkpoint is known without looking.
+/// regions takes memory once one of them is missing, a bit a region while there is one claim; claims are few
+/// and are kept once each. Counts runs and chunks, so that the length of a checkpoint is known at once.
 /// </summary>
 public sealed class MissingMap
 {
@@ -11,17 +11,14 @@ public sealed class MissingMap
     public const int ChunkRegions = 4096;
 
     private readonly MissingClaims _claims = new();
-    private ushort[]?[] _chunks;
-    private ushort[] _chunkCounts;
+    private PackedNumbers?[] _chunks;
 
     /// <summary>Makes an empty map.</summary>
     /// <param name="regions">Regions of the volume.</param>
     public MissingMap(int regions)
     {
         Regions = regions;
-        int chunks = StoreFormat.Covering(regions, ChunkRegions);
-        _chunks = new ushort[chunks][];
-        _chunkCounts = new ushort[chunks];
+        _chunks = new PackedNumbers[StoreFormat.Covering(regions, ChunkRegions)];
     }
 
     /// <summary>Regions of the volume.</summary>
@@ -59,15 +56,10 @@ public sealed class MissingMap
     {
         while (from < Regions)
         {
-            ushort[]? chunk = _chunks[from / ChunkRegions];
             int inChunk = from % ChunkRegions;
-            if (chunk is not null && _chunkCounts[from / ChunkRegions] > 0)
+            if (_chunks[from / ChunkRegions]?.NextNonZero(inChunk) is int found and >= 0)
             {
-                int found = chunk.AsSpan(inChunk).IndexOfAnyExcept((ushort)0);
-                if (found >= 0)
-                {
-                    return Math.Min(Regions, from + found);
-                }
+                return Math.Min(Regions, from - inChunk + found);
             }
 
             from += ChunkRegions - inChunk;
@@ -126,9 +118,7 @@ public sealed class MissingMap
     public void Grow(int regions)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(regions, Regions);
-        int chunks = StoreFormat.Covering(regions, ChunkRegions);
-        Array.Resize(ref _chunks, chunks);
-        Array.Resize(ref _chunkCounts, chunks);
+        Array.Resize(ref _chunks, StoreFormat.Covering(regions, ChunkRegions));
         Regions = regions;
     }
 
@@ -143,15 +133,12 @@ public sealed class MissingMap
             return;
         }
 
-        int chunk = region / ChunkRegions;
-        int runsBefore = RunsFrom(region);
-        (_chunks[chunk] ??= new ushort[ChunkRegions])[region % ChunkRegions] = (ushort)id;
+        PackedNumbers chunk = _chunks[region / ChunkRegions] ??= new PackedNumbers(ChunkRegions);
+        int runsBefore = RunsFrom(region), countBefore = chunk.NonZero;
+        chunk[region % ChunkRegions] = (ushort)id;
         Runs += RunsFrom(region) - runsBefore;
-        int change = (id != 0 ? 1 : 0) - (before != 0 ? 1 : 0);
-        Count += change;
-        UsedChunks -= _chunkCounts[chunk] > 0 ? 1 : 0;
-        _chunkCounts[chunk] = (ushort)(_chunkCounts[chunk] + change);
-        UsedChunks += _chunkCounts[chunk] > 0 ? 1 : 0;
+        Count += chunk.NonZero - countBefore;
+        UsedChunks += Math.Sign(chunk.NonZero) - Math.Sign(countBefore);
         if (id != 0)
         {
             _claims.Use(id);

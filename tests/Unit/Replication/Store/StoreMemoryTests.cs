@@ -27,6 +27,23 @@ public sealed class StoreMemoryTests
         GC.KeepAlive(policy);
     }
 
+    [Theory]
+    [InlineData(1, 160_000)]
+    [InlineData(3, 450_000)]
+    public void WhatIsMissingOfATebibyte(int absences, int mostBytes)
+    {
+        int regions = MetadataState.RegionsOf(TiB);
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        var missing = new MissingMap(regions);
+        for (int region = 0; region < regions; region++)
+        {
+            _ = missing.TryAdd(region, 1, new HistoryPoint(1, (ulong)(region % absences)));
+        }
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 1, mostBytes);
+        Assert.Equal((regions, absences), (missing.Count, missing.ClaimCount));
+    }
+
     [Fact]
     public void ARingOfATebibyteIsSmallAndHoldsItsState()
     {
