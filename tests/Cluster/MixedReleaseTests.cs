@@ -49,6 +49,9 @@ public sealed class MixedReleaseTests
             await load.FinishAsync();
             (await cluster.Beta.AskAsync("cluster", "set", "--overcommit", "2")).Refused(
                 Busy, "nothing was changed", "runs an older program", "update it first");
+            (await cluster.Beta.AskAsync(
+                "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
+                .Refused(Busy, "runs an older program");
             TestNode first = await LeaderAsync(cluster, _ => true);
             await ChangeAsync(cluster, $"led-by-{first.Name}");
             TestNode second = await LeaderAsync(cluster, node => IsReleased(node) != IsReleased(first));

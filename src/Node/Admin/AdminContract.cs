@@ -97,6 +97,15 @@ internal sealed record AttachRequest
     /// </summary>
     public string? Nbd { get; init; }
 
+    /// <summary>For NBD over TLS: the server's certificate, a PEM file on the node that has it.</summary>
+    public string? TlsCert { get; init; }
+
+    /// <summary>The file with its key.</summary>
+    public string? TlsKey { get; init; }
+
+    /// <summary>The file with the certificates of those whose clients may connect.</summary>
+    public string? TlsCa { get; init; }
+
     /// <summary>Whether it may be attached elsewhere now, by a node that is gone.</summary>
     public bool TakesOver { get; init; }
 }

@@ -118,6 +118,12 @@ internal static class RequestRules
             throw Wrong("attached as what? a ublk device (ublk), for NBD clients (nbd), or both");
         }
 
+        string?[] files = [request.TlsCert, request.TlsKey, request.TlsCa];
+        if (files.Any(file => file is not null) && (request.Nbd is null || !files.All(ClusterRules.IsPath)))
+        {
+            throw Wrong("tlsCert, tlsKey and tlsCa go together and with nbd, each a whole path, from / on");
+        }
+
         if (request.Nbd is not { Length: > 0 } nbd)
         {
             return request;

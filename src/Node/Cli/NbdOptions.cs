@@ -13,6 +13,7 @@ internal sealed class NbdOptions
 
     // Beside a device; where NBD is the only way, exports have a name each.
     private readonly Option<string>? _name;
+    private readonly TlsFileOptions _tls = new();
 
     /// <summary>Makes them.</summary>
     /// <param name="description">What --nbd says of itself.</param>
@@ -43,47 +44,23 @@ internal sealed class NbdOptions
 
     public Option<string?> Address { get; }
 
-    private Option<string?> Certificate { get; } = new("--tls-cert")
-    {
-        Description = "Certificate of this server, PEM: NBD clients have to use TLS, and to show one, too",
-        HelpName = "FILE",
-    };
-
-    private Option<string?> Key { get; } = new("--tls-key")
-    {
-        Description = "Key of that certificate, PEM", HelpName = "FILE",
-    };
-
-    private Option<string?> Authority { get; } = new("--tls-ca")
-    {
-        Description = "Certificates of the authority that issues those of clients, PEM", HelpName = "FILE",
-    };
-
     /// <summary>Adds them to a command.</summary>
     public void AddTo(Command command)
     {
-        Option[] files = [Certificate, Key, Authority];
-        Option[] companions = _name is null ? files : [_name, .. files];
         command.Options.Add(Address);
-        foreach (Option option in companions)
+        if (_name is not null)
         {
-            command.Options.Add(option);
+            command.Options.Add(_name);
+            command.Validators.Add(result =>
+            {
+                if (result.GetResult(_name) is { Implicit: false } && !IsGiven(result))
+                {
+                    result.AddError($"{_name.Name} goes only with {Address.Name}");
+                }
+            });
         }
 
-        command.Validators.Add(result =>
-        {
-            if (files.Count(file => result.GetResult(file) is not null) is 1 or 2)
-            {
-                result.AddError($"{Certificate.Name}, {Key.Name} and {Authority.Name} go together");
-            }
-
-            Option? lonely = companions.FirstOrDefault(
-                option => result.GetResult(option) is { Implicit: false });
-            if (lonely is not null && !IsGiven(result))
-            {
-                result.AddError($"{lonely.Name} goes only with {Address.Name}");
-            }
-        });
+        _tls.AddTo(command, Address);
     }
 
     /// <summary>Whether an address was named.</summary>
@@ -103,11 +80,7 @@ internal sealed class NbdOptions
         {
             Address = address!,
             Name = _name is null ? "" : parse.GetValue(_name)!,
-            Tls = parse.GetValue(Certificate) is { } certificate
-                ? new ExportTlsFiles(
-                    Path.GetFullPath(certificate), Path.GetFullPath(parse.GetValue(Key)!),
-                    Path.GetFullPath(parse.GetValue(Authority)!))
-                : null,
+            Tls = _tls.Read(parse),
         };
     }
 

@@ -103,18 +103,25 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "Even if it is attached to a node that is gone; if that node lives, it is cut " +
                 "off, and users of the volume there get errors",
         };
-        return new Command("attach", "Make a volume usable on a node, and wait until it is served")
+        var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
         {
             name, node, ublk, nbd, takeOver, AdminVerb.Yes,
-        }.Runs(async session =>
+        };
+        var tls = new TlsFileOptions();
+        tls.AddTo(command, nbd);
+        return command.Runs(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
             bool hasNbd = session.Parse.GetResult(nbd) is not null;
+            Local.ExportTlsFiles? files = tls.Read(session.Parse);
             AttachRequest request = RequestRules.Checked(new AttachRequest
             {
                 Node = session.Value(node),
                 Ublk = session.Value(ublk) || !hasNbd,
                 Nbd = hasNbd ? session.Value(nbd) ?? "" : null,
+                TlsCert = files?.Certificate,
+                TlsKey = files?.Key,
+                TlsCa = files?.Authority,
                 TakesOver = session.Value(takeOver),
             });
             if (request.TakesOver)

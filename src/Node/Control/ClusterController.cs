@@ -145,6 +145,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             TakesOver = true,
             IsDevice = attachment.IsDevice,
             Nbd = HostChoice.NbdOn(attachment.Nbd, from, to),
+            SecureNbd = attachment.SecureNbd is { } secure
+                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null,
             Reason = $"node {host} was silent",
             NowMs = moment.UnixMs,
         });

@@ -156,7 +156,7 @@ internal static class AttachmentCauses
         AttachmentRecord? wanted = s.Facts.Record.Attachment;
         AttachmentView? view = s.Facts.View.Attachment;
         bool lacksDevice = wanted is { IsDevice: true } && view?.Device is null;
-        bool lacksNbd = wanted?.Nbd is not null && view?.Nbd is null;
+        bool lacksNbd = wanted?.NbdAddress is not null && view?.Nbd is null;
         if (s.Phase == VolumePhase.Serving && (lacksDevice || lacksNbd))
         {
             string what = lacksDevice && lacksNbd ? "neither its device nor its NBD address is"
@@ -170,7 +170,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> NoFrontend(VolumeSituation s)
     {
-        bool isAsked = s.Facts.Record.Attachment is { IsDevice: true } or { Nbd: not null };
+        bool isAsked = s.Facts.Record.Attachment is { IsDevice: true } or { NbdAddress: not null };
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
         if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.AttachedNode is { } node)
         {

@@ -57,10 +57,13 @@ internal static class OperatorCommand
     public static string TakeOver(string volume, string node, AttachmentRecord? former)
     {
         // A path is good on every node; an address of the other node is not, so the usual socket is taken.
-        string nbd = former?.Nbd is not { } address ? ""
+        string nbd = former?.NbdAddress is not { } address ? ""
             : address.StartsWith('/') ? $" --nbd {Quote(address)}" : " --nbd";
-        string device = former is { IsDevice: false, Nbd: not null } ? "" : " --ublk";
-        return $"qublk volume attach {volume} --node {node}{device}{nbd} --takeover";
+        string device = former is { IsDevice: false, NbdAddress: not null } ? "" : " --ublk";
+        string tls = former?.SecureNbd is not { } files ? ""
+            : $" --tls-cert {Quote(files.Certificate)} --tls-key {Quote(files.Key)}" +
+                $" --tls-ca {Quote(files.Authority)}";
+        return $"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover";
     }
 
     // For a shell: as it is where it cannot be mistaken, or between single quotes.

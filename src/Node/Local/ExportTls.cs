@@ -51,6 +51,11 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
             [files.Certificate, files.Key, files.Authority], () => Read(files),
             text => Output.Note($"qublk: {text}"), time));
 
+    /// <summary>Looks whether <see cref="Load"/> would work.</summary>
+    /// <param name="files">Which.</param>
+    /// <exception cref="CommandException">One is missing, or not what it should be.</exception>
+    public static void Check(ExportTlsFiles files) => _ = Read(files);
+
     /// <inheritdoc/>
     public async ValueTask<ConnectionContext> SecureAsync(ConnectionContext connection)
     {

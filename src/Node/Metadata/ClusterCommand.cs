@@ -140,6 +140,9 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
     /// <summary>Where NBD clients find it there; null for nowhere.</summary>
     public string? Nbd { get; init; }
 
+    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    public SecureNbd? SecureNbd { get; init; }
+
     /// <summary>Why the cluster does this by itself (<see cref="FailoverRules"/>); null for an operator.
     /// </summary>
     public string? Reason { get; init; }

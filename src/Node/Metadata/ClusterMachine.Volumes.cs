@@ -120,7 +120,7 @@ internal static partial class ClusterMachine
 
         if (attach.Nonce == 0 || attach.Nonce > long.MaxValue ||
             attach.Above >= long.MaxValue - ClusterRules.EpochsAtOnce ||
-            ClusterRules.ProblemOfNbd(attach.Nbd) is not null)
+            ClusterRules.ProblemOfNbd(attach.SecureNbd?.Address ?? attach.Nbd) is not null)
         {
             return Change.Not(CommandStatus.Invalid, "a number of the attachment is out of its range");
         }
@@ -151,7 +151,8 @@ internal static partial class ClusterMachine
         }
 
         ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
-        return To(state, volume with
+        int level = attach.SecureNbd is null ? 0 : ClusterRules.SecureNbdLevel;
+        return To(state with { Level = Math.Max(state.Level, level) }, volume with
         {
             Epoch = epoch + ClusterRules.EpochsAtOnce - 1,
             Failovers = attach.Reason is null
@@ -159,7 +160,8 @@ internal static partial class ClusterMachine
             Attachment = new AttachmentRecord
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
-                Nbd = attach.Nbd, Reason = attach.Reason ?? (now?.Node == attach.Node ? now.Reason : null),
+                Nbd = attach.Nbd, SecureNbd = attach.SecureNbd,
+                Reason = attach.Reason ?? (now?.Node == attach.Node ? now.Reason : null),
             },
         }) with { Epoch = epoch };
     }

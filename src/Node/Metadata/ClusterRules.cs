@@ -26,13 +26,16 @@ internal static class ClusterRules
     /// <summary>
     /// The newest kind of commands that this program knows (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = SettingsLevel;
+    public const int Level = SecureNbdLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
 
     /// <summary>Level of <see cref="ChangeCluster"/>.</summary>
     public const int SettingsLevel = 2;
+
+    /// <summary>Level of <see cref="AttachVolume.SecureNbd"/>.</summary>
+    public const int SecureNbdLevel = 3;
 
     /// <summary>Most times that free room is promised.</summary>
     public const double MaxOvercommit = 100;
@@ -106,6 +109,11 @@ internal static class ClusterRules
     /// <summary>Why NBD clients cannot find a volume there; null where they can, or need not.</summary>
     public static string? ProblemOfNbd(string? address) =>
         address is null or { Length: <= MaxPathLength } ? null : "the address for NBD clients is too long";
+
+    /// <summary>Whether a text can name a file on any node.</summary>
+    /// <param name="path">The text.</param>
+    public static bool IsPath(string? path) =>
+        path is ['/', ..] and { Length: <= MaxPathLength } && !path.Contains('\0', StringComparison.Ordinal);
 
     private static bool IsHex(string? text, int length) =>
         text?.Length == length && !text.AsSpan().ContainsAnyExcept(s_hexDigits);

@@ -155,6 +155,13 @@ internal sealed record AttachmentRecord
     /// </summary>
     public string? Nbd { get; init; }
 
+    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    public SecureNbd? SecureNbd { get; init; }
+
+    /// <summary>Where NBD clients find it, with TLS or without.</summary>
+    [JsonIgnore]
+    public string? NbdAddress => SecureNbd?.Address ?? Nbd;
+
     /// <summary>Why the cluster has chosen this node by itself; null where an operator has.</summary>
     public string? Reason { get; init; }
 }

@@ -136,10 +136,18 @@ internal sealed partial class ClusterOperations
                 $"node {node.Name} takes no volumes: it is {node.Standing}; qublk node uncordon {node.Name}");
         }
 
+        SecureNbd? secure = null;
+        if (request.TlsCert is { } certificate)
+        {
+            await NeedLevelAsync(state, ClusterRules.SecureNbdLevel, cancellationToken).ConfigureAwait(false);
+            secure = new SecureNbd(request.Nbd!, certificate, request.TlsKey!, request.TlsCa!);
+        }
+
         _ = await Node.Agents.Of(node).AttachAsync(
             new AttachOrder
             {
-                Volume = volume, IsDevice = request.Ublk, Nbd = request.Nbd, TakesOver = request.TakesOver,
+                Volume = volume, IsDevice = request.Ublk, TakesOver = request.TakesOver,
+                Nbd = secure is null ? request.Nbd : null, SecureNbd = secure,
             },
             cancellationToken).ConfigureAwait(false);
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
@@ -177,7 +185,7 @@ internal sealed partial class ClusterOperations
             throw new CommandException(ExitCode.Busy, $"node {to.Name} does not answer, or is not active");
         }
 
-        var order = new AttachOrder { Volume = volume, IsDevice = from.IsDevice, Nbd = from.Nbd };
+        var order = AttachOrder.As(volume, from);
         await DetachAsync(volume, from, isForced: false, cancellationToken).ConfigureAwait(false);
         try
         {

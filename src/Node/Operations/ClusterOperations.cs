@@ -56,13 +56,7 @@ internal sealed partial class ClusterOperations(NodeHost host, EventLog events, 
         ClusterChange change, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (state.Level < ClusterRules.SettingsLevel &&
-            await Node.Levels.ProblemOfAsync(ClusterRules.SettingsLevel, cancellationToken)
-                .ConfigureAwait(false) is { } problem)
-        {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
-        }
-
+        await NeedLevelAsync(state, ClusterRules.SettingsLevel, cancellationToken).ConfigureAwait(false);
         _ = await ExecuteAsync(new ChangeCluster(change.Overcommit), cancellationToken).ConfigureAwait(false);
         return await StatusAsync(cancellationToken).ConfigureAwait(false);
     }
@@ -161,4 +155,13 @@ internal sealed partial class ClusterOperations(NodeHost host, EventLog events, 
     private static NodeRecord NodeIn(ClusterState state, string node) => state.Nodes.FirstOrDefault(
         one => one.Name == node && one.Standing != NodeStanding.Removed) ??
         throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
+
+    private async Task NeedLevelAsync(ClusterState state, int level, CancellationToken cancellationToken)
+    {
+        if (state.Level < level &&
+            await Node.Levels.ProblemOfAsync(level, cancellationToken).ConfigureAwait(false) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+        }
+    }
 }

@@ -54,8 +54,19 @@ internal sealed record AttachOrder
     /// <summary>Where NBD clients are to find it; empty for the usual socket; null for nowhere.</summary>
     public string? Nbd { get; init; }
 
+    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    public SecureNbd? SecureNbd { get; init; }
+
     /// <summary>Whether another node, or another life of this one, may have it.</summary>
     public bool TakesOver { get; init; }
+
+    /// <summary>The order for the frontends that a volume has had.</summary>
+    /// <param name="volume">Its name.</param>
+    /// <param name="before">Its attachment.</param>
+    public static AttachOrder As(string volume, AttachmentRecord before) => new()
+    {
+        Volume = volume, IsDevice = before.IsDevice, Nbd = before.Nbd, SecureNbd = before.SecureNbd,
+    };
 }
 
 /// <summary>A volume that a node is to detach.</summary>

@@ -61,8 +61,7 @@ internal sealed partial class VolumeAttachment : IDisposable
 
     /// <summary>Whether it is the same attachment that is asked for again.</summary>
     /// <param name="order">What is asked for.</param>
-    public bool IsAs(AttachOrder order) => order.IsDevice == _order.IsDevice &&
-        _frontends.IsSameNbd(order.Nbd);
+    public bool IsAs(AttachOrder order) => _frontends.AreAs(order);
 
     /// <summary>
     /// Has the metadata give the volume to this node, gets it from its replicas, and starts its frontends;
@@ -107,10 +106,8 @@ internal sealed partial class VolumeAttachment : IDisposable
     public static VolumeAttachment Resume(AttachmentHost host, VolumeRecord volume)
     {
         AttachmentRecord before = volume.Attachment!;
-        var attachment = new VolumeAttachment(host, new AttachOrder
-        {
-            Volume = volume.Name, IsDevice = before.IsDevice, Nbd = before.Nbd, TakesOver = true,
-        });
+        AttachOrder order = AttachOrder.As(volume.Name, before) with { TakesOver = true };
+        var attachment = new VolumeAttachment(host, order);
         ServedLife former = AttachmentRules.FormerOf(
             before, host.Run.ServerOf(volume.Name), host.Lives.IsDead);
         attachment._isRecorded = before.Nonce == host.Nonce;
@@ -176,6 +173,7 @@ internal sealed partial class VolumeAttachment : IDisposable
     {
         IsDevice = _order.IsDevice,
         Nbd = _order.Nbd,
+        SecureNbd = _order.SecureNbd,
     };
 
     private void Take(CommandAnswer answer)

@@ -34,21 +34,23 @@ internal sealed class VolumeFrontends(AttachmentHost host, AttachOrder order)
     public string? Device => _device?.Path;
 
     /// <summary>How NBD clients reach the volume; null for not at all.</summary>
-    public string? NbdUri => _nbd is { } nbd ? nbd.Address.UriOf(order.Volume, hasTls: false) : null;
+    public string? NbdUri => _nbd?.Address.UriOf(order.Volume, hasTls: order.SecureNbd is not null);
 
-    private string? NbdText => order.Nbd is null ? null
-        : order.Nbd.Length == 0 ? host.Run.SocketOf(order.Volume) : order.Nbd;
-
-    /// <summary>Whether NBD clients are to find it at the same place.</summary>
-    /// <param name="nbd">As in an order.</param>
-    public bool IsSameNbd(string? nbd) => nbd == order.Nbd ||
-        (nbd is not null && (nbd.Length == 0 ? host.Run.SocketOf(order.Volume) : nbd) == NbdText);
+    /// <summary>Whether another order asks for the same ones.</summary>
+    /// <param name="other">That order.</param>
+    public bool AreAs(AttachOrder other) => other.IsDevice == order.IsDevice &&
+        NbdTextOf(other) == NbdTextOf(order) && TlsOf(other) == TlsOf(order);
 
     /// <summary>Looks whether they can be, before anything is done.</summary>
     /// <exception cref="CommandException">They cannot.</exception>
     public void Check()
     {
         _ = Address();
+        if (TlsOf(order) is { } files)
+        {
+            ExportTls.Check(files);
+        }
+
         if (order.IsDevice)
         {
             _ = UblkSupport.Require(Driver());
@@ -65,9 +67,9 @@ internal sealed class VolumeFrontends(AttachmentHost host, AttachOrder order)
         if (Address() is { } address)
         {
             var export = new NbdExport(order.Volume, order.Volume, target, NbdService.TargetRequests);
-            _nbd = await NbdService.BindAsync(
-                loop, pool, [export], new NbdOffer { Address = address, Name = order.Volume },
-                host.Numbers.Take(), host.Time).ConfigureAwait(false);
+            var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
+            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, host.Numbers.Take(), host.Time)
+                .ConfigureAwait(false);
         }
 
         if (order.IsDevice)
@@ -158,7 +160,16 @@ internal sealed class VolumeFrontends(AttachmentHost host, AttachOrder order)
     public string Describe() => (Device is { } device ? $", at {device}" : "") +
         (NbdUri is { } uri ? $", at {uri}" : "");
 
-    private NbdAddress? Address() => NbdText is not { } text ? null
+    private static ExportTlsFiles? TlsOf(AttachOrder wanted) =>
+        wanted.SecureNbd is { } tls ? new ExportTlsFiles(tls.Certificate, tls.Key, tls.Authority) : null;
+
+    private string? NbdTextOf(AttachOrder wanted) => (wanted.SecureNbd?.Address ?? wanted.Nbd) switch
+    {
+        "" => host.Run.SocketOf(wanted.Volume),
+        var text => text,
+    };
+
+    private NbdAddress? Address() => NbdTextOf(order) is not { } text ? null
         : NbdAddress.TryParse(text, out NbdAddress? address, out string? problem) ? address
         : throw new CommandException(ExitCode.Usage, problem!);
 

@@ -2,18 +2,19 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Ublk.Tests.Interop;
+namespace Ublk.Testing;
 
 /// <summary>
 /// An authority with a server and a client, as files with the names that GnuTLS clients of NBD look for.
 /// </summary>
-internal sealed class Certificates : IDisposable
+public sealed class Certificates : IDisposable
 {
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-tls-");
     private readonly X509Certificate2 _authority;
 
+    /// <summary>Makes them, in a new directory.</summary>
     public Certificates()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -27,7 +28,7 @@ internal sealed class Certificates : IDisposable
     /// <summary>Where the client's files are.</summary>
     public string Folder => _directory.FullName;
 
-    /// <summary>How 'qublk local export' is told of the server's.</summary>
+    /// <summary>How qublk is told of the server's.</summary>
     public string[] Options => OptionsWith("ca-cert.pem");
 
     /// <summary>The same, with another file of those whose clients may connect.</summary>
@@ -37,6 +38,7 @@ internal sealed class Certificates : IDisposable
         "--tls-ca", PathOf(authority),
     ];
 
+    /// <summary>One of the files.</summary>
     public string PathOf(string name) => Path.Combine(Folder, name);
 
     /// <summary>
@@ -51,6 +53,7 @@ internal sealed class Certificates : IDisposable
         Issue(intermediate, "client", ForClients);
     }
 
+    /// <inheritdoc/>
     public void Dispose()
     {
         _authority.Dispose();
