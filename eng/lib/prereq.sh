@@ -83,6 +83,6 @@ need_native_toolchain() {
 # What the scenarios of tests/Vm use of the host's programs: the guest runs on the host's files.
 need_scenario_tools() {
     need_packages fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs mkfs.btrfs:btrfs-progs \
-        dmsetup:dmsetup /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
+        dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
         nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3
 }

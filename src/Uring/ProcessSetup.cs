@@ -51,6 +51,10 @@ public static unsafe class ProcessSetup
     /// <summary>Whether the process runs as root.</summary>
     public static bool IsRoot => Libc.EffectiveUser() == 0;
 
+    /// <summary>Whether the host knows it by another number. Source: PROC_PID_INIT_INO.</summary>
+    public static bool HasOwnPidNamespace =>
+        new FileInfo("/proc/self/ns/pid").LinkTarget is not (null or "pid:[4026531836]");
+
     /// <summary>Makes the process leader of a session of its own (it outlives its terminal).</summary>
     public static void LeaveTerminal() => _ = Libc.NewSession();
 

@@ -56,9 +56,21 @@ internal sealed class Bench : IAsyncDisposable
 
     public Task<T> OnLoopAsync<T>(Func<T> function) => Loop.InvokeAsync(function);
 
-    public Task<UblkDevice> CreateAsync(IBlockTarget target, UblkDeviceOptions options) =>
-        UblkDevice.CreateAsync(
+    /// <summary>A new device, once the kernel has looked for its partitions.</summary>
+    public async Task<UblkDevice> CreateAsync(IBlockTarget target, UblkDeviceOptions options)
+    {
+        UblkDevice device = await UblkDevice.CreateAsync(
             Driver, Loop, target, Pool, options, Counters, TimeProvider.System);
+
+        // The first number there counts reads; and nobody opens a device while it is scanned.
+        while ((await File.ReadAllTextAsync($"/sys/block/ublkb{device.Id}/stat")).TrimStart()[0] == '0')
+        {
+            await Task.Delay(10);
+        }
+
+        new Client(device).Dispose();
+        return device;
+    }
 
     /// <summary>A disk that reads into registered pages, as an image does, but from /dev/zero.</summary>
     public Task<NullTarget> NullAsync(int requests) =>

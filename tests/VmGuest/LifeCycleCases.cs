@@ -1,6 +1,7 @@
 using Ublk.Frontend.Targets;
 using Ublk.Frontend.Ublk;
 using Ublk.Testing;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 
@@ -133,6 +134,7 @@ internal static class LifeCycleCases
         }
 
         await using Bench second = await Bench.StartAsync();
+        await FailToTakeOverAsync(second, id, target);
         UblkDevice again = await UblkDevice.RecoverAsync(
             second.Driver, id, second.Loop, target, second.Pool, s_options, second.Counters,
             TimeProvider.System);
@@ -143,6 +145,26 @@ internal static class LifeCycleCases
         }
 
         await again.StopAsync(force: false);
+    }
+
+    // Before the tags are fetched, for want of room; and after that, where the driver checks who asks.
+    private static async Task FailToTakeOverAsync(Bench bench, int id, MemoryTarget target)
+    {
+        Task<UblkDevice> RecoverAsync(UblkDeviceOptions options) => UblkDevice.RecoverAsync(
+            bench.Driver, id, bench.Loop, target, bench.Pool, options, bench.Counters, TimeProvider.System);
+
+        int room = new LoopOptions().MaxOperations - 1;
+        await bench.Loop.InvokeAsync(() => bench.Loop.Reserve(room));
+        Task crowded = RecoverAsync(s_options);
+        await crowded.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Bench.Check(crowded.Exception?.InnerException is LoopFullException, $"no room: {crowded.Exception}");
+        await bench.Loop.InvokeAsync(() => bench.Loop.Unreserve(room));
+
+        bench.Driver.GetFeatures(out UblkFeatures features);
+        if (features.HasFlag(UblkFeatures.BufferRegistrationOffDaemon))
+        {
+            _ = await ErrorOfAsync(() => RecoverAsync(s_options with { ServerPid = 1 }));
+        }
     }
 
     private static int Add(KernelUblkDriver driver, ulong mark)

@@ -21,12 +21,11 @@ if (args.Length > 1 && args[0] is ("volume-work" or "volume-check"))
     ("a table that is full is copied around", RegistrationCases.TableExhaustedAsync),
     ("a foreign thread's commit is refused, the owner's works", ThreadCases.WrongThreadAsync),
     ("a request is given up while the target holds it", TimeoutCases.HeldRequestAsync),
-    ("a request is given up while its pages are in use", TimeoutCases.PagesInUseAsync),
     ("stop waits for a request in hand, busy is refused", LifeCycleCases.StopWhileBusyAsync),
     ("a driver that does not answer hangs nobody", LifeCycleCases.StuckStartAsync),
     ("foreign, dead and live devices are not taken over", LifeCycleCases.NoTakeOverAsync),
     ("two devices share one ring, one goes", LifeCycleCases.SharedRingAsync),
-    ("the same process takes over after its loop is gone", LifeCycleCases.SameProcessAsync),
+    ("the same process takes over on a new loop, also after failures", LifeCycleCases.SameProcessAsync),
 ];
 
 int failed = 0;

@@ -110,7 +110,8 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
             return;
         }
 
-        var carried = new TargetRequest(completion, request.Token);
+        bool hasPayload = request.Operation is BlockOperation.Read or BlockOperation.Write;
+        var carried = new TargetRequest(completion, request.Token, hasPayload && !request.Buffer.IsMemory);
         switch (request.Operation)
         {
             case BlockOperation.Read:

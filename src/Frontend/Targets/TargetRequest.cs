@@ -1,4 +1,5 @@
 using Ublk.Uring;
+using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Targets;
@@ -6,9 +7,12 @@ namespace Ublk.Frontend.Targets;
 /// <summary>A request to a target while a file carries it out: who asked, and what they call it.</summary>
 /// <param name="completion">Hears of the end.</param>
 /// <param name="token">From the request.</param>
-internal readonly struct TargetRequest(IBlockCompletion completion, ulong token) : IFileCompletion
+/// <param name="hasClientPages">Whether its bytes lie where the client has put them.</param>
+internal readonly struct TargetRequest(IBlockCompletion completion, ulong token, bool hasClientPages = false)
+    : IFileCompletion
 {
     /// <inheritdoc/>
-    public void OnFileCompleted(int result) =>
-        completion.OnBlockCompleted(token, BlockStatusMap.FromResult(result));
+    public void OnFileCompleted(int result) => completion.OnBlockCompleted(token,
+        result == -Errno.EINVAL && hasClientPages
+            ? BlockStatus.NeedsMemory : BlockStatusMap.FromResult(result));
 }

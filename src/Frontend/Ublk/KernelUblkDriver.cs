@@ -207,19 +207,23 @@ public sealed class KernelUblkDriver : IUblkDriver
             _loop = loop;
             _queueId = queueId;
             _depth = depth;
-            _descriptors = MemoryMapping.Open(file, UblkAbi.DescriptorOffset(queueId),
-                UblkAbi.DescriptorLength(depth), writable: false);
+
+            // Room first: up to Linux 6.12 a mapping ties the device to this process until it has served it.
+            loop.Reserve(depth);
             try
             {
-                loop.Reserve(depth);
+                _descriptors = MemoryMapping.Open(file, UblkAbi.DescriptorOffset(queueId),
+                    UblkAbi.DescriptorLength(depth), writable: false);
             }
             catch
             {
-                _descriptors.Dispose(); // A mapping that stays would block the device's deletion.
+                loop.Unreserve(depth);
                 throw;
             }
 
-            _ringFile = loop.Files.Register(file);
+            // Not in the loop's table: up to Linux 6.12 a waiting command on a file of the table keeps every
+            // file open that leaves the table after it, so another device could not be removed.
+            _ringFile = RingFile.Of(file);
         }
 
         public IUblkCommandSink? Sink { get; set; }
@@ -249,13 +253,17 @@ public sealed class KernelUblkDriver : IUblkDriver
                 return;
             }
 
-            _loop.Files.Unregister(_ringFile);
             _loop.Unreserve(_depth);
             _descriptors.Dispose();
         }
 
         private void Command(uint opcode, int tag, int result, ulong bufferWord)
         {
+            if (_descriptors.IsClosed)
+            {
+                return; // The descriptor may be another file's by now; the next server gets the request.
+            }
+
             ulong word = (ushort)_queueId | (ulong)(ushort)tag << 16 | (ulong)(uint)result << 32;
             _loop.Submit(Entries.Command(_ringFile, opcode, bufferWord, word, 0), this, (ulong)tag);
         }

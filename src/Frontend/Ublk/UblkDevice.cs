@@ -140,6 +140,7 @@ public sealed class UblkDevice
         catch
         {
             // The device stays as it is, for the next attempt.
+            await device.DisarmAsync().ConfigureAwait(false);
             await device.CloseAsync().ConfigureAwait(false);
             throw;
         }
@@ -219,7 +220,12 @@ public sealed class UblkDevice
             ServerFlags = UblkDeviceOptions.Mark,
         };
         string name = _options.DeviceId < 0 ? "a device" : $"device {_options.DeviceId}";
-        Check(_driver.Add(ref _info), $"add {name}");
+        int result = _driver.Add(ref _info);
+        if (result < 0)
+        {
+            throw UblkException.ForAdd(name, result);
+        }
+
         UsesAutoBuffers = HasAutoBuffers;
     }
 
@@ -240,7 +246,10 @@ public sealed class UblkDevice
             () => _driver.OpenDevice(Id, out _charDevice),
             static result => result is -Errno.ENOENT or -Errno.EBUSY, s_nodeLimit, _time)
             .ConfigureAwait(false);
-        Check(result, $"open {KernelUblkDriver.CharPath(Id)}");
+        if (result < 0)
+        {
+            throw UblkException.ForNode(KernelUblkDriver.CharPath(Id), result);
+        }
     }
 
     private Task FetchAsync()
@@ -265,7 +274,21 @@ public sealed class UblkDevice
         int result = await Polling.AskAsync(
             () => _driver.StartRecovery(Id), static result => result == -Errno.EBUSY,
             _options.RecoveryLimit, _time).ConfigureAwait(false);
-        Check(result, $"take over device {Id}");
+
+        // Up to Linux 6.12 this is the answer where an attempt before this one has begun and not fetched.
+        bool isBegun = result == -Errno.EINVAL && _info.State == UblkDeviceState.Quiesced;
+        Check(isBegun ? 0 : result, $"take over device {Id}");
+    }
+
+    // Fetches keep the device open, and busy for every later attempt. The ring cannot cancel them; the driver
+    // gives them back when it quiesces. Kernels without that refuse no take-over once all tags are fetched.
+    private async Task DisarmAsync()
+    {
+        if (_charDevice is not null && _info.Flags.HasFlag(UblkFeatures.Quiesce) &&
+            await Task.Run(() => _driver.Quiesce(Id, s_nodeLimit)).ConfigureAwait(false) == 0)
+        {
+            _ = await _queues.DrainAsync(s_nodeLimit, _time).ConfigureAwait(false);
+        }
     }
 
     private async Task DrainAsync(TimeSpan limit)
@@ -305,14 +328,18 @@ public sealed class UblkDevice
     // The driver waits until every tag is fetched; one that it refused would make it wait for nothing.
     private async Task GoLiveAsync(string what, Func<int, int, int> command)
     {
-        Task<int> live = Task.Run(() => command(Id, Environment.ProcessId));
+        Task<int> live = Task.Run(() => command(Id, _options.ServerPid));
         await Task.WhenAny(live, _queues.Ended).ConfigureAwait(false);
         if (Fault is { } fault)
         {
             throw new UblkException(UblkError.Failed, $"device {Id}: {fault}");
         }
 
-        Check(await live.ConfigureAwait(false), what);
+        int result = await live.ConfigureAwait(false);
+        if (result < 0)
+        {
+            throw UblkException.ForStart(what, result, ProcessSetup.HasOwnPidNamespace);
+        }
     }
 
     [StackTraceHidden]

@@ -30,6 +30,9 @@ public sealed record UblkDeviceOptions
     /// <summary>See <see cref="UblkQueueOptions.RequestTimeout"/>.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.Zero;
 
+    /// <summary>The process that the driver is told serves the device.</summary>
+    public int ServerPid { get; init; } = Environment.ProcessId;
+
     /// <summary>How long a take-over waits for the old server's last traces to go.</summary>
     public TimeSpan RecoveryLimit { get; init; } = TimeSpan.FromSeconds(30);
 

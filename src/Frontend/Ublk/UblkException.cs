@@ -47,6 +47,38 @@ public sealed class UblkException(UblkError error, string message) : IOException
         _ => new(UblkError.Failed, $"cannot open /dev/ublk-control: {Errno.Describe(result)}"),
     };
 
+    /// <summary>The driver adds no device.</summary>
+    /// <param name="name">Which: "device 3".</param>
+    /// <param name="result">−errno; missing rights are EPERM here.</param>
+    public static UblkException ForAdd(string name, int result) => result == -Errno.EACCES
+        ? new(UblkError.Failed,
+            $"cannot add {name}: this host has as many ublk devices as its kernel allows (64 unless set); " +
+            "raise the limit: echo 1024 > /sys/module/ublk_drv/parameters/ublks_max")
+        : ForCommand($"add {name}", result);
+
+    /// <summary>The character node of a device could not be opened.</summary>
+    /// <param name="path">The node.</param>
+    /// <param name="result">−errno.</param>
+    public static UblkException ForNode(string path, int result) => -result switch
+    {
+        Errno.ENOENT => new(UblkError.Failed,
+            $"{path} does not appear; a container needs the host's /dev mounted, not single devices"),
+        Errno.EPERM or Errno.EACCES => new(UblkError.NoPermission,
+            $"no permission to open {path}; run as root, and allow a container the ublk character devices"),
+        _ => ForCommand($"open {path}", result),
+    };
+
+    /// <summary>The driver does not take this process as a device's server.</summary>
+    /// <param name="what">As for <see cref="ForCommand"/>.</param>
+    /// <param name="result">−errno.</param>
+    /// <param name="hasOwnPidNamespace">Whether the host knows this process by another number.</param>
+    public static UblkException ForStart(string what, int result, bool hasOwnPidNamespace) =>
+        result == -Errno.EINVAL && hasOwnPidNamespace
+            ? new(UblkError.KernelTooOld,
+                $"cannot {what}: this kernel takes servers in the host's PID namespace only; start the " +
+                "container with --pid=host (hostPID: true), or use Linux 7.0 or later")
+            : ForCommand(what, result);
+
     /// <summary>A control command was refused.</summary>
     /// <param name="what">What was tried, with the device: "start device 3".</param>
     /// <param name="result">−errno.</param>

@@ -78,7 +78,8 @@ internal sealed class UblkPayloads : IPayloadWaiter
             _counters[UblkCounter.RegistrationFallbacks]++;
         }
 
-        bool isDirect = isRegistered && (isRead
+        // The kernel ends no request while a disk has its pages, so one with a time limit keeps them.
+        bool isDirect = isRegistered && _options.RequestTimeout <= TimeSpan.Zero && (isRead
             ? _limits.ReadsIntoRegistered
             : _limits.WritesFromRegistered && !_options.CopiesWrites);
         if (isDirect)
@@ -92,7 +93,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
     }
 
     /// <summary>
-    /// The target cannot reach the registered pages of a read: it is asked again, with memory.
+    /// The target cannot reach the registered pages of a request: it is asked again, with memory.
     /// </summary>
     /// <param name="slot">The request; it has no memory yet.</param>
     public void RouteThroughMemory(int slot)

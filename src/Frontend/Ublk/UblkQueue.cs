@@ -19,9 +19,6 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// <summary>Beyond this sector a start in bytes does not fit 63 bits.</summary>
     private const ulong MaxStartSector = long.MaxValue >> UblkAbi.SectorShift;
 
-    /// <summary>The token of no request.</summary>
-    private const ulong NoRequest = 0;
-
     private readonly UblkQueueOptions _options;
     private readonly IUblkQueueDriver _driver;
     private readonly IBlockTarget _target;
@@ -59,7 +56,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         _timeoutTicks = (long)(options.RequestTimeout.TotalSeconds * time.TimestampFrequency);
         _tags = new Tag[options.Depth];
         _places = new UblkBufferPlaces(options, table, counters);
-        _requests = new UblkRequestSlots(options.Depth, _places, pool);
+        _requests = new UblkRequestSlots(options.Depth, pool);
         _payloads =
             new UblkPayloads(options, driver, target.Limits, pool, _requests, counters, this);
         driver.Sink = this;
@@ -103,7 +100,6 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
             case 0:
                 entry.CommitAttempts = 0;
                 entry.WasDelivered = true;
-                entry.GivenUp = NoRequest;
                 Accept(tag);
                 break;
             case -Errno.ENODEV:
@@ -171,11 +167,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
                 continue;
             }
 
-            // The target may still use the request's place in the table, so it is not given to another
-            // request before the target is done. The kernel empties it at the commit.
-            _requests.GiveUp(entry.Request, entry.Place);
-            entry.GivenUp = _requests.TokenOf(entry.Request);
-            entry.Place = UblkBufferPlaces.None;
+            _requests.GiveUp(entry.Request);
             _counters[UblkCounter.Timeouts]++;
             count++;
             Answer(tag, request.Operation, request.LengthBytes, BlockStatus.TimedOut);
@@ -325,22 +317,9 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
 
         // Told first: the end of the last tag must not look like a stop.
         _owner.OnQueueFault($"commit of tag {tag} was refused: {Errno.Describe(result)}");
-        WithholdPlace(ref entry);
-        End(tag);
-    }
-
-    // The request, and with it its pages, stays with the kernel. One that was given up has them at the
-    // place it took along; the one its tag has now is empty.
-    private void WithholdPlace(ref Tag entry)
-    {
-        if (entry.GivenUp != NoRequest)
-        {
-            _requests.WithholdPlace(entry.GivenUp);
-            return;
-        }
-
-        _places.Withhold(entry.Place);
+        _places.Withhold(entry.Place); // The request, and with it its pages, stays with the kernel.
         entry.Place = UblkBufferPlaces.None;
+        End(tag);
     }
 
     private void End(int tag)
@@ -390,8 +369,5 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         public int Request;
         public int Result;
         public int CommitAttempts;
-
-        /// <summary>Token of the request that the last commit answered because it was given up.</summary>
-        public ulong GivenUp;
     }
 }

@@ -60,8 +60,7 @@ public static class UblkSupport
     public static UblkFeatures WantedFlags(UblkFeatures features, UblkDeviceOptions options)
     {
         UblkFeatures wanted = UblkFeatures.UserCopy | UblkFeatures.UserRecovery |
-            UblkFeatures.UserRecoveryReissue | UblkFeatures.UpdateSize | UblkFeatures.Quiesce |
-            UblkFeatures.NoAutoPartitionScan;
+            UblkFeatures.UserRecoveryReissue | UblkFeatures.UpdateSize | UblkFeatures.Quiesce;
         if (options.UsesAutoBuffers && DataPath(features) == UblkDataPath.AutoBuffers)
         {
             wanted |= UblkFeatures.AutoBufferRegistration | UblkFeatures.SupportZeroCopy;

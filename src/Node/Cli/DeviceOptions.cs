@@ -35,7 +35,8 @@ internal sealed class DeviceOptions
 
     public Option<double> Timeout { get; } = new("--request-timeout")
     {
-        Description = "Seconds after which a request fails with a time-out; 0 for never",
+        Description = "Seconds after which a request fails with a time-out; 0 for never. " +
+            "With a limit, reads are copied",
     };
 
     public Option<int?> Processor { get; } = new("--cpu")

@@ -24,9 +24,11 @@ internal static class DoctorCommand
         {
             s_data,
         };
-        command.Run(async (parse, output) =>
+
+        // A first signal lets it come to its end, so that its device and its file are removed.
+        command.Run(async (parse, output, _) =>
         {
-            DoctorReport report = HostChecks.Run(TimeProvider.System);
+            DoctorReport report = await HostChecks.RunAsync(TimeProvider.System).ConfigureAwait(false);
             using var daemon = new AdminClient(AdminSocket.UsualPath);
             if (await NodeCheck.CertificateAsync(daemon, TimeProvider.System).ConfigureAwait(false)
                 is { } certificate)

@@ -30,13 +30,14 @@ internal static class HostChecks
     /// <summary>Result: it does not work.</summary>
     public const string Failed = "failed";
 
-    /// <summary>Runs every check; changes nothing on the host.</summary>
+    /// <summary>Runs every check; leaves nothing on the host.</summary>
     /// <param name="time">Clock of the driver's time limits.</param>
-    public static DoctorReport Run(TimeProvider time)
+    public static async Task<DoctorReport> RunAsync(TimeProvider time)
     {
         var checks = new List<CheckReport> { Kernel(), User() };
         bool hasRing = CheckRing(checks);
-        UblkDataPath path = hasRing ? CheckUblk(checks, time) : UblkDataPath.None;
+        UblkDataPath path = hasRing
+            ? await CheckUblkAsync(checks, time).ConfigureAwait(false) : UblkDataPath.None;
         checks.Add(LockedMemory());
         checks.Add(IoFlusher());
         checks.Add(OomScore());
@@ -96,13 +97,14 @@ internal static class HostChecks
         }
     }
 
-    private static UblkDataPath CheckUblk(List<CheckReport> checks, TimeProvider time)
+    private static async Task<UblkDataPath> CheckUblkAsync(List<CheckReport> checks, TimeProvider time)
     {
+        string check = "ublk driver";
         try
         {
             using KernelUblkDriver driver = KernelUblkDriver.Open(time);
             UblkFeatures features = UblkSupport.Require(driver);
-            checks.Add(new("ublk driver", Ok, $"features 0x{(ulong)features:x}", null));
+            checks.Add(new(check, Ok, $"features 0x{(ulong)features:x}", null));
             Feature(checks, features, UblkFeatures.AutoBufferRegistration, "zero-copy reads",
                 "Linux 6.16 or later reads without a copy");
             Feature(checks, features, UblkFeatures.UserRecoveryReissue, "take-over after a crash",
@@ -113,11 +115,14 @@ internal static class HostChecks
                 "Linux 6.16 or later has it");
             Feature(checks, features, UblkFeatures.SafeStop, "stop that refuses while in use",
                 "before Linux 7.0 only mounts and exclusive opens are noticed");
-            return UblkSupport.DataPath(features);
+            check = "ublk device";
+            UblkDataPath path = await DeviceProbe.RunAsync(driver, time).ConfigureAwait(false);
+            checks.Add(new(check, Ok, "one was made and removed", null));
+            return path;
         }
         catch (UblkException exception)
         {
-            checks.Add(new("ublk driver", Failed, exception.Message, exception.Error switch
+            checks.Add(new(check, Failed, exception.Message, exception.Error switch
             {
                 UblkError.NoDriver => "modprobe ublk_drv; or use a kernel with CONFIG_BLK_DEV_UBLK",
                 UblkError.NoPermission => "run as root, outside of a user namespace",
@@ -167,11 +172,10 @@ internal static class HostChecks
     private static CheckReport OomScore()
     {
         string now = Read("/proc/self/oom_score_adj");
-        bool can = ProcessSetup.IsRoot;
-        return can
+        return ProcessSetup.TrySetOomScore(-1000)
             ? new("out-of-memory protection", Ok, $"can be set (now {now})", null)
             : new("out-of-memory protection", Warning, $"cannot be set (now {now})",
-                "OOMScoreAdjust=-1000 in the unit");
+                "CAP_SYS_RESOURCE is needed, or OOMScoreAdjust=-1000 in the unit");
     }
 
     private static string Read(string path)

@@ -22,7 +22,7 @@ internal static class LocalBackground
         Output output, RunDirectory run, IReadOnlyList<string> arguments, TimeProvider time)
     {
         run.Create();
-        string report = run.StartReportPath(Environment.ProcessId);
+        string report = run.StartReportPath();
         File.Delete(report);
         var start = new ProcessStartInfo(Environment.ProcessPath!)
         {

@@ -93,6 +93,9 @@ internal sealed record LocalDeviceState
 
     public required int Pid { get; init; }
 
+    /// <summary><see cref="ServerProcess.Own"/> of that process; older programs wrote none.</summary>
+    public string? Server { get; init; }
+
     public required LocalOptions Options { get; init; }
 }
 
@@ -162,10 +165,10 @@ internal sealed class RunDirectory
 
     /// <summary>A counter page for a device that has no number yet.</summary>
     public string PendingCounterPath() =>
-        Path.Combine(_path, $"pending-{Environment.ProcessId}.counters");
+        Path.Combine(_path, $"pending-{ServerProcess.Own}.counters");
 
     /// <summary>Where a background server tells its starter how it went.</summary>
-    public string StartReportPath(int pid) => Path.Combine(_path, $"start-{pid}.json");
+    public string StartReportPath() => Path.Combine(_path, $"start-{ServerProcess.Own}.json");
 
     public void Create() => Directory.CreateDirectory(_path,
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
@@ -243,7 +246,7 @@ internal sealed class RunDirectory
     /// <summary>Removes what this process has left; the number may be another device's by now.</summary>
     public void RemoveOwn(int deviceId)
     {
-        if (!File.Exists(StatePath(deviceId)) || Read(deviceId)?.Pid == Environment.ProcessId)
+        if (!File.Exists(StatePath(deviceId)) || Read(deviceId)?.Server == ServerProcess.Own)
         {
             Remove(deviceId);
         }

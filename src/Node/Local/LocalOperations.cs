@@ -69,7 +69,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
 
         UblkSupport.Stop(driver, deviceId, force);
         // A living server sees its last tag come back and removes the device itself.
-        bool hasServer = info.State == UblkDeviceState.Live && info.ServerPid > 0;
+        bool hasServer = info.State == UblkDeviceState.Live; // In another PID namespace it has no number.
         if (!hasServer || !await IsGoneAsync(deviceId).ConfigureAwait(false))
         {
             int result = UblkSupport.Delete(driver, deviceId);

@@ -164,6 +164,7 @@ internal sealed class LocalServer : IAsyncDisposable
         {
             DeviceId = id,
             Pid = Environment.ProcessId,
+            Server = ServerProcess.Own,
             Options = options with
             {
                 DeviceId = id,
@@ -191,7 +192,10 @@ internal sealed class LocalServer : IAsyncDisposable
     private UblkDeviceOptions ShapeOf(int deviceId, LocalOptions options)
     {
         UblkDeviceInfo info = UblkSupport.Inspect(_driver, deviceId);
-        if (info.State == UblkDeviceState.Live && ServerProcess.IsAlive(info.ServerPid))
+
+        // In a container that was started anew, this process may have the number of the dead one.
+        if (info.State == UblkDeviceState.Live && info.ServerPid != Environment.ProcessId &&
+            ServerProcess.IsAlive(info.ServerPid))
         {
             throw new UblkException(UblkError.Busy,
                 $"device {deviceId} is served by process {info.ServerPid}");

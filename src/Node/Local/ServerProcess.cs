@@ -1,8 +1,13 @@
+using System.Security.Cryptography;
+
 namespace Ublk.Node.Local;
 
-/// <summary>Looks at another process.</summary>
+/// <summary>Tells serving processes apart.</summary>
 internal static class ServerProcess
 {
+    /// <summary>Names this process in the run directory; its number may be another container's too.</summary>
+    public static string Own { get; } = RandomNumberGenerator.GetHexString(16);
+
     /// <summary>
     /// Whether a process runs; one that was killed and is still on its way out (zombie, dead) does not.
     /// Source: proc_pid_stat(5): the state is the first word behind the name in parentheses.

@@ -175,7 +175,8 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void OnLocalReadEnded(ulong read, int result, int lengthBytes, long now)
     {
         SetClock(now);
-        BlockStatus status = result == lengthBytes ? BlockStatus.Ok : BlockStatus.IoError;
+        BlockStatus status = result == lengthBytes ? BlockStatus.Ok
+            : result == -Uring.Native.Errno.EINVAL ? BlockStatus.NeedsMemory : BlockStatus.IoError;
         _volume!.OnReadEnded(read, _options.Local, status, now);
         Step();
     }

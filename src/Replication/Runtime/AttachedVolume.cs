@@ -203,7 +203,7 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
             LogicalBlockBytes = options.BlockBytes,
             PhysicalBlockBytes = physical,
             OptimalIoBytes = Math.Max(physical, PageBytes),
-            MemoryAlignBytes = options.BlockBytes,
+            MemoryAlignBytes = MessageLimits.SectorBytes,
             MaxRequests = options.MaxRequests,
             HasVolatileCache = true,
             CanForceUnitAccess = true,

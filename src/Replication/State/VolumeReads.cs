@@ -142,6 +142,12 @@ internal sealed class VolumeReads
             return;
         }
 
+        if (status == BlockStatus.NeedsMemory && !request.Request.Buffer.IsMemory)
+        {
+            _requests.Answer(slot, status);
+            return;
+        }
+
         if (status == BlockStatus.Ok)
         {
             request.ReadBytes += request.AskedBytes;

@@ -22,8 +22,9 @@ public enum BlockStatus : byte
     /// <summary>The target is gone.</summary>
     Gone,
     /// <summary>
-    /// Nothing was done: the bytes of this read have to come through memory of the process, and its buffer
-    /// is registered only. Who asked asks again with memory; never an outcome for the client.
+    /// The request's buffer is registered only, and its bytes have to pass through memory of the process:
+    /// they come from a peer, or the disk refuses pages that are aligned so (EINVAL). Who asked asks again
+    /// with memory; never an outcome for the client.
     /// </summary>
     NeedsMemory,
 }

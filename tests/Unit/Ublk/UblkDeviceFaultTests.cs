@@ -181,6 +181,16 @@ public sealed class UblkDeviceFaultTests
     }
 
     [Fact]
+    public async Task TheLimitOfDevicesIsNamed()
+    {
+        await using DeviceBench bench = await DeviceBench.StartAsync(KernelProfile.V6_12);
+        bench.Driver.Inject(FakeCommand.Add, -Errno.EACCES);
+        UblkException refused = await Assert.ThrowsAsync<UblkException>(() => bench.CreateAsync());
+        Assert.Contains("parameters/ublks_max", refused.Message, StringComparison.Ordinal);
+        await bench.AssertNothingLeaksAsync();
+    }
+
+    [Fact]
     public async Task AStopWithARequestThatNeverEndsTimesOut()
     {
         await using DeviceBench bench = await DeviceBench.StartAsync();

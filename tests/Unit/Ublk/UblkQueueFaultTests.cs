@@ -230,30 +230,6 @@ public sealed class UblkQueueFaultTests
     }
 
     [Fact]
-    public void APlaceOfAGivenUpRequestIsNotReused()
-    {
-        using var bench = new QueueBench(
-            new BenchOptions { Depth = 1, Timeout = s_limit, TableSlots = 2 });
-        bench.Target.IsManual = true;
-        bench.Submit(Read);
-        bench.Pump();
-        int place = bench.Target.Last.Buffer.TableIndex;
-        bench.Time.Advance(s_limit);
-        bench.Queue.GiveUpOverdue();
-        for (int i = 0; i < 3; i++)
-        {
-            FakeBlockRequest next = bench.Submit(Read);
-            bench.Pump();
-            Assert.NotEqual(place, bench.Target.Last.Buffer.TableIndex);
-            bench.Target.Complete(1);
-            bench.Pump();
-            Assert.Equal(0, next.Result);
-        }
-
-        bench.AssertEndsClean();
-    }
-
-    [Fact]
     public void ARequestCanBeGivenUpWhileItWaitsForMemory()
     {
         using var bench = new QueueBench(new BenchOptions
@@ -283,7 +259,7 @@ public sealed class UblkQueueFaultTests
     }
 
     [Fact]
-    public void FixedOperationsHoldTheClientUntilTheyEnd()
+    public void AReadEndsInTimeAlthoughTheDiskHasIt()
     {
         using var bench = new QueueBench(new BenchOptions { Timeout = s_limit });
         bench.Target.IsManual = true;
@@ -292,7 +268,7 @@ public sealed class UblkQueueFaultTests
         bench.Time.Advance(s_limit);
         bench.Queue.GiveUpOverdue();
         bench.Pump();
-        Assert.False(read.IsDone);
+        Assert.True(read.IsDone);
         bench.Target.Complete();
         Assert.Equal(ETIMEDOUT, read.Result);
         bench.AssertEndsClean();

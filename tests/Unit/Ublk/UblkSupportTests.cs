@@ -24,9 +24,9 @@ public sealed class UblkSupportTests
     {
         UblkFeatures wanted =
             UblkSupport.WantedFlags(KernelProfile.V7_3.Features, new UblkDeviceOptions());
-        Assert.Equal(0x41C99UL, (ulong)wanted);
+        Assert.Equal(0x1C99UL, (ulong)wanted);
         Assert.Equal(0, KernelProfile.V7_3.Negotiate(wanted, out UblkFeatures granted));
-        Assert.Equal(0x67CDBUL, (ulong)granted);
+        Assert.Equal(0x27CDBUL, (ulong)granted);
     }
 
     [Fact]

@@ -14,8 +14,6 @@ public sealed class UblkWithheldPlaceTests
 {
     private const int Refusals = 2;
 
-    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(10);
-
     [Fact]
     public void ThePlaceIsOutOfUseUntilTheDeviceIsClosed()
     {
@@ -48,45 +46,6 @@ public sealed class UblkWithheldPlaceTests
         Assert.Equal(0, bench.Run(Read).Result);
         Assert.Equal(0, bench.Count(UblkCounter.WithheldPlaces));
         bench.AssertEndsClean();
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void ThePlaceOfAGivenUpRequestIsToo(bool isClosedFirst)
-    {
-        using var bench = new QueueBench(
-            new BenchOptions { Depth = 1, Timeout = s_limit, TableSlots = 2 });
-        bench.Target.IsManual = true;
-        bench.Submit(Read);
-        bench.Pump();
-        int place = bench.Target.Last.Buffer.TableIndex;
-        bench.Time.Advance(s_limit);
-        bench.Driver.Inject(FakeCommand.Commit, -Errno.EINVAL, count: Refusals);
-        Assert.Equal(1, bench.Queue.GiveUpOverdue());
-        bench.Pump();
-        Assert.StartsWith("fault: commit of tag", bench.Events[0], StringComparison.Ordinal);
-        // The place that the tag had asked for instead was never occupied.
-        Assert.Equal(1, bench.Loop.Buffers.FreeCount);
-        if (isClosedFirst)
-        {
-            bench.Close();
-            Assert.Equal(1, bench.Loop.Buffers.FreeCount);
-            bench.Target.Complete();
-        }
-        else
-        {
-            bench.Target.Complete();
-            Assert.Equal(1, bench.Count(UblkCounter.WithheldPlaces));
-            Assert.Equal(1, bench.Loop.Buffers.FreeCount);
-            Assert.True(bench.Loop.Buffers.TryRent(out ushort other));
-            Assert.NotEqual(place, other);
-            bench.Loop.Buffers.Return(other);
-            bench.Close();
-        }
-
-        Assert.Equal(0, bench.Count(UblkCounter.WithheldPlaces));
-        Assert.Equal(2, bench.Loop.Buffers.FreeCount);
     }
 
     [Theory]

@@ -1,0 +1,45 @@
+using Ublk.Frontend.Targets;
+using Ublk.Frontend.Ublk;
+using Ublk.Uring;
+
+namespace Ublk.Node.Doctor;
+
+/// <summary>
+/// Makes an empty device and removes it. The driver tells its features to anybody; whether this process may
+/// have a device depends on capabilities, namespaces and what /dev shows.
+/// </summary>
+internal static class DeviceProbe
+{
+    private static readonly UblkDeviceOptions s_shape = new() { QueueDepth = 1 };
+
+    /// <summary>Tries it.</summary>
+    /// <param name="driver">The driver.</param>
+    /// <param name="time">Clock.</param>
+    /// <returns>How the device would have moved payload.</returns>
+    /// <exception cref="UblkException">Why there can be no device.</exception>
+    public static async Task<UblkDataPath> RunAsync(IUblkDriver driver, TimeProvider time)
+    {
+        LoopThread thread = await LoopThread.StartAsync(
+            new LoopOptions(), time, fault => Environment.FailFast(null, fault)).ConfigureAwait(false);
+        using var pool = new PayloadPool(PayloadPool.MaxBlockBytes, table: null);
+        using var counters = new UblkCounters();
+        NullTarget? target = null;
+        try
+        {
+            // Of no size, or the kernel and udev would be reading it when it goes, and log errors.
+            target = await thread.Loop.InvokeAsync(
+                () => new NullTarget(thread.Loop, sizeBytes: 0, s_shape.RequiredTargetRequests))
+                .ConfigureAwait(false);
+            UblkDevice device = await UblkDevice.CreateAsync(
+                driver, thread.Loop, target, pool, s_shape, counters, time).ConfigureAwait(false);
+            await device.StopAsync(force: true).ConfigureAwait(false);
+            return device.UsesAutoBuffers && thread.Loop.Buffers.Capacity > 0
+                ? UblkDataPath.AutoBuffers : UblkDataPath.UserCopy;
+        }
+        finally
+        {
+            await thread.Loop.InvokeAsync(() => target?.Dispose()).ConfigureAwait(false);
+            await thread.StopAsync().ConfigureAwait(false);
+        }
+    }
+}
