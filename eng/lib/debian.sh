@@ -8,6 +8,7 @@
 # instead of the machine's entry; its suite is changed in the same way).
 
 debian_suites=(trixie-backports trixie)
+debian_architecture=amd64
 
 qublk_cache=${QUBLK_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/qublk}
 mkdir -p "$qublk_cache"
@@ -23,7 +24,7 @@ debian_entry() {
     local file=$1
     shift
     if [[ $file == *.sources ]]; then
-        awk -v RS= -v suites="$*" '
+        awk -v RS= -v suites="$*" -v architecture="$debian_architecture" '
             {
                 count = split($0, line, "\n")
                 entry = types = uris = parts = ""
@@ -43,11 +44,11 @@ debian_entry() {
                 if (off || types !~ /(^| )deb( |$)/ || parts !~ /(^| )main( |$)/) next
                 if (uris !~ /debian/ || uris ~ /debian-security|security\.debian/) next
                 printf "Types: deb\nSuites: %s\nComponents: main\nTargets: Packages\n", suites
-                printf "Architectures: amd64\n%s", entry
+                printf "Architectures: %s\n%s", architecture, entry
                 exit
             }' "$file"
     else
-        awk -v suites="$*" '
+        awk -v suites="$*" -v architecture="$debian_architecture" '
             $1 == "deb" && / main( |$)/ && /debian/ && !/debian-security|security\.debian/ {
                 options = ""
                 if (match($0, /\[[^]]*\]/)) {
@@ -57,8 +58,8 @@ debian_entry() {
                 }
                 count = split(suites, suite, " ")
                 for (i = 1; i <= count; i++)
-                    printf "deb [ arch=amd64 target=Packages %s ] %s %s main\n",
-                        options, $2, suite[i]
+                    printf "deb [ arch=%s target=Packages %s ] %s %s main\n",
+                        architecture, options, $2, suite[i]
                 exit
             }' "$file"
     fi
@@ -92,8 +93,8 @@ debian_apt() {
     "$tool" -q -o Dir::State::Lists="$home/lists" -o Dir::State::status=/dev/null \
         -o Dir::Cache="$home" -o Dir::Etc::sourcelist=/dev/null \
         -o Dir::Etc::sourceparts="$home/sources" -o Dir::Etc::preferences=/dev/null \
-        -o Dir::Etc::preferencesparts=/dev/null -o APT::Architecture=amd64 \
-        -o APT::Architectures::=amd64 -o APT::Sandbox::User= -o Acquire::Languages=none \
+        -o Dir::Etc::preferencesparts=/dev/null -o APT::Architecture="$debian_architecture" \
+        -o APT::Architectures::="$debian_architecture" -o APT::Sandbox::User= -o Acquire::Languages=none \
         -o APT::Update::Error-Mode=any "$@"
 }
 
