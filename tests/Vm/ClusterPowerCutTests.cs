@@ -9,6 +9,7 @@ namespace Ublk.Tests.Vm;
 /// Three machines with a volume of three replicas lose their power while one of them writes to it: one that
 /// does not have the volume, the one that has it, and all at once.
 /// </summary>
+[Trait("Kind", "Long")]
 public sealed class ClusterPowerCutTests : IDisposable
 {
     private const string Volume = "tank";

@@ -10,6 +10,7 @@ namespace Ublk.Tests.Vm;
 /// A machine whose disk is a raw image that 'qublk local export' serves to its QEMU on the host, and goes on
 /// serving after it was killed, and stopped, under load.
 /// </summary>
+[Trait("Kind", "Long")]
 public sealed class NbdDiskTests : IDisposable
 {
     private const long ImageBytes = 256 << 20;

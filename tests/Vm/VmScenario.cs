@@ -21,6 +21,9 @@ internal sealed record VmScenario
 
     public required IReadOnlyList<string> Kernels { get; init; }
 
+    /// <summary>Kernels for which eng/test has no time without --long.</summary>
+    public required IReadOnlyList<string> LongKernels { get; init; }
+
     /// <summary>Reads the header of a script.</summary>
     /// <param name="path">The script.</param>
     /// <param name="isFull">Whether the full counts and kernels are wanted.</param>
@@ -49,6 +52,7 @@ internal sealed record VmScenario
             Memory = Value("memory", "2G"),
             TimeoutSeconds = int.Parse(timeout, CultureInfo.InvariantCulture),
             Kernels = [.. kernels],
+            LongKernels = Words("long-kernels"),
         };
     }
 

@@ -14,12 +14,12 @@ public sealed class VmScenarioTests
 
     private static readonly string s_seed = Environment.GetEnvironmentVariable("QUBLK_SEED") ?? "1";
 
-    public static TheoryData<string, string> Scenarios()
+    public static TheoryData<string, string> Scenarios(bool isLong)
     {
         var data = new TheoryData<string, string>();
         foreach (VmScenario scenario in All(Thoroughness.IsFull))
         {
-            foreach (string kernel in scenario.Kernels)
+            foreach (string kernel in isLong ? scenario.LongKernels : scenario.Kernels)
             {
                 data.Add(scenario.Name, kernel);
             }
@@ -29,7 +29,12 @@ public sealed class VmScenarioTests
     }
 
     [Theory]
-    [MemberData(nameof(Scenarios))]
+    [Trait("Kind", "Long")]
+    [MemberData(nameof(Scenarios), true)]
+    public Task LongScenarioHolds(string name, string kernel) => ScenarioHolds(name, kernel);
+
+    [Theory]
+    [MemberData(nameof(Scenarios), false)]
     public async Task ScenarioHolds(string name, string kernel)
     {
         VmScenario scenario = All(Thoroughness.IsFull).Single(s => s.Name == name);
@@ -51,7 +56,7 @@ public sealed class VmScenarioTests
         foreach (VmScenario scenario in All(isFull: true))
         {
             Assert.NotEmpty(scenario.Title);
-            Assert.NotEmpty(scenario.Kernels);
+            Assert.NotEmpty(scenario.Kernels.Concat(scenario.LongKernels));
         }
     }
 

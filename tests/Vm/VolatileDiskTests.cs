@@ -5,6 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Vm;
 
 /// <summary>The disks of machines whose power is cut lose what they should, and nothing else.</summary>
+[Trait("Kind", "Long")]
 public sealed class VolatileDiskTests : IDisposable
 {
     private const int BlockBytes = 4096;

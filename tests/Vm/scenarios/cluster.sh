@@ -4,7 +4,7 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400
-# kernels: newest
+# long-kernels: newest
 # full-kernels: 6.18 6.12
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh

@@ -2,7 +2,7 @@
 # title: ext4, xfs and btrfs on a device: copy a tree, fsck clean, same content from the raw image
 # disk: 3G
 # timeout: 400
-# kernels: newest
+# long-kernels: newest
 # full-kernels: 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 

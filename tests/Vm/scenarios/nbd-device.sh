@@ -2,7 +2,7 @@
 # title: an image and a mirror, each served as a device and over NBD at once: the same bytes on every way
 # disk: 2G
 # timeout: 600
-# kernels: newest
+# long-kernels: newest
 . "$(dirname "$0")/lib.sh"
 
 make_store

@@ -4,7 +4,7 @@
 # timeout: 900
 # full-timeout: 3600
 # modules: nbd
-# kernels: newest
+# long-kernels: newest
 # full-kernels: 6.12
 . "$(dirname "$0")/lib.sh"
 

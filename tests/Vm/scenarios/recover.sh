@@ -3,7 +3,7 @@
 # disk: 2G
 # timeout: 400
 # full-timeout: 900
-# kernels: newest
+# long-kernels: newest
 # full-kernels: 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
