@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -77,7 +78,7 @@ public sealed class FullDiskTests
                 await ReadAsync(client, 1);
             }
 
-            _ = await UntilToldAsync(alpha, "waits", "replica-no-space");
+            await alpha.TellsAsync("waits", "replica-no-space");
             Assert.False(waiting.IsCompleted, "a write ended without room");
 
             cluster.Disks.ToList().ForEach(disk => disk.MakeRoom());

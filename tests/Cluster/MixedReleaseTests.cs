@@ -1,4 +1,5 @@
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -47,6 +48,7 @@ public sealed class MixedReleaseTests
             }
 
             await load.FinishAsync();
+            await cluster.Beta.TellsAsync("db", "node-versions-differ");
             (await cluster.Beta.AskAsync("cluster", "set", "--overcommit", "2")).Refused(
                 Busy, "nothing was changed", "runs an older program", "update it first");
             (await cluster.Beta.AskAsync(

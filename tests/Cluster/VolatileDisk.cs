@@ -57,18 +57,23 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         _ = await RunAsync("mount", "-t", "ext4", _device, mount);
     }
 
+    /// <summary>The disk answers with errors from now on, and stays mounted.</summary>
+    public void Fail()
+    {
+        if (_cache != 0)
+        {
+            Signals.Send(_cache, Signals.Kill);
+            _cache = 0;
+        }
+    }
+
     /// <summary>
     /// The disk forgets what it was not told to flush. Whoever has files open there has to have ended.
     /// </summary>
     public async Task CutPowerAsync()
     {
         // Both at once: either one alone would still write something.
-        if (_cache != 0)
-        {
-            Signals.Send(_cache, Signals.Kill);
-            _cache = 0;
-        }
-
+        Fail();
         if (_server is { } server)
         {
             _server = null;

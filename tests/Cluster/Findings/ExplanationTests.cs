@@ -1,7 +1,7 @@
 using System.Text.Json;
 using Xunit;
 
-namespace Ublk.Tests.Cluster;
+namespace Ublk.Tests.Cluster.Findings;
 
 /// <summary>What an operator is told of a volume is so.</summary>
 public sealed class ExplanationTests
@@ -17,11 +17,11 @@ public sealed class ExplanationTests
                 "volume", "create", "db", "--size", "64M", "--node", "beta", "--node", "delta");
             await delta.KillAsync();
             Task<Outcome> attach = cluster.Alpha.AskAsync("volume", "attach", "db", "--nbd");
-            IReadOnlyList<string> codes = await UntilToldAsync(cluster.Beta, "claiming-without-quorum");
+            string[] codes = await cluster.Beta.TellsAsync("db", "claiming-without-quorum");
             Assert.DoesNotContain("attached-not-running", codes, StringComparer.Ordinal);
             await delta.StartAsync();
             (await attach).Done();
-            await UntilToldAsync(cluster.Beta, "healthy");
+            await cluster.Beta.TellsAsync("db", "healthy");
         });
     }
 
@@ -68,16 +68,16 @@ public sealed class ExplanationTests
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
             cluster.Beta.Freeze();
             cluster.Gamma.Freeze();
-            await UntilToldAsync(cluster.Alpha, "lease-lost");
+            await cluster.Alpha.TellsAsync("db", "lease-lost");
             cluster.Beta.Thaw();
             cluster.Gamma.Thaw();
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
 
             cluster.Alpha.Freeze();
-            await UntilToldAsync(cluster.Beta, "failed-over");
-            await UntilToldAsync(cluster.Beta, "control-acts", "pair");
+            await cluster.Beta.TellsAsync("db", "failed-over");
+            await cluster.Beta.TellsAsync("pair", "control-acts");
             cluster.Alpha.Thaw();
-            await UntilToldAsync(cluster.Alpha, "attached-elsewhere-now");
+            await cluster.Alpha.TellsAsync("db", "attached-elsewhere-now");
         });
     }
 
@@ -108,29 +108,29 @@ public sealed class ExplanationTests
                     image => image.StartsWith(cluster.Alpha.Data, StringComparison.Ordinal)) ?? images[0]);
             }
 
-            foreach ((string volume, string code) in ((string, string)[])
-                [("db", "scrub-repaired"), ("pair", "scrub-not-repaired"), ("one", "scrub-incomplete")])
+            foreach (string volume in (string[])["db", "pair", "one"])
             {
                 await cluster.Alpha.AskAsync("volume", "scrub", volume);
-                await UntilToldAsync(cluster.Beta, code, volume);
             }
 
-            await UntilToldAsync(cluster.Beta, "checksums-off", "pair");
+            await cluster.Beta.TellsAsync("db", "scrub-repaired");
+            await cluster.Beta.TellsAsync("pair", "scrub-not-repaired", "checksums-off");
+            await cluster.Beta.TellsAsync("one", "scrub-incomplete");
             using (NbdClient client = await NbdClient.ConnectAsync(
                 cluster.Alpha.SocketOf("sums"), "sums", default))
             {
                 Assert.Equal(0u, await client.ReadAsync(0, new byte[4096]));
             }
 
-            await UntilToldAsync(cluster.Beta, "replica-damaged", "sums");
+            await cluster.Beta.TellsAsync("sums", "replica-damaged");
             string[] nodes = [.. cluster.Nodes.SelectMany(node => new[] { "--node", node.Name })];
             await cluster.Alpha.DoAsync("cluster", "set", "--overcommit", "20");
             await cluster.Alpha.DoAsync(["volume", "create", "thin", "--size", "1G", .. nodes]);
-            await UntilToldAsync(cluster.Beta, "node-disk-short", "thin");
+            await cluster.Beta.TellsAsync("thin", "node-disk-short");
             await File.WriteAllTextAsync(Path.Combine(cluster.Gamma.Data, "replicas", "old.img"), "");
-            await UntilToldAsync(cluster.Beta, "node-orphan-files");
+            await cluster.Beta.TellsAsync("db", "node-orphan-files");
             cluster.Disks[2].Fill();
-            await UntilToldAsync(cluster.Beta, "node-disk-nearly-full");
+            await cluster.Beta.TellsAsync("db", "node-disk-nearly-full");
         });
     }
 
@@ -138,19 +138,4 @@ public sealed class ExplanationTests
     private static async Task RotAsync(string image) => _ = (await Qublk.ProgramAsync(
         new Dictionary<string, string>(StringComparer.Ordinal),
         "dd", "if=/dev/urandom", $"of={image}", "bs=4096", "count=1", "conv=notrunc")).Done();
-
-    private static async Task<IReadOnlyList<string>> UntilToldAsync(
-        TestNode node, string code, string volume = "db")
-    {
-        string[] codes = [];
-        await Wait.UntilAsync(
-            async () =>
-            {
-                IReadOnlyList<JsonElement> findings = await node.ExplainAsync(volume);
-                codes = [.. findings.Select(finding => finding.GetProperty("code").GetString()!)];
-                return codes.Contains(code, StringComparer.Ordinal);
-            },
-            () => $"{node.Name} tells {string.Join(", ", codes)} of volume {volume}, and not {code}");
-        return codes;
-    }
 }

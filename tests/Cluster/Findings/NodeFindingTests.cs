@@ -1,0 +1,119 @@
+using System.Text.RegularExpressions;
+using Ublk.Testing;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Findings;
+
+/// <summary>Findings that come of what operators choose, and of nodes that die.</summary>
+public sealed class NodeFindingTests
+{
+    private static readonly string[] s_pair = ["--node", "alpha", "--node", "gamma"];
+
+    [Fact]
+    public void EveryFindingIsAwaitedOfARealCluster()
+    {
+        string codes = File.ReadAllText(Path.Combine(Checkout.Root, "src/Node/Explain/FindingCode.cs"));
+        string waits = string.Concat(Directory
+            .EnumerateFiles(Path.Combine(Checkout.Root, "tests/Cluster"), "*.cs", SearchOption.AllDirectories)
+            .SelectMany(path => Regex.Matches(File.ReadAllText(path), @"\.TellsAsync\([^)]*")));
+        MatchCollection all = Regex.Matches(codes, "\"[a-z-]+\"");
+        Assert.NotEmpty(all);
+        Assert.DoesNotContain(all, code => !waits.Contains(code.Value, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task WhatOperatorsChoose()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.CreateAsync("one", "--replicas", "1");
+            await alpha.TellsAsync("one", "detached", "single-replica", "single-acknowledgement-volatile");
+            await alpha.CreateAsync("any", "--replicas", "2", "--quorum", "1");
+            await alpha.TellsAsync("any", "single-acknowledgement");
+            await alpha.ServeAsync("all", "--quorum", "3");
+            await alpha.TellsAsync("all", "healthy", "tolerates-no-loss");
+            await alpha.TellsAsync("new", "creating").WhileRepeatingAsync(async () =>
+            {
+                await alpha.CreateAsync("new");
+                await alpha.DoAsync("volume", "delete", "new", "--yes");
+            });
+
+            // The cluster attaches a volume for the time of a change.
+            int size = 64;
+            await alpha.TellsAsync("any", "no-frontend", "configuration-not-in-force").WhileRepeatingAsync(
+                () => alpha.DoAsync("volume", "resize", "any", $"{++size}M"));
+
+            await alpha.DoAsync("node", "set", "alpha", "--domain", "rack");
+            await alpha.DoAsync("node", "set", "beta", "--domain", "rack");
+            await alpha.DoAsync("node", "cordon", "alpha");
+            await alpha.TellsAsync(
+                "all", "shared-failure-domain", "replica-node-cordoned", "attached-on-leaving-node");
+            await alpha.AskAsync("node", "drain", "gamma"); // Its replica has nowhere to go.
+            await alpha.TellsAsync("all", "replica-node-draining");
+        });
+    }
+
+    [Fact]
+    public async Task ANodeWithReplicasDies()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.ServeAsync("db");
+            await alpha.ServeAsync("waits", s_pair);
+            await alpha.ServeAsync("fails", [.. s_pair, "--on-quorum-loss", "error"]);
+            await alpha.CreateAsync("idle");
+            await alpha.CreateAsync("pair", s_pair);
+
+            await cluster.Gamma.KillAsync();
+            await alpha.TellsAsync(
+                "db", "replica-node-silent", "quorum-just-met", "metadata-one-loss-from-stopping");
+            await alpha.TellsAsync("waits", "quorum-lost-suspended");
+            await alpha.TellsAsync("fails", "quorum-lost-failing");
+            await alpha.TellsAsync("idle", "detached-degraded");
+            await alpha.TellsAsync("pair", "detached-too-few-replicas");
+
+            _ = alpha.AskAsync("volume", "set", "fails", "--quorum", "1"); // Waits for the dead node.
+            await alpha.TellsAsync("fails", "change-stuck");
+            await alpha.AskAsync("volume", "delete", "idle", "--yes");
+            await alpha.TellsAsync("idle", "deleting");
+        });
+    }
+
+    [Fact]
+    public async Task AHostDies()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await cluster.Gamma.ServeAsync("db");
+            await cluster.Gamma.ServeAsync("pair", s_pair);
+            await cluster.Gamma.KillAsync();
+            await alpha.TellsAsync("db", "takeover-possible", "failover-manual");
+            await alpha.TellsAsync("pair", "takeover-impossible");
+            await alpha.DoAsync("node", "cordon", "alpha");
+            await alpha.DoAsync("node", "cordon", "beta");
+            await alpha.TellsAsync("db", "attached-node-silent");
+        });
+    }
+
+    [Fact]
+    public async Task NobodyRenewsACertificate()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            4, set: node => node.Settings["certificates"] = "1m");
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode delta = cluster.Nodes[3];
+            await delta.ServeAsync("db");
+            await delta.TellsAsync("db", "node-certificate-expires");
+            await Task.WhenAll(cluster.Nodes.Take(3).Select(node => node.KillAsync()));
+            await delta.TellsAsync(
+                "db", "metadata-no-leader", "node-certificate-not-renewed", "node-certificate-expired");
+        });
+    }
+}
