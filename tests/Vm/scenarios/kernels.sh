@@ -95,7 +95,7 @@ doctor() {
     says 'warning  write-back mark'
     # A container that was given the control device only.
     # shellcheck disable=SC2016 # for the inner shell
-    expect_code 3 unshare --mount sh -c 'mkdir /tmp/dev && cp -a /dev/ublk-control /dev/null /dev/urandom /tmp/dev &&
+    expect_code 3 unshare --mount sh -c 'mkdir /tmp/dev && cp -a /dev/ublk-control /dev/null /dev/zero /dev/urandom /tmp/dev &&
         mount --bind /tmp/dev /dev && exec "$0" doctor' "$qublk"
     says "the host's /dev"
     no_io_errors
