@@ -243,17 +243,9 @@ public sealed partial class BlockImage : IDisposable
         return file ?? throw Failure(path, result, "open");
     }
 
-    private static unsafe FileStatus StatusOf(string path)
+    private static FileStatus StatusOf(string path)
     {
-        FileStatus status = default;
-        byte[] name = System.Text.Encoding.UTF8.GetBytes(path + '\0');
-        int result;
-        fixed (byte* pointer = name)
-        {
-            result = Libc.Result(Libc.Statx(Libc.CurrentDirectory, pointer, 0,
-                FileStatus.MaskBasic | FileStatus.MaskDirectAlign, &status));
-        }
-
+        int result = PathStatus.Read(path, out FileStatus status);
         return result < 0 ? throw Failure(path, result, "open") : status;
     }
 
@@ -265,7 +257,8 @@ public sealed partial class BlockImage : IDisposable
             Errno.ENOENT => new(BlockImageError.Missing,
                 $"{path} does not exist; create it first, for example: truncate -s 10G {path}"),
             Errno.EACCES or Errno.EPERM => new(BlockImageError.NoPermission, cause),
-            Errno.EROFS => new(BlockImageError.NoPermission, $"{cause}; use --read-only"),
+            Errno.EROFS =>
+                new(BlockImageError.NoPermission, $"{cause}; use --read-only") { IsReadOnly = true },
             Errno.EBUSY => new(BlockImageError.Busy, $"{path} is in use (mounted or held exclusively)"),
             Errno.ENOSPC or Errno.EDQUOT => new(BlockImageError.NoSpace, cause),
             _ => new(BlockImageError.Failed, cause),
@@ -378,4 +371,7 @@ public sealed class BlockImageException(BlockImageError error, string message) :
 {
     /// <summary>Kind.</summary>
     public BlockImageError Error { get; } = error;
+
+    /// <summary>Whether its filesystem takes no writes, as after errors of the disk.</summary>
+    public bool IsReadOnly { get; init; }
 }

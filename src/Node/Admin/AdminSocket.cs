@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Ublk.Node.Cli;
 using Ublk.Node.Local;
+using Ublk.Uring;
 
 namespace Ublk.Node.Admin;
 
@@ -36,7 +37,7 @@ internal static class AdminSocket
             return;
         }
 
-        if (!IsSocket(path))
+        if (!PathStatus.IsSocket(path))
         {
             throw new CommandException(ExitCode.Busy,
                 $"{path} is no socket; remove it, or choose another QUBLK_RUN_DIR");
@@ -78,24 +79,6 @@ internal static class AdminSocket
         {
             socket.Dispose();
             throw;
-        }
-    }
-
-    // A socket cannot be opened as a file (ENXIO), whoever asks.
-    private static bool IsSocket(string path)
-    {
-        try
-        {
-            using FileStream file = File.OpenRead(path);
-            return false;
-        }
-        catch (UnauthorizedAccessException)
-        {
-            return false;
-        }
-        catch (IOException)
-        {
-            return true;
         }
     }
 

@@ -59,6 +59,11 @@ internal sealed class DeviceOptions
         AutoBuffers = parse.GetValue(AutoBuffers) == "on",
         RequestTimeoutSeconds = parse.GetValue(Timeout),
         Processor = parse.GetValue(Processor),
-        Link = parse.GetValue(Link) is { Length: > 0 } link ? Path.GetFullPath(link) : null,
+        Link = parse.GetValue(Link) is { Length: > 0 } link ? LinkPath(link) : null,
     };
+
+    private static string LinkPath(string text) => !Path.Exists(text) || new FileInfo(text).LinkTarget is { }
+        ? Path.GetFullPath(text)
+        : throw new CommandException(
+            ExitCode.Busy, $"{text} exists and is no symbolic link; give --link another path");
 }

@@ -56,7 +56,8 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
     /// <exception cref="SocketException">The host is not known.</exception>
     public EndPoint Resolve() => SocketPath is { } path
         ? new UnixDomainSocketEndPoint(path)
-        : new IPEndPoint(Dns.GetHostAddresses(Host)[0], Port);
+        : new IPEndPoint(
+            IPAddress.TryParse(Host, out var number) ? number : Dns.GetHostAddresses(Host)[0], Port);
 
     /// <summary>The same, with the port where the system chose it.</summary>
     /// <param name="bound">What was bound.</param>

@@ -145,6 +145,12 @@ internal sealed class NbdService
             throw new CommandException(ExitCode.NotFound, $"there is no directory {directory}");
         }
 
+        if (Path.Exists(address.SocketPath) && !PathStatus.IsSocket(address.SocketPath))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"{address} exists and is no socket; give --nbd another path, or HOST:PORT");
+        }
+
         try
         {
             EndPoint endPoint = address.Resolve();

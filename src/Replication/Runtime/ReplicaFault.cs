@@ -34,6 +34,7 @@ internal static class ReplicaFaults
         BlockImageException { Error: BlockImageError.Missing } => ReplicaFault.FileMissing,
         BlockImageException { Error: BlockImageError.NoSpace } => ReplicaFault.NoSpace,
         BlockImageException { Error: BlockImageError.Failed } => ReplicaFault.DiskFailed,
+        BlockImageException { IsReadOnly: true } => ReplicaFault.DiskFailed,
         BlockImageException or UnauthorizedAccessException => ReplicaFault.None,
         _ => ReplicaFault.DiskFailed,
     };

@@ -178,6 +178,7 @@ internal struct FileStatus
     public const ushort TypeMask = 0xF000;
     public const ushort TypeBlockDevice = 0x6000;
     public const ushort TypeRegular = 0x8000;
+    public const ushort TypeSocket = 0xC000;
 
     [FieldOffset(0)] public uint Mask;
     [FieldOffset(28)] public ushort Mode;

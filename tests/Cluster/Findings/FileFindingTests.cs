@@ -75,6 +75,12 @@ public sealed class FileFindingTests
             cluster.VolatileDisks[2].Fail();
             await cluster.Alpha.TellsAsync("db", "replica-disk-failed");
             await load.FinishAsync();
+
+            // It stays so when the replica is opened anew, on a filesystem that has become read-only.
+            await TestCluster.UntilVolumeAsync(
+                cluster.Alpha, "db", view => view.ToString().Contains("cannot ", StringComparison.Ordinal),
+                "has tried to open the replica");
+            await cluster.Alpha.TellsAsync("db", "replica-disk-failed");
         });
     }
 }

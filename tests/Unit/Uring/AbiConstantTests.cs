@@ -134,6 +134,7 @@ public sealed partial class AbiConstantTests
           EmptyPath AT_EMPTY_PATH
           TypeMask S_IFMT
           TypeRegular S_IFREG
+          TypeSocket S_IFSOCK
           TypeBlockDevice S_IFBLK
         UblkFeatures
           SupportZeroCopy UBLK_F_SUPPORT_ZERO_COPY

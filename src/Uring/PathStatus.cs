@@ -1,0 +1,27 @@
+using Ublk.Uring.Native;
+
+namespace Ublk.Uring;
+
+/// <summary>What a path names, found out without opening it.</summary>
+public static class PathStatus
+{
+    /// <summary>
+    /// Whether it is a unix socket. To connect does not tell: any file refuses that as a dead socket does.
+    /// </summary>
+    /// <param name="path">The path.</param>
+    public static bool IsSocket(string path) =>
+        Read(path, out FileStatus status) >= 0 &&
+        (status.Mode & FileStatus.TypeMask) == FileStatus.TypeSocket;
+
+    /// <summary>statx(2); 0 or −errno.</summary>
+    internal static unsafe int Read(string path, out FileStatus status)
+    {
+        status = default;
+        fixed (FileStatus* answer = &status)
+        fixed (byte* name = System.Text.Encoding.UTF8.GetBytes(path + '\0'))
+        {
+            return Libc.Result(Libc.Statx(
+                Libc.CurrentDirectory, name, 0, FileStatus.MaskBasic | FileStatus.MaskDirectAlign, answer));
+        }
+    }
+}
