@@ -277,6 +277,8 @@ internal enum Mistake
     /// All of a region is pushed although its source has not applied what its target has. Breaks section 7.
     /// </summary>
     PushedOverOpen,
+    /// <summary>A replica that joins stays sound, and forgets what it applied out of order.</summary>
+    JoinForgetsOutOfOrder,
     /// <summary>A flush is answered beyond what the region of a failed write claims.</summary>
     FlushedBeyondBrokenClaim,
     /// <summary>A piece is written while an earlier operation on its range still is.</summary>

@@ -34,7 +34,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.UnsettledShown, Mistake.LedNotTouched, Mistake.LeaderNotStamped, Mistake.GrantsOfOthersVoid,
         Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
         Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
-        Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim,
+        Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim, Mistake.JoinForgetsOutOfOrder,
     ];
 
     private readonly WorldPools _pools = new();

@@ -265,7 +265,18 @@ internal sealed partial class Admissions : IReplicaAnswers
     }
 
     /// <summary>Whether only another epoch can find out who has what.</summary>
-    public bool IsAtImpasse => _volume is { Replicas: var replicas } && _impasse.IsThere(replicas, Now);
+    public bool IsAtImpasse => _volume is not null && _impasse.IsThere(_volume.Replicas, Waiting(), Now);
+
+    private ReplicaMask Waiting()
+    {
+        ReplicaMask waiting = default;
+        for (int place = 0; place < _joins.Length; place++)
+        {
+            waiting = waiting.Set(place, _joins[place] is { Stage: JoinStage.Waiting });
+        }
+
+        return waiting;
+    }
 
     /// <summary>A replica is gone.</summary>
     /// <param name="place">Its place.</param>
@@ -362,6 +373,11 @@ internal sealed partial class Admissions : IReplicaAnswers
     private void Start(int place, Join join)
     {
         VolumeMachine volume = _volume!;
+        if (join.Standing is not null && volume.Replicas.Committed > join.Common)
+        {
+            volume.TellCommitted(place, Now); // Or it may take itself for voided (rule 1).
+        }
+
         StreamMessages.SendMissing(_effects, place, _options.Epoch, join.Missing!);
         join.Stage = JoinStage.Starting;
         ulong position = volume.PositionFor(join.Common);

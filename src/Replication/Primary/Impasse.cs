@@ -25,11 +25,12 @@ internal sealed class Impasse(ReplicaMask givenUp)
 
     /// <summary>Whether the epoch has to end.</summary>
     /// <param name="replicas">What is known of the replicas.</param>
+    /// <param name="waiting">Latecomers that have promised, and wait for a source.</param>
     /// <param name="now">The clock.</param>
-    public bool IsThere(ReplicaTable replicas, long now)
+    public bool IsThere(ReplicaTable replicas, ReplicaMask waiting, long now)
     {
         VolumeConfiguration configuration = replicas.Configuration;
-        ReplicaMask there = replicas.Connected, sound = there.Outside(_unsound);
+        ReplicaMask there = replicas.Connected | waiting, sound = there.Outside(_unsound);
         bool mayRecover = (there | givenUp).HasAll(configuration.Members) ||
             configuration.HasWriteQuorum(sound) && configuration.HasPromiseQuorum(sound);
         bool isStuck = replicas.Counting.IsEmpty && mayRecover && LacksSource(replicas);

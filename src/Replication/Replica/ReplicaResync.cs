@@ -244,9 +244,11 @@ internal sealed class ReplicaResync
             return false;
         }
 
-        // A version beyond the stream is of a history that was given up.
+        // A version beyond the stream is of a history that was given up, and one of a former epoch may be of
+        // an operation that the source never had.
         ulong known = _context.Live.Version(region);
-        ulong version = known > HighestAccepted() ? done.Issued.Value : Math.Max(known, done.Issued.Value);
+        bool isForeign = known > HighestAccepted() || known + 1 < _context.State.EpochStart.FirstSequence;
+        ulong version = isForeign ? done.Issued.Value : Math.Max(known, done.Issued.Value);
         _context.Live.SetVersion(region, version);
         _context.Log.AddToBatch(new RegionVersionRunEntry((uint)region, 1, version));
         _context.Log.AddToBatch(new MissingRemoveEntry((uint)region, 1));

@@ -25,6 +25,9 @@ internal sealed class ReplicaStart
         _progress = progress;
     }
 
+    /// <summary>C, as the writer has told it.</summary>
+    public required Func<ulong> Committed { get; init; }
+
     /// <summary>How far it is.</summary>
     public StartStage Stage { get; private set; }
 
@@ -148,7 +151,8 @@ internal sealed class ReplicaStart
             _context.Log.AddToBatch(new ConditionEntry(ReplicaCondition.Sound, 0));
         }
 
-        if (isForgetting && (State.Condition & ReplicaCondition.Voided) == ReplicaCondition.Sound)
+        bool isVoid = isForgetting || !isWhole && ForgetsWhatMayBeNeeded();
+        if (isVoid && (State.Condition & ReplicaCondition.Voided) == ReplicaCondition.Sound)
         {
             _context.Log.AddToBatch(
                 new ConditionEntry(State.Condition | ReplicaCondition.Voided, Math.Max(1, old.Epoch)));
@@ -182,6 +186,13 @@ internal sealed class ReplicaStart
 
     // What these bytes hold, durably: everything up to A of the history before.
     private HistoryPoint OldClaim() => new(State.History.Last.Epoch, _progress.Applied);
+
+    // That claim ends at the first gap. An operation beyond it may have been acknowledged because it is here,
+    // and until it is durable on W others, no recovery may take this claim for all that was.
+    private bool ForgetsWhatMayBeNeeded() => State.History.Last.Epoch == _start.Epoch.Value &&
+        !Mistakes.Make(Mistake.JoinForgetsOutOfOrder) &&
+        _context.Live.Progress().OutOfOrder.Any(
+            operation => operation.Sequence > Math.Max(_progress.Applied, Committed()));
 
     // The live page first: a version too high costs a comparison, one too low a write.
     private void Stamp()

@@ -47,6 +47,8 @@ public sealed partial class ScheduleTests : IDisposable
     private static readonly Schedule[] s_schedules =
     [
         new("rule 1", AVoidedReplicaIsNotEnough),
+        new("rule 1", WhoForgetsAWriteIsVoided),
+        new("rule 1", WhatWOthersHaveMayBeForgotten),
         new("rule 1", TwoOutagesAreNotOne),
         new("rule 1", AViewIsDurableBeforeItCounts),
         new("rule 1", WhoIsWholeMayNotCountYet),
@@ -196,6 +198,7 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.VoidedClaimsCount))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.PageOfAnotherBoot))]
     [InlineData(nameof(ALostClaimIsNotTheHighest), nameof(Mistake.AppliedClaimedAfterPowerLoss))]
+    [InlineData(nameof(WhoForgetsAWriteIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]
     [InlineData(nameof(TwoOutagesAreNotOne), nameof(Mistake.FormerVoidsCount))]
     [InlineData(nameof(AViewIsDurableBeforeItCounts), nameof(Mistake.ViewNotDurable))]
     [InlineData(nameof(WhoIsWholeMayNotCountYet), nameof(Mistake.ViewOfThoseWhoCount))]
