@@ -375,7 +375,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         VolumeMachine volume = _volume!;
         if (join.Standing is not null && volume.Replicas.Committed > join.Common)
         {
-            volume.TellCommitted(place, Now); // Or it may take itself for voided (rule 1).
+            volume.SendHeartbeat(place, Now); // Without C it may take itself for voided (rule 1).
         }
 
         StreamMessages.SendMissing(_effects, place, _options.Epoch, join.Missing!);

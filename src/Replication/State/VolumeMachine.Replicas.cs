@@ -37,10 +37,10 @@ public sealed partial class VolumeMachine
     /// <param name="common">What it has, apart from what is missing.</param>
     public ulong PositionFor(ulong common) => _writes.PositionFor(common);
 
-    /// <summary>Sends a replica a heartbeat out of turn, for the C in it.</summary>
+    /// <summary>Asks a replica for a lease, and tells it C.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="now">The clock.</param>
-    internal void TellCommitted(int replica, long now) =>
+    internal void SendHeartbeat(int replica, long now) =>
         _effects.SendHeartbeat(replica, now, Acknowledged, _replicas.Committed);
 
     /// <summary>A replica that is being resynced is sent operations from now on.</summary>

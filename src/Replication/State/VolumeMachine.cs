@@ -281,7 +281,7 @@ public sealed partial class VolumeMachine
         {
             foreach (int place in _replicas.Connected)
             {
-                _effects.SendHeartbeat(place, now, Acknowledged, _replicas.Committed);
+                SendHeartbeat(place, now);
             }
         }
 

@@ -57,7 +57,8 @@ public sealed class MissingMap
         while (from < Regions)
         {
             int inChunk = from % ChunkRegions;
-            if (_chunks[from / ChunkRegions]?.NextNonZero(inChunk) is int found and >= 0)
+            if (_chunks[from / ChunkRegions] is { NonZero: > 0 } chunk &&
+                chunk.NextNonZero(inChunk) is int found and >= 0)
             {
                 return Math.Min(Regions, from - inChunk + found);
             }
