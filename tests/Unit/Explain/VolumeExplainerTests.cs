@@ -77,7 +77,7 @@ public sealed class VolumeExplainerTests
     {
         string tests = string.Concat(Repository.Files
             .Where(file => file.StartsWith("tests/Unit/Operations/", StringComparison.Ordinal) ||
-                file == "tests/Cluster/ExplanationTests.cs")
+                file.StartsWith("tests/Cluster/Findings/", StringComparison.Ordinal))
             .Select(file => File.ReadAllText(Repository.Full(file))));
         Assert.Empty(typeof(FindingCode).GetFields(BindingFlags.Public | BindingFlags.Static)
             .Where(code => !tests.Contains($"FindingCode.{code.Name}", StringComparison.Ordinal) &&
