@@ -197,7 +197,7 @@ internal sealed partial class ClusterHistory
         var incarnation = new Incarnation((UInt128)(100 + place));
         var member = new ReplicaMember(new ReplicaId((uint)place + 1), incarnation);
         var host = new ReplicaHost(_world, _nodes[node], place, member);
-        _hostOn[node]?.Close(); // One that is no member any more.
+        _hostOn[node]?.Remove(); // One that is no member any more.
         _hosts.Add(host);
         _hostOn[node] = host;
     }

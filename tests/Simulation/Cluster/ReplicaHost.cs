@@ -215,9 +215,15 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <summary>The process is gone.</summary>
     public void Close()
     {
+        Remove();
+        _localReads.Clear();
+    }
+
+    /// <summary>The replica is closed in a process that goes on: reads of its writer still end.</summary>
+    public void Remove()
+    {
         Machine = null;
         _sessions.Clear();
-        _localReads.Clear();
     }
 
     /// <summary>The primary of the same process reads from the image.</summary>

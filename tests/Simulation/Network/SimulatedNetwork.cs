@@ -59,6 +59,15 @@ internal sealed class SimulatedNetwork
     /// <summary>How long messages take from one host to another, in sessions opened from now on.</summary>
     public void SetLatency(int from, int to, LatencyModel latency) => _latency[Way(from, to)] = latency;
 
+    /// <summary>Sessions that are open take as long as those opened from now on.</summary>
+    public void ApplyLatencies()
+    {
+        foreach (SessionEnd end in _ends)
+        {
+            end.Latency = _latency[Way(end.Node.Index, (end.Peer ?? end).Node.Index)];
+        }
+    }
+
     /// <summary>Nothing gets from one host to another; the other direction is not touched.</summary>
     public void Cut(int from, int to) => _isCut[Way(from, to)] = from != to;
 
