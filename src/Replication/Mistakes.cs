@@ -279,6 +279,8 @@ internal enum Mistake
     PushedOverOpen,
     /// <summary>A replica that joins stays sound, and forgets what it applied out of order.</summary>
     JoinForgetsOutOfOrder,
+    /// <summary>A follower of a led start is not reconciled where it has applied out of order.</summary>
+    FollowerForgets,
     /// <summary>A flush is answered beyond what the region of a failed write claims.</summary>
     FlushedBeyondBrokenClaim,
     /// <summary>A piece is written while an earlier operation on its range still is.</summary>

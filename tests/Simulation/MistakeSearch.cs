@@ -18,6 +18,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     // Looked for only where it is named.
     private static readonly Mistake[] s_unseen =
     [
+        Mistake.FollowerForgets,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
         Mistake.VoidForgotten, Mistake.NotVoided, Mistake.VoidedClaimsCount, Mistake.NoGap,
         Mistake.HigherNumberWins, Mistake.OutOfOrderNotLaidOver, Mistake.ReconciledNotStamped,

@@ -373,12 +373,12 @@ internal sealed partial class Admissions : IReplicaAnswers
     private void Start(int place, Join join)
     {
         VolumeMachine volume = _volume!;
-        if (join.Standing is not null && volume.Replicas.Committed > join.Common)
+        if (volume.Replicas.Committed > join.Common)
         {
             volume.SendHeartbeat(place, Now); // Without C it may take itself for voided (rule 1).
         }
 
-        StreamMessages.SendMissing(_effects, place, _options.Epoch, join.Missing!);
+        StreamMessages.SendMissing(_effects, place, _options.Epoch, join.MissingRuns);
         join.Stage = JoinStage.Starting;
         ulong position = volume.PositionFor(join.Common);
         _effects.Send(place, _promotion.StartAt(position, Math.Min(join.Common, position)));

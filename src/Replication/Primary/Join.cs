@@ -49,6 +49,10 @@ internal sealed class Join(JoinStage stage)
     /// <summary>Regions that it misses, as far as is known.</summary>
     public GrainMap? Missing { get; set; }
 
+    /// <summary>Those regions as it is told them; it knows itself what it had there.</summary>
+    public MissingRun[] MissingRuns =>
+        [.. Missing!.EachRun().Select(run => new MissingRun(run.First, run.Count, default, default))];
+
     /// <summary>What it misses, as it has told; null before.</summary>
     public CopyBacklog? Backlog { get; set; }
 

@@ -1,5 +1,6 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
@@ -14,6 +15,9 @@ internal sealed class LedStart
     private readonly ReconcilePlan _plan;
     private readonly ReplicaClaim _claim;
     private readonly bool _hasParted;
+
+    // By region, followers that get it before the start, as the leader does.
+    private readonly Dictionary<int, ReplicaMask> _reconciled = [];
 
     private LedStart(ReconcilePlan plan, ReplicaClaim claim, bool hasParted, int leader, GrainMap lacks)
     {
@@ -111,6 +115,59 @@ internal sealed class LedStart
             }
         }
 
+        foreach (int place in best is null ? default : targets.Without(best.Leader))
+        {
+            best!.KeepOutOfOrder(place, claims[place]!);
+        }
+
         return best;
+    }
+
+    /// <summary>Who gets a region of <see cref="Lacks"/> before the epoch starts.</summary>
+    /// <param name="region">The region.</param>
+    public ReplicaMask TargetsOf(int region) => _reconciled.GetValueOrDefault(region).With(Leader);
+
+    /// <summary>What a follower starts without: all that is uncertain.</summary>
+    /// <param name="place">The follower.</param>
+    /// <param name="epoch">The new epoch.</param>
+    /// <param name="position">Its position, which the follower claims where it was reconciled.</param>
+    public MissingRun[] MissingAt(int place, Epoch epoch, Sequence position)
+    {
+        var runs = new List<MissingRun>();
+        foreach ((int first, int count) in _plan.Uncertain.EachRun())
+        {
+            for (int from = first, to = first; from < first + count; from = to)
+            {
+                bool isReconciled = TargetsOf(from).Has(place);
+                while (to < first + count && TargetsOf(to).Has(place) == isReconciled)
+                {
+                    to++;
+                }
+
+                runs.Add(isReconciled
+                    ? new MissingRun(from, to - from, epoch, position)
+                    : new MissingRun(from, to - from, default, default));
+            }
+        }
+
+        return [.. runs];
+    }
+
+    // The claim of a missing region cannot name what was applied out of order there. The follower would be
+    // voided for forgetting it (rule 1), and the leader alone is no quorum for the next epoch.
+    private void KeepOutOfOrder(int place, ReplicaClaim claim)
+    {
+        foreach (OutOfOrderEntry entry in Mistakes.Make(Mistake.FollowerForgets) ? [] : claim.OutOfOrder)
+        {
+            (int first, int last) = StoreFormat.RegionsOf(entry.OffsetBytes, entry.LengthBytes);
+            for (int region = first; region <= Math.Min(last, Lacks.Grains - 1); region++)
+            {
+                if (!claim.IsMissing(region))
+                {
+                    _reconciled[region] = _reconciled.GetValueOrDefault(region).With(place);
+                    Lacks.Add(region, 1);
+                }
+            }
+        }
     }
 }

@@ -23,7 +23,7 @@ internal sealed partial class Promotion
 
         _nextRegion = region + 1;
         int source = _plan!.SourceOf(region);
-        ReplicaMask targets = Led is { } led ? ReplicaMask.Of(led.Leader) : _targets;
+        ReplicaMask targets = Led?.TargetsOf(region) ?? _targets;
         return new RegionCopy(
             Copies, region, _plan.RangeOf(region), source, targets, _plan.Failed,
             _plan.OverlaysOf(region, source), mendsSource: targets.Has(source));
@@ -65,7 +65,8 @@ internal sealed partial class Promotion
     private void StartLagging(int place, LedStart led)
     {
         led.Joins[place] = new Join(JoinStage.Copying);
-        StreamMessages.SendMissing(_effects, place, _options.Epoch, _plan!.Uncertain);
+        StreamMessages.SendMissing(
+            _effects, place, _options.Epoch, led.MissingAt(place, _options.Epoch, new Sequence(Position)));
         ReplicaClaim claim = _claims[place]!;
         ulong common = History!.CommonWith(claim.History, claim.Applied);
         _effects.Send(place, StartAt(Position, Math.Min(common, Position - 1)));

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using Ublk.Replication.State;
-using Ublk.Replication.Store;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -59,11 +58,9 @@ internal static class StreamMessages
     /// <param name="effects">Sends.</param>
     /// <param name="place">Its place.</param>
     /// <param name="epoch">The epoch.</param>
-    /// <param name="missing">The regions.</param>
-    public static void SendMissing(IPrimaryEffects effects, int place, Epoch epoch, GrainMap missing)
+    /// <param name="runs">The regions.</param>
+    public static void SendMissing(IPrimaryEffects effects, int place, Epoch epoch, MissingRun[] runs)
     {
-        MissingRun[] runs =
-            [.. missing.EachRun().Select(run => new MissingRun(run.First, run.Count, default, default))];
         for (int at = 0, part = 0; at < runs.Length; at += MessageLimits.MaxClaimEntries, part++)
         {
             int count = Math.Min(MessageLimits.MaxClaimEntries, runs.Length - at);

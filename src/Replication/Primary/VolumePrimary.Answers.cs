@@ -32,7 +32,14 @@ public sealed partial class VolumePrimary
         if (grant.Epoch == _options.Epoch && _volume is not null)
         {
             const long NsPerMs = 1_000_000;
-            _volume.OnReport(place, grant.Applied.Value, grant.Durable.Value, _now);
+
+            // Before a replica has recorded its start, its numbers may be of another history.
+            if (!_volume.Replicas.InStream.Outside(_volume.Replicas.Knowing).Has(place) ||
+                Mistakes.Make(Mistake.PieceBesideFormerWrite))
+            {
+                _volume.OnReport(place, grant.Applied.Value, grant.Durable.Value, _now);
+            }
+
             if (grant.GrantedMs > 0)
             {
                 _volume.OnGrant(place, grant.SentAtNs, grant.GrantedMs * NsPerMs, _now);

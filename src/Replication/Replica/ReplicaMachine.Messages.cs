@@ -275,6 +275,7 @@ public sealed partial class ReplicaMachine
             _promises.OnCommitted(heartbeat.Committed);
         }
 
+        _start.OnCommitted(heartbeat.Committed.Value);
         _promises.OnHeartbeat(session, heartbeat, IsStarted, _progress.Applied);
         return null;
     }

@@ -84,7 +84,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             OnApplied = OnApplied,
         };
         _claims = new ReplicaClaims(_context, _progress) { IsMemoryIntact = isTrusted };
-        _start = new ReplicaStart(_context, _progress) { Committed = () => Committed };
+        _start = new ReplicaStart(_context, _progress);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
         _copies = new ReplicaCopies(_context, _intents);
         _lastWriteAt = now;

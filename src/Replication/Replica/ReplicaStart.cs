@@ -15,6 +15,7 @@ internal sealed class ReplicaStart
     private readonly List<MissingRun> _missing = [];
     private readonly List<VersionRun> _stamps = [];
     private EpochStart _start;
+    private ulong _committed;
 
     /// <summary>Nothing under way.</summary>
     /// <param name="context">The replica.</param>
@@ -24,9 +25,6 @@ internal sealed class ReplicaStart
         _context = context;
         _progress = progress;
     }
-
-    /// <summary>C, as the writer has told it.</summary>
-    public required Func<ulong> Committed { get; init; }
 
     /// <summary>How far it is.</summary>
     public StartStage Stage { get; private set; }
@@ -47,6 +45,10 @@ internal sealed class ReplicaStart
     public ulong Position => _start.Position.Value;
 
     private MetadataState State => _context.State;
+
+    /// <summary>The writer tells C, also ahead of a start.</summary>
+    /// <param name="committed">C.</param>
+    public void OnCommitted(ulong committed) => _committed = Math.Max(_committed, committed);
 
     /// <summary>Notes regions that the replica misses.</summary>
     /// <param name="entries">A part of the list.</param>
@@ -120,6 +122,7 @@ internal sealed class ReplicaStart
 
         HistoryPoint old = OldClaim();
         MissingMap missing = NewlyMissing(old);
+        RaiseClaims(missing);
 
         // Who has fallen behind too often to keep what it had each time says that it has nothing there; and
         // that it is voided, so that nobody goes on without what it had.
@@ -151,7 +154,7 @@ internal sealed class ReplicaStart
             _context.Log.AddToBatch(new ConditionEntry(ReplicaCondition.Sound, 0));
         }
 
-        bool isVoid = isForgetting || !isWhole && ForgetsWhatMayBeNeeded();
+        bool isVoid = isForgetting || ForgetsWhatMayBeNeeded(missing, old);
         if (isVoid && (State.Condition & ReplicaCondition.Voided) == ReplicaCondition.Sound)
         {
             _context.Log.AddToBatch(
@@ -189,10 +192,38 @@ internal sealed class ReplicaStart
 
     // That claim ends at the first gap. An operation beyond it may have been acknowledged because it is here,
     // and until it is durable on W others, no recovery may take this claim for all that was.
-    private bool ForgetsWhatMayBeNeeded() => State.History.Last.Epoch == _start.Epoch.Value &&
-        !Mistakes.Make(Mistake.JoinForgetsOutOfOrder) &&
-        _context.Live.Progress().OutOfOrder.Any(
-            operation => operation.Sequence > Math.Max(_progress.Applied, Committed()));
+    private bool ForgetsWhatMayBeNeeded(MissingMap missing, HistoryPoint old)
+    {
+        foreach (LiveOperation operation in _context.Live.Progress().OutOfOrder)
+        {
+            // What is needed of former epochs is on W when C has reached the start of this one.
+            ulong safeAt = old.Epoch == _start.Epoch.Value ? operation.Sequence : _start.First.Value - 1;
+            (int first, int last) = StoreFormat.RegionsOf(operation.OffsetBytes, operation.LengthBytes);
+            if (operation.Sequence > old.Sequence && _committed < safeAt &&
+                Enumerable.Range(first, last - first + 1).Any(
+                    region => missing.TryGetClaim(region, out HistoryPoint claim) && claim == old))
+            {
+                return !Mistakes.Make(Mistake.JoinForgetsOutOfOrder);
+            }
+        }
+
+        return false;
+    }
+
+    // Regions that the writer has reconciled here ahead of the start hold everything up to it.
+    private void RaiseClaims(MissingMap missing)
+    {
+        foreach (MissingRun run in _missing.Where(run => run.OldEpoch == _start.Epoch))
+        {
+            foreach (int region in Enumerable.Range((int)run.FirstRegion, (int)run.Count))
+            {
+                if (missing.Contains(region))
+                {
+                    _ = missing.TryAdd(region, 1, new HistoryPoint(_start.Epoch.Value, Position));
+                }
+            }
+        }
+    }
 
     // The live page first: a version too high costs a comparison, one too low a write.
     private void Stamp()

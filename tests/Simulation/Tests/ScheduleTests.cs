@@ -49,6 +49,9 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 1", AVoidedReplicaIsNotEnough),
         new("rule 1", WhoForgetsAWriteIsVoided),
         new("rule 1", WhatWOthersHaveMayBeForgotten),
+        new("rule 1", AFollowerKeepsWhatWasOutOfOrder),
+        new("rule 1", ALatecomerThatForgetsIsVoided),
+        new("rule 1", ALatecomerMayForgetWhatWOthersHave),
         new("rule 1", TwoOutagesAreNotOne),
         new("rule 1", AViewIsDurableBeforeItCounts),
         new("rule 1", WhoIsWholeMayNotCountYet),
@@ -199,6 +202,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.PageOfAnotherBoot))]
     [InlineData(nameof(ALostClaimIsNotTheHighest), nameof(Mistake.AppliedClaimedAfterPowerLoss))]
     [InlineData(nameof(WhoForgetsAWriteIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]
+    [InlineData(nameof(ALatecomerThatForgetsIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]
+    [InlineData(nameof(AFollowerKeepsWhatWasOutOfOrder), nameof(Mistake.FollowerForgets))]
     [InlineData(nameof(TwoOutagesAreNotOne), nameof(Mistake.FormerVoidsCount))]
     [InlineData(nameof(AViewIsDurableBeforeItCounts), nameof(Mistake.ViewNotDurable))]
     [InlineData(nameof(WhoIsWholeMayNotCountYet), nameof(Mistake.ViewOfThoseWhoCount))]
