@@ -43,7 +43,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             _ = _work.Remove(key);
         }
-        else if (!ControlMistakes.Make(ControlMistake.NeverTriedAgain))
+        else
         {
             _work[key] = new Work(IsRunning: false, nowMs + options.RetryMs);
         }
@@ -117,8 +117,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private TakeOverAction? TakeOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
-        bool isManual = volume.Failover != FailoverPolicy.Auto &&
-            !ControlMistakes.Make(ControlMistake.ManualIsMoved);
+        bool isManual = volume.Failover != FailoverPolicy.Auto;
         if (isManual || !IsFree<TakeOverAction>(volume, moment.NowMs))
         {
             return null;
@@ -205,7 +204,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         bool hasRoom = moment.State.Nodes.Any(node => node.Standing == NodeStanding.Active &&
             _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
         bool isBegun = volume.Replicas.Any(one => !group.Replicas.Contains(one.Id));
-        string? problem = inSync < needed && !ControlMistakes.Make(ControlMistake.InSyncIgnored)
+        string? problem = inSync < needed
             ? $"it is not made anew elsewhere before {needed} others are in sync"
             : !hasRoom && !isBegun ? "no other node is there that could have it"
             : _work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=
@@ -227,8 +226,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             return false;
         }
 
-        return nowMs - last.SinceMs >= options.UnfinishedMs &&
-            !ControlMistakes.Make(ControlMistake.UnfinishedLeft);
+        return nowMs - last.SinceMs >= options.UnfinishedMs;
     }
 
     private ControlAction? Quiet(VolumeRecord volume)

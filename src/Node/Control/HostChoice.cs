@@ -66,7 +66,7 @@ internal sealed class HostChoice(NodeWatch watch)
                 replica => group.Replicas.Contains(replica.Id) && !watch.IsThere(replica.Node, nowMs))];
             int there = group.Replicas.Count - away.Length;
             int needed = Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
-            if (there < needed && !ControlMistakes.Make(ControlMistake.QuorumIgnored))
+            if (there < needed)
             {
                 return $"{there} of its {group.Replicas.Count} replicas are there, and {needed} are " +
                     "needed; not there: " + string.Join(", ", away.Select(
@@ -79,9 +79,9 @@ internal sealed class HostChoice(NodeWatch watch)
 
     private bool IsFit(NodeRecord node, AttachmentRecord attachment, long nowMs) =>
         node.Id != attachment.Node && watch.BeatOf(node.Id) is { } beat &&
-        (watch.IsThere(node.Id, nowMs) || ControlMistakes.Make(ControlMistake.SilentNodeChosen)) &&
-        (node.Standing == NodeStanding.Active || ControlMistakes.Make(ControlMistake.StandingIgnored)) &&
-        (!attachment.IsDevice || beat.HasDevices || ControlMistakes.Make(ControlMistake.DeviceIgnored));
+        watch.IsThere(node.Id, nowMs) &&
+        node.Standing == NodeStanding.Active &&
+        (!attachment.IsDevice || beat.HasDevices);
 
     // Reads from a replica of the node itself cost no network; one in sync has all of them.
     private static int RankOf(VolumeRecord volume, uint node, IReadOnlyList<int> inSync) =>

@@ -23,8 +23,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public void Pass(long nowMs, IReadOnlyList<uint> voters)
     {
         _beganMs = _beganMs < 0 ? nowMs : _beganMs;
-        bool stoodStill = nowMs - _lastMs > options.SilenceMs / 2 &&
-            !ControlMistakes.Make(ControlMistake.StandstillIgnored);
+        bool stoodStill = nowMs - _lastMs > options.SilenceMs / 2;
         _lastMs = nowMs;
         int heard = 0;
         for (int i = 0; i < voters.Count; i++)
@@ -34,8 +33,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             heard += isThere ? 1 : 0;
         }
 
-        bool hearsMajority = heard > voters.Count / 2 ||
-            ControlMistakes.Make(ControlMistake.MinorityDecides);
+        bool hearsMajority = heard > voters.Count / 2;
         _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
     }
 
@@ -57,11 +55,6 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         seen.DirectMs = nowMs;
         seen.HeardMs = nowMs;
         seen.Beat = beat;
-        if (ControlMistakes.Make(ControlMistake.OthersNotAsked))
-        {
-            return;
-        }
-
         foreach (HeardNode other in beat.Heard)
         {
             Seen heard = Of(other.Node);
@@ -110,7 +103,6 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
 
         Seen? seen = _nodes.GetValueOrDefault(node);
         long limitMs = seen is null ? options.UnheardMs
-            : ControlMistakes.Make(ControlMistake.RestartIsDeath) ? options.SilenceMs / 4
             : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
         return nowMs - Math.Max(seen?.HeardMs ?? _beganMs, steadyMs) >= limitMs;
     }
@@ -120,8 +112,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     /// <param name="nowMs">Now.</param>
     public bool IsLost(uint node, long nowMs)
     {
-        long limitMs = ControlMistakes.Make(ControlMistake.RebuiltAtOnce)
-            ? options.SilenceMs : options.RebuildMs;
+        long limitMs = options.RebuildMs;
         long heardMs = _nodes.GetValueOrDefault(node)?.HeardMs ?? _beganMs;
 
         // Who was cut off itself has to hear for a while who is there after all.

@@ -1,4 +1,3 @@
-using Ublk.Node.Control;
 using Ublk.Replication.State;
 
 namespace Ublk.Node.Metadata;
@@ -132,8 +131,7 @@ internal static partial class ClusterMachine
 
         AttachmentRecord? now = volume.Attachment;
         bool isAnother = now is null || now.Node != attach.Node || now.Nonce != attach.Nonce;
-        if (isAnother && volume.Epoch != attach.After &&
-            !ControlMistakes.Make(ControlMistake.EpochNotCompared))
+        if (isAnother && volume.Epoch != attach.After)
         {
             return Change.Not(CommandStatus.Conflict,
                 $"volume {volume.Name} was attached by somebody else meanwhile, in epoch {volume.Epoch}");

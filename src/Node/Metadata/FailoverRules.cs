@@ -1,5 +1,3 @@
-using Ublk.Node.Control;
-
 namespace Ublk.Node.Metadata;
 
 /// <summary>How often a volume was attached elsewhere by itself of late.</summary>
@@ -32,14 +30,13 @@ internal static class FailoverRules
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static string? ProblemOf(VolumeRecord volume, long nowMs)
     {
-        if (volume.Failover != FailoverPolicy.Auto && !ControlMistakes.Make(ControlMistake.ManualIsMoved))
+        if (volume.Failover != FailoverPolicy.Auto)
         {
             return $"volume {volume.Name} is attached elsewhere by operators only: " +
                 $"qublk volume set {volume.Name} --failover auto";
         }
 
-        return volume.Failovers is { } before && nowMs < before.LastMs + PauseMs(before.Count) &&
-            !ControlMistakes.Make(ControlMistake.PauseIgnored)
+        return volume.Failovers is { } before && nowMs < before.LastMs + PauseMs(before.Count)
             ? $"volume {volume.Name} was attached elsewhere by itself {before.Count} times of late: the " +
             $"next time comes {PauseMs(before.Count) / 1000} s after the last one at the earliest"
             : null;

@@ -229,7 +229,7 @@ internal sealed partial class Admissions : IReplicaAnswers
                 }
             }
 
-            if (_volume!.Replicas.MissingAt(place) is { } itself && !Mistakes.Make(Mistake.SourceKnowsAll))
+            if (_volume!.Replicas.MissingAt(place) is { } itself)
             {
                 join.Miss(itself, join.Pages);
             }

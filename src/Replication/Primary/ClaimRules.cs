@@ -13,7 +13,7 @@ internal static class ClaimRules
     /// Numbers left out between the highest that was ever seen and the first of a new epoch: more than a
     /// writer may have outstanding, so that nothing of the old epoch reaches into the new one.
     /// </summary>
-    public static ulong EpochGap => Mistakes.Make(Mistake.NoGap) ? 0u : 1u << 20;
+    public static ulong EpochGap => 1u << 20;
 
     /// <summary>Whether claims are enough to change a byte.</summary>
     /// <param name="configuration">Who decides.</param>
@@ -37,7 +37,7 @@ internal static class ClaimRules
             if (claims[place] is { } claim)
             {
                 granted = granted.With(place);
-                sound = sound.Set(place, !claim.IsVoid || Mistakes.Make(Mistake.VoidedClaimsCount));
+                sound = sound.Set(place, !claim.IsVoid);
                 usable = usable.Set(place, claim.IsUsable);
                 voidedNow = voidedNow.Set(place, IsVoidedNow(claim, newest));
             }
@@ -45,8 +45,7 @@ internal static class ClaimRules
 
         // Everybody has lost their memory at once: only what was flushed is owed, and W have all of that.
         bool isOwedOnlyFlushed = configuration.HasWriteQuorum(voidedNow);
-        isOwedOnlyFlushed |= Mistakes.Make(Mistake.FewerPromises);
-        return (configuration.HasPromiseQuorum(granted) || Mistakes.Make(Mistake.FewerPromises)) &&
+        return configuration.HasPromiseQuorum(granted) &&
             configuration.HasWriteQuorum(usable) &&
             (configuration.HasRecoveryQuorum(sound) || (granted | givenUp).HasAll(configuration.Members) ||
                 isOwedOnlyFlushed);
@@ -66,7 +65,7 @@ internal static class ClaimRules
         ReplicaMask givenUp)
     {
         ReplicaMask sound = default, usable = default;
-        bool isCovered = Mistakes.Make(Mistake.NeededReplicaLeft);
+        bool isCovered = false;
         for (int place = 0; place < others.Length; place++)
         {
             sound = sound.Set(place, others[place] is { IsVoid: false });
@@ -104,7 +103,7 @@ internal static class ClaimRules
     /// <param name="left">The first.</param>
     /// <param name="right">The second.</param>
     public static int Compare(HistoryPoint left, HistoryPoint right) =>
-        left.Epoch != right.Epoch && !Mistakes.Make(Mistake.HigherNumberWins)
+        left.Epoch != right.Epoch
         ? left.Epoch.CompareTo(right.Epoch) : left.Sequence.CompareTo(right.Sequence);
 
     // A replica that was already missing something had been out of sync before, and so in no quorum since.
@@ -112,5 +111,5 @@ internal static class ClaimRules
     private static bool IsVoidedNow(ReplicaClaim claim, (ulong Epoch, ulong View) newest) =>
         (claim.Flags & ReplicaFlags.Voided) != ReplicaFlags.None && claim.VoidedIn == newest.Epoch &&
         claim.LastHistory.Epoch == newest.Epoch && claim.Missing.Count == 0 &&
-        (claim.View == newest.View || Mistakes.Make(Mistake.FormerVoidsCount));
+        claim.View == newest.View;
 }

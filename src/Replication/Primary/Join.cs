@@ -137,11 +137,8 @@ internal sealed class Join(JoinStage stage)
     /// <param name="operation">The operation.</param>
     public void Miss(in WindowOperation operation)
     {
-        if (!Mistakes.Make(Mistake.JoinWithoutOperations))
-        {
-            (int first, int last) = StoreFormat.RegionsOf(operation.OffsetBytes, operation.LengthBytes);
-            Missing!.Add(first, last - first + 1);
-        }
+        (int first, int last) = StoreFormat.RegionsOf(operation.OffsetBytes, operation.LengthBytes);
+        Missing!.Add(first, last - first + 1);
     }
 
     /// <summary>

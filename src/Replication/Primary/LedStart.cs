@@ -53,7 +53,7 @@ internal sealed class LedStart
                 stamped.Add(first, count);
             }
 
-            foreach (IntentRun run in Mistakes.Make(Mistake.LeaderNotStamped) ? [] : _claim.Intents)
+            foreach (IntentRun run in _claim.Intents)
             {
                 long first = run.FirstGrain / StoreFormat.GrainsPerRegion;
                 long last = (run.FirstGrain + run.Count - 1) / StoreFormat.GrainsPerRegion;
@@ -84,7 +84,7 @@ internal sealed class LedStart
                 {
                     bool isTouched = Lacks.Contains(region) || _claim.Uncommitted.Contains(region) ||
                         _claim.IsMissing(region);
-                    if (isTouched && !Mistakes.Make(Mistake.LedNotTouched))
+                    if (isTouched)
                     {
                         yield return region;
                     }
@@ -108,8 +108,7 @@ internal sealed class LedStart
             if (claims[place] is { IsVoid: false, TellsUncommitted: true } claim)
             {
                 GrainMap lacks = plan.LacksOf(place);
-                bool hasParted = claim.LastHistory.Epoch != history.Former &&
-                    !Mistakes.Make(Mistake.PartedLeaderTrusted);
+                bool hasParted = claim.LastHistory.Epoch != history.Former;
                 best = best is null || lacks.Count < best.Lacks.Count
                     ? new LedStart(plan, claim, hasParted, place, lacks) : best;
             }
@@ -157,7 +156,7 @@ internal sealed class LedStart
     // voided for forgetting it (rule 1), and the leader alone is no quorum for the next epoch.
     private void KeepOutOfOrder(int place, ReplicaClaim claim)
     {
-        foreach (OutOfOrderEntry entry in Mistakes.Make(Mistake.FollowerForgets) ? [] : claim.OutOfOrder)
+        foreach (OutOfOrderEntry entry in claim.OutOfOrder)
         {
             (int first, int last) = StoreFormat.RegionsOf(entry.OffsetBytes, entry.LengthBytes);
             for (int region = first; region <= Math.Min(last, Lacks.Grains - 1); region++)

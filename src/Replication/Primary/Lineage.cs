@@ -63,11 +63,6 @@ internal sealed class Lineage
     /// <param name="applied">Its A.</param>
     public ulong CommonWith(ReadOnlySpan<HistoryPoint> theirs, ulong applied)
     {
-        if (Mistakes.Make(Mistake.MissingFromApplied))
-        {
-            return applied;
-        }
-
         for (int at = theirs.Length - 1; at >= 0; at--)
         {
             int ours = _points.IndexOf(theirs[at]);

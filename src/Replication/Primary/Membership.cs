@@ -141,7 +141,7 @@ internal sealed class Membership
     {
         bool isLeaving = Current.Next is not null;
         if (_next is not { } next || isLeaving && !IsSettled(volume) ||
-            !IsDurable(next, volume.Replicas.InStream) && !Mistakes.Make(Mistake.JointNotDurable))
+            !IsDurable(next, volume.Replicas.InStream))
         {
             return false;
         }
@@ -162,8 +162,7 @@ internal sealed class Membership
 
     /// <summary>Whether W of the new set hold all that the old set of a joint configuration does.</summary>
     /// <param name="volume">What serves.</param>
-    public bool IsSettled(VolumeMachine volume) =>
-        volume.Replicas.HeldDurable >= (long)SettlesAt || Mistakes.Make(Mistake.JointLeftUnsettled);
+    public bool IsSettled(VolumeMachine volume) => volume.Replicas.HeldDurable >= (long)SettlesAt;
 
     private bool IsDurable(VolumeConfiguration next, ReplicaMask inStream) =>
         Current.HasWriteQuorum(_confirmed) && next.HasWriteQuorum(_confirmed) && _confirmed.HasAll(inStream);

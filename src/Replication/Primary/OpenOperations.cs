@@ -26,7 +26,7 @@ internal static class OpenOperations
             if (operation.OffsetBytes < copy.OffsetBytes + copy.LengthBytes &&
                 copy.OffsetBytes < operation.OffsetBytes + operation.LengthBytes)
             {
-                return Mistakes.Make(Mistake.PushedOverOpen);
+                return false;
             }
         }
 

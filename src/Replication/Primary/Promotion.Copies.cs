@@ -37,9 +37,7 @@ internal sealed partial class Promotion
 
     private void EndWhenCopied()
     {
-        if (Stage == PrimaryStage.Reconciling &&
-            (Copies.IsIdle && Copied.NextIn(_nextRegion) == Copied.Grains ||
-                Mistakes.Make(Mistake.StartBeforeCopied)))
+        if (Stage == PrimaryStage.Reconciling && Copies.IsIdle && Copied.NextIn(_nextRegion) == Copied.Grains)
         {
             Start();
         }
@@ -74,10 +72,8 @@ internal sealed partial class Promotion
 
     // Every region that might have differed has the epoch's position as its version, on all who are
     // reconciled.
-    private void SendStamps(int place, GrainMap regions)
+    private void SendStamps(int place, GrainMap stamped)
     {
-        GrainMap stamped = Mistakes.Make(Mistake.ReconciledNotStamped)
-            ? new GrainMap(regions.Grains) : regions;
         const int Page = MessageLimits.RegionsPerVersionPage;
         for (int first = stamped.NextIn(0); first < stamped.Grains;)
         {

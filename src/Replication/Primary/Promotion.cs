@@ -63,8 +63,7 @@ internal sealed partial class Promotion : IReplicaAnswers
 
     /// <summary>Whether W replicas have the start: serving may begin.</summary>
     public bool IsDone => Stage == PrimaryStage.Starting && (Led is null || _started.Has(Led.Leader)) &&
-        (_options.Configuration.HasWriteQuorum(_started) ||
-            Mistakes.Make(Mistake.FewerStarts) && !_started.IsEmpty);
+        _options.Configuration.HasWriteQuorum(_started);
 
     /// <summary>
     /// Who has everything, where the others start with what they miss; null where all are the same.

@@ -26,8 +26,7 @@ internal sealed class ReconcilePlan
         _claims = claims;
         _local = local;
         _sizeBytes = sizeBytes;
-        _common = Mistakes.Make(Mistake.PartedVersionsCompared)
-            ? ulong.MaxValue : history.CommonOfParted(claims);
+        _common = history.CommonOfParted(claims);
         Uncertain = new GrainMap(MetadataState.RegionsOf(sizeBytes));
         for (int place = 0; place < claims.Length; place++)
         {
@@ -72,16 +71,14 @@ internal sealed class ReconcilePlan
         int regions = Uncertain.Grains;
         foreach (ReplicaClaim? claim in _claims)
         {
-            foreach (IntentRun run in
-                Mistakes.Make(Mistake.UncertainWithoutIntents) ? [] : claim?.Intents ?? [])
+            foreach (IntentRun run in claim?.Intents ?? [])
             {
                 long first = run.FirstGrain / StoreFormat.GrainsPerRegion;
                 long last = (run.FirstGrain + run.Count - 1) / StoreFormat.GrainsPerRegion;
                 Uncertain.AddWithin(first, last - first + 1);
             }
 
-            foreach (MissingRun run in
-                Mistakes.Make(Mistake.UncertainWithoutMissing) ? [] : claim?.Missing ?? [])
+            foreach (MissingRun run in claim?.Missing ?? [])
             {
                 Uncertain.AddWithin(run.FirstRegion, run.Count);
             }
@@ -93,7 +90,7 @@ internal sealed class ReconcilePlan
             long end = Math.Min(regions, first + MessageLimits.RegionsPerVersionPage);
             for (long region = first; region < end; region++)
             {
-                if (HasDifferentVersions(region) && !Mistakes.Make(Mistake.UncertainWithoutVersions))
+                if (HasDifferentVersions(region))
                 {
                     Uncertain.AddWithin(region, 1);
                 }
@@ -154,8 +151,7 @@ internal sealed class ReconcilePlan
         var overlays = new List<Overlay>();
         for (int place = 0; place < _claims.Length; place++)
         {
-            if (Mistakes.Make(Mistake.OutOfOrderNotLaidOver) ||
-                place == source || _claims[place] is not { } claim || claim.IsMissing(region) ||
+            if (place == source || _claims[place] is not { } claim || claim.IsMissing(region) ||
                 claim.LastHistory.Epoch != best.Epoch)
             {
                 continue;

@@ -42,8 +42,7 @@ internal sealed partial class RegionCopy
     /// <param name="status">Its answer.</param>
     public void OnNotRescued(AnswerStatus status)
     {
-        bool isRead = status != AnswerStatus.IoError || ++_readings == MaxReadings ||
-            Mistakes.Make(Mistake.UnreadBlockLost);
+        bool isRead = status != AnswerStatus.IoError || ++_readings == MaxReadings;
         _readings = isRead ? 0 : _readings;
         _tried = _tried.Set(Rescuer, isRead);
         _owner.EndBlocks(this);
@@ -93,8 +92,7 @@ internal sealed partial class RegionCopy
     {
         _corrupt.Clear();
         _rescued = 0;
-        bool isShown = _rounds > 1 && Mistakes.Make(Mistake.LostBlockShown);
-        int blocks = isShown ? 0 : (LengthBytes + Block - 1) / Block;
+        int blocks = (LengthBytes + Block - 1) / Block;
         for (int block = 0; block < blocks; block++)
         {
             if (IsCorrupt(block, out uint checksum) &&
@@ -173,8 +171,7 @@ internal sealed partial class RegionCopy
     {
         CorruptBlock lost = _corrupt[_rescued];
         ReadOnlySpan<byte> bytes = chunk.PayloadBytes > 0 ? payload.Span : new byte[chunk.LengthBytes];
-        bool isRight = BlockChecksum.Of(bytes) == lost.Checksum ||
-            Mistakes.Make(Mistake.CorruptReplacedByAny);
+        bool isRight = BlockChecksum.Of(bytes) == lost.Checksum;
         if (!isRight)
         {
             _pushes += _owner.Push(this, chunk, payload, default);
@@ -197,11 +194,6 @@ internal sealed partial class RegionCopy
 
     private void GiveUp(in CorruptBlock lost)
     {
-        if (Mistakes.Make(Mistake.LostBlockShown))
-        {
-            return;
-        }
-
         long offset = OffsetBytes + (long)lost.Block * Block;
         var chunk = new CopyChunk(
             default, default, AnswerStatus.Ok, offset,

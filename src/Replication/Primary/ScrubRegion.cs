@@ -344,7 +344,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
                 same = same.Set(other, DigestOf(place, block).SequenceEqual(DigestOf(other, block)));
             }
 
-            if (2 * same.Count > readable.Count || Mistakes.Make(Mistake.RepairedFromAnybody))
+            if (2 * same.Count > readable.Count)
             {
                 return same;
             }
@@ -368,9 +368,8 @@ internal sealed class ScrubRegion(ScrubWorld world)
             int start = (block - first) * Block;
             int length = Math.Min(Block, _length - block * Block);
             XxHash128.Hash(bytes.IsEmpty ? s_zeros.AsSpan(0, length) : bytes.Slice(start, length), digest);
-            bool isTouched = BlockBits.Has(_touched, block) && !Mistakes.Make(Mistake.RepairOverNewer);
-            bool isSame = digest.SequenceEqual(DigestOf(_source, block)) ||
-                Mistakes.Make(Mistake.RepairOverNewer);
+            bool isTouched = BlockBits.Has(_touched, block);
+            bool isSame = digest.SequenceEqual(DigestOf(_source, block));
             if (isTouched || !isSame)
             {
                 return false;

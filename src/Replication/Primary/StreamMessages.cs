@@ -23,8 +23,7 @@ internal static class StreamMessages
     public static ApplyStatus StatusOf(AnswerStatus status) => status switch
     {
         AnswerStatus.Ok => ApplyStatus.Applied,
-        AnswerStatus.Missing when !Mistakes.Make(Mistake.StaleAnswerCounts) => ApplyStatus.Stale,
-        AnswerStatus.Missing => ApplyStatus.Applied,
+        AnswerStatus.Missing => ApplyStatus.Stale,
         AnswerStatus.NoSpace => ApplyStatus.OutOfRoom,
         _ => ApplyStatus.Failed,
     };

@@ -10,7 +10,7 @@ public sealed partial class VolumePrimary
     private void Take(int place, in Applied applied)
     {
         // Before its start it speaks of what it was sent before, which the start makes uncertain.
-        bool isOfBefore = _admissions.IsJoining(place) && !Mistakes.Make(Mistake.AnswersBeforeStartCount);
+        bool isOfBefore = _admissions.IsJoining(place);
         if (applied.Epoch == _options.Epoch && !isOfBefore)
         {
             _volume?.OnApplied(
@@ -34,8 +34,7 @@ public sealed partial class VolumePrimary
             const long NsPerMs = 1_000_000;
 
             // Before a replica has recorded its start, its numbers may be of another history.
-            if (!_volume.Replicas.InStream.Outside(_volume.Replicas.Knowing).Has(place) ||
-                Mistakes.Make(Mistake.PieceBesideFormerWrite))
+            if (!_volume.Replicas.InStream.Outside(_volume.Replicas.Knowing).Has(place))
             {
                 _volume.OnReport(place, grant.Applied.Value, grant.Durable.Value, _now);
             }

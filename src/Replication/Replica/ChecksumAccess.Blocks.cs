@@ -75,7 +75,7 @@ internal sealed partial class ChecksumAccess
                 isBad = !BlockChecksum.Matches(kept, bytes);
             }
 
-            if (isBad && !Mistakes.Make(Mistake.ChecksumsNotCompared))
+            if (isBad)
             {
                 (operation.Bad ??= []).Add(block, kept);
                 _effects.FoundCorrupt(block * Block);

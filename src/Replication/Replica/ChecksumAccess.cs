@@ -217,10 +217,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         operation.MainBytes = (int)Math.Min(Block, operation.SizeBytes - offset);
         operation.Parts = 1;
         IoBuffer lost = _lost.Slice(0, operation.MainBytes);
-        if (!Mistakes.Make(Mistake.LostBlockNotMarked))
-        {
-            LostBlock.Fill(lost.Span, offset, operation.Expected);
-        }
+        LostBlock.Fill(lost.Span, offset, operation.Expected);
 
         _effects.WriteImage(NameOf(slot, operation.Io), offset, lost);
     }
@@ -343,7 +340,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
 
     private void OnPagesFlushed(int result)
     {
-        if (result < 0 || Mistakes.Make(Mistake.ChecksumsNotSynced))
+        if (result < 0)
         {
             OnSyncPart(result);
         }

@@ -79,7 +79,7 @@ internal sealed partial class ChecksumPages
             }
         }
 
-        if (grains == 0 || Mistakes.Make(Mistake.HotChecksumsTrusted))
+        if (grains == 0)
         {
             return;
         }

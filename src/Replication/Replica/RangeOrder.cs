@@ -65,8 +65,7 @@ internal sealed class RangeOrder
     /// <returns>Whether it has to wait; its turn comes with the end of the one before.</returns>
     public bool TryWait(int slot, ulong before, long offsetBytes, long lengthBytes)
     {
-        if (!_ranges.TryFindOverlap(offsetBytes, lengthBytes, before, out int earlier) ||
-            Mistakes.Make(Mistake.RangesNotOrdered))
+        if (!_ranges.TryFindOverlap(offsetBytes, lengthBytes, before, out int earlier))
         {
             return false;
         }

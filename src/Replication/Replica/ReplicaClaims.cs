@@ -35,9 +35,7 @@ internal sealed class ReplicaClaims
         get
         {
             ReplicaFlags flags = IsMemoryIntact ? ReplicaFlags.MemoryIntact : ReplicaFlags.None;
-            flags |= Has(ReplicaCondition.Voided) &&
-                !(IsMemoryIntact && Mistakes.Make(Mistake.VoidForgotten))
-                ? ReplicaFlags.Voided : ReplicaFlags.None;
+            flags |= Has(ReplicaCondition.Voided) ? ReplicaFlags.Voided : ReplicaFlags.None;
             flags |= Has(ReplicaCondition.Failed) ? ReplicaFlags.Failed : ReplicaFlags.None;
             return flags;
         }

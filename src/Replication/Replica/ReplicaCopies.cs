@@ -114,7 +114,7 @@ internal sealed class ReplicaCopies
             return;
         }
 
-        if (need.Step == IntentStep.Ready || Mistakes.Make(Mistake.CopyIntentsNotDurable))
+        if (need.Step == IntentStep.Ready)
         {
             Issue(slot);
             return;
@@ -146,7 +146,7 @@ internal sealed class ReplicaCopies
     // Until the epoch's start says what the region holds: if that never comes, a part of it may be another's.
     private void DoubtVersion(long offsetBytes)
     {
-        if (_context.VersionsTell && !Mistakes.Make(Mistake.CopiedRegionTrusted))
+        if (_context.VersionsTell)
         {
             _context.Live.SetVersion(ReplicaContext.RegionOf(offsetBytes), RegionVersions.Unknown);
         }

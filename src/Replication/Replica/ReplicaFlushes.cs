@@ -89,12 +89,6 @@ internal sealed class ReplicaFlushes
             Begun++;
             _isWanted = false;
             _syncedThrough = _progress.Applied;
-            if (Mistakes.Make(Mistake.DurableBeforeSync))
-            {
-                _ = OnSynced();
-                return;
-            }
-
             _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Sync));
         }
     }
@@ -103,11 +97,9 @@ internal sealed class ReplicaFlushes
     /// <returns>False when the ring has no room for D: the replica cannot go on.</returns>
     public bool OnSynced()
     {
-        _syncedThrough = Mistakes.Make(Mistake.DurableOfTheEnd) ? _progress.Applied : _syncedThrough;
-
         // A write has failed, and its region claims D as it was then. The writer still counts this replica
         // there: with a higher D it would take for flushed what no recovery finds.
-        if (_context.Breaking.Count > 0 && !Mistakes.Make(Mistake.FlushedBeyondBrokenClaim))
+        if (_context.Breaking.Count > 0)
         {
             _syncedThrough = _context.Durable;
         }

@@ -65,9 +65,7 @@ internal sealed class ReplicaIntents
     /// <param name="budget">Most regions that are looked at.</param>
     public void Clear(ulong committed, bool isIdle, int budget)
     {
-        ulong bound = Mistakes.Make(Mistake.IntentsClearedWithoutCommit) ? _context.Durable
-            : Mistakes.Make(Mistake.IntentsClearedWithoutSync) ? committed
-            : Math.Min(_context.Durable, committed);
+        ulong bound = Math.Min(_context.Durable, committed);
         while (_policy.TryFindClearable(bound, isIdle, ref budget, out IntentClearing clearing))
         {
             var version = new RegionVersionRunEntry((uint)clearing.Region, 1, clearing.Version);

@@ -26,7 +26,6 @@ public sealed partial class ReplicaMachine
     private void ShowCondition()
     {
         bool isFailing = _context.IsFailed || _context.Breaking.Count > 0;
-        isFailing &= !Mistakes.Make(Mistake.FailureForgotten);
         _context.Live.Condition =
             State.Condition | (isFailing ? ReplicaCondition.Failed : ReplicaCondition.Sound);
     }
@@ -59,8 +58,7 @@ public sealed partial class ReplicaMachine
         _context.Breaking.Add((ReplicaContext.RegionOf(offset), end - 1));
         ShowCondition();
         ulong epoch = State.History.Last.Epoch;
-        var claim = new HistoryPoint(
-            epoch, Mistakes.Make(Mistake.FlushedBeyondBrokenClaim) ? _context.Durable : _flushes.Recorded);
+        var claim = new HistoryPoint(epoch, _flushes.Recorded);
         const int Fixed = 64;
         int runs = 0;
         for (int region = ReplicaContext.RegionOf(offset); region < end; region++)

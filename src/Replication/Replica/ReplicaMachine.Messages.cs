@@ -41,7 +41,7 @@ public sealed partial class ReplicaMachine
         {
             TakePromise(peer, head.Read<Promise>());
         }
-        else if (session != _sessions.Writer && !Mistakes.Make(Mistake.OldWriterNotRefused))
+        else if (session != _sessions.Writer)
         {
             End(session, CloseReason.WrongEpoch, "the volume is promised to another writer or session");
         }
@@ -121,7 +121,7 @@ public sealed partial class ReplicaMachine
     private void BecomeWriter(int session)
     {
         int former = _sessions.Writer;
-        if (former >= 0 && former != session && !Mistakes.Make(Mistake.OldWriterNotRefused))
+        if (former >= 0 && former != session)
         {
             End(former, CloseReason.Superseded, "another session of a writer took over");
         }
@@ -227,7 +227,6 @@ public sealed partial class ReplicaMachine
     private string? TakeWrite(int session, in Write write, in IoBuffer payload)
     {
         bool isTooOld = write.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds;
-        isTooOld &= !Mistakes.Make(Mistake.OldWriterNotRefused);
         bool isOccupied = _writes.IsOccupied(write.Sequence.Value);
         if ((isTooOld || isOccupied) && write.Operation == Mutation.Write)
         {
@@ -270,7 +269,7 @@ public sealed partial class ReplicaMachine
             return "a heartbeat of another epoch";
         }
 
-        if (IsStarted && !Mistakes.Make(Mistake.HeartbeatsWithoutCommit))
+        if (IsStarted)
         {
             _promises.OnCommitted(heartbeat.Committed);
         }

@@ -142,8 +142,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     public bool IsCurrent(long offsetBytes, long lengthBytes) =>
-        !_context.IsFailed &&
-        (!_context.IsMissing(offsetBytes, lengthBytes) || Mistakes.Make(Mistake.StaleLocalRead));
+        !_context.IsFailed && !_context.IsMissing(offsetBytes, lengthBytes);
 
     /// <summary>A session has ended.</summary>
     /// <param name="session">Which.</param>
@@ -189,7 +188,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 FailUnless(_resync.OnImageEnded(slot, result));
                 break;
             case ReplicaIo.Sync:
-                bool isSynced = result >= 0 || Mistakes.Make(Mistake.SyncErrorIgnored);
+                bool isSynced = result >= 0;
                 FailUnless(isSynced && (_isDead || _flushes.OnSynced()));
                 break;
             case ReplicaIo.Start:
@@ -342,8 +341,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
         RecordStartWhenThereIsRoom();
 
-        bool isAtRest = IsAtRest || Mistakes.Make(Mistake.ClaimBeforeDrained);
-        if (_promises.MayAnswer && isAtRest && _start.Stage == StartStage.None)
+        if (_promises.MayAnswer && IsAtRest && _start.Stage == StartStage.None)
         {
             _claims.SendClaim(_promises.TakeAsker(), _promises);
         }

@@ -33,10 +33,8 @@ internal sealed class ReplicaPromises
         // Before its epoch has started here, a writer may have been promised and another one be granted time.
         bool hasStarted = Current.Epoch != 0 && context.State.History.Last.Epoch == Current.Epoch;
         _grantsOf = hasStarted ? Current.Writer : default;
-        bool isVoid = context.Options.FormerGrantsAreVoid &&
-            (hasStarted || Mistakes.Make(Mistake.GrantsOfOthersVoid));
-        _grantEnds = isVoid || Mistakes.Make(Mistake.GrantsForgotten)
-            ? long.MinValue : context.Now + WithDrift(context.State.LongestLeaseMs);
+        bool isVoid = context.Options.FormerGrantsAreVoid && hasStarted;
+        _grantEnds = isVoid ? long.MinValue : context.Now + WithDrift(context.State.LongestLeaseMs);
     }
 
     /// <summary>The promise, whether it is durable already or not.</summary>
@@ -65,12 +63,9 @@ internal sealed class ReplicaPromises
     {
         ulong known = Math.Max(Current.Configuration, _context.State.Configuration?.Number ?? 0);
         ClaimAnswer answer =
-            wanted.Epoch.Value < Current.Epoch && !Mistakes.Make(Mistake.LowerEpochPromised)
-                ? ClaimAnswer.HigherEpoch :
-            wanted.Epoch.Value == Current.Epoch && wanted.Writer != Current.Writer &&
-            !Mistakes.Make(Mistake.EpochPromisedTwice) ? ClaimAnswer.OtherWriter :
-            wanted.Configuration.Value < known && !Mistakes.Make(Mistake.OldConfigurationPromised)
-                ? ClaimAnswer.NewerConfiguration : ClaimAnswer.Granted;
+            wanted.Epoch.Value < Current.Epoch ? ClaimAnswer.HigherEpoch :
+            wanted.Epoch.Value == Current.Epoch && wanted.Writer != Current.Writer ? ClaimAnswer.OtherWriter :
+            wanted.Configuration.Value < known ? ClaimAnswer.NewerConfiguration : ClaimAnswer.Granted;
         var entry = new PromiseEntry(wanted.Epoch.Value, wanted.Writer, wanted.Configuration.Value);
         if (answer == ClaimAnswer.Granted && entry != Current)
         {
@@ -87,9 +82,7 @@ internal sealed class ReplicaPromises
 
         _isAskedByHolder = wanted.Writer == _grantsOf && entry.Epoch == Current.Epoch &&
             wanted.Writer == Current.Writer;
-        bool isOver = IsOfDead(wanted) ||
-            (_isAskedByHolder && Mistakes.Make(Mistake.GrantEndsWhenAskedAgain));
-        _grantEnds = isOver ? Math.Min(_grantEnds, _context.Now) : _grantEnds;
+        _grantEnds = IsOfDead(wanted) ? Math.Min(_grantEnds, _context.Now) : _grantEnds;
         _isDurable &= entry == Current;
         Current = entry;
         CommittedBefore = Math.Max(CommittedBefore, Committed);
@@ -111,9 +104,7 @@ internal sealed class ReplicaPromises
     /// <summary>
     /// Whether the claim may be told: nobody else was granted time that runs, the promise is durable.
     /// </summary>
-    public bool MayAnswer => IsAsked &&
-        (_isDurable || Mistakes.Make(Mistake.PromiseAnsweredBeforeDurable)) &&
-        (!WaitsForGrant || Mistakes.Make(Mistake.GrantsNotWaitedFor));
+    public bool MayAnswer => IsAsked && _isDurable && !WaitsForGrant;
 
     /// <summary>Whether draining has taken too long.</summary>
     public bool IsOverdue =>
@@ -157,14 +148,13 @@ internal sealed class ReplicaPromises
     public void OnHeartbeat(int session, in Heartbeat heartbeat, bool isServing, ulong applied)
     {
         uint lease = (uint)heartbeat.LeaseMs;
-        bool isForgotten = Mistakes.Make(Mistake.LeaseNotRecorded);
-        if (lease > _leaseAsked && !isForgotten && _context.Log.Append(
+        if (lease > _leaseAsked && _context.Log.Append(
             new LongestLeaseEntry(lease), ReplicaContext.Name(ReplicaIo.Lease)) == AppendResult.Queued)
         {
             _leaseAsked = lease;
         }
 
-        bool isGranted = isServing && (isForgotten || lease <= _context.State.LongestLeaseMs);
+        bool isGranted = isServing && lease <= _context.State.LongestLeaseMs;
         if (isGranted)
         {
             _grantEnds = Math.Max(_grantEnds, _context.Now + WithDrift(lease));
@@ -181,9 +171,8 @@ internal sealed class ReplicaPromises
 
     // Whether the time was granted to a writer of the same node that who asks knows to be dead.
     private bool IsOfDead(in Promise wanted) =>
-        wanted.Former != 0 && (_grantsOf == wanted.Writer with { Nonce = wanted.Former } ||
-            Mistakes.Make(Mistake.FormerNotCompared));
+        wanted.Former != 0 && _grantsOf == wanted.Writer with { Nonce = wanted.Former };
 
-    private long WithDrift(uint leaseMs) => Mistakes.Make(Mistake.DriftIgnored) ? leaseMs * NsPerMs :
+    private long WithDrift(uint leaseMs) =>
         leaseMs * NsPerMs + leaseMs * NsPerMs / 1024 * _context.Options.DriftPer1024;
 }

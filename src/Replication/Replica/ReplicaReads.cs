@@ -183,7 +183,7 @@ internal sealed class ReplicaReads
         }
 
         PeerRead begun = read;
-        bool hasApplied = _progress.Applied >= read.Needed || Mistakes.Make(Mistake.PeerReadTooEarly);
+        bool hasApplied = _progress.Applied >= read.Needed;
         if (!hasApplied || _free.Count == 0 || !TryRent(ref begun))
         {
             Defer(read);
@@ -207,7 +207,7 @@ internal sealed class ReplicaReads
     public void OnTurn(int slot)
     {
         ref PeerRead read = ref _reads[slot];
-        bool mustWait = read.Position != 0 && !Mistakes.Make(Mistake.DigestsOutOfOrder) && _order.TryWait(
+        bool mustWait = read.Position != 0 && _order.TryWait(
             _firstSlot + slot, RangeOrder.PlaceBehind(read.Position), read.Offset, read.Length);
         if (!mustWait)
         {

@@ -76,11 +76,6 @@ internal sealed class ReplicaResync
     /// <param name="lengthBytes">Length.</param>
     public void OnOperation(long offsetBytes, long lengthBytes)
     {
-        if (Mistakes.Make(Mistake.PieceOverNewer))
-        {
-            return;
-        }
-
         foreach (TrackedRegion tracked in _tracked)
         {
             long start = (long)tracked.Region * StoreFormat.RegionBytes;
@@ -179,7 +174,6 @@ internal sealed class ReplicaResync
         {
             LeavingRegion leaving = _leaving[i];
             bool isDurable = leaving.Done.Issued.Value <= _context.Durable && _flushes.Ended >= leaving.Flush;
-            isDurable |= Mistakes.Make(Mistake.RegionLeavesBeforeSync);
             if (leaving.IsRecorded || !isDurable)
             {
                 WantIfApplied(leaving);
@@ -218,8 +212,7 @@ internal sealed class ReplicaResync
     // The writer does not know of a piece of an earlier session, nor that an operation is applied anew which
     // was reported just before a start. Around later operations a piece is written anyway.
     private bool IsBeingWritten(TrackedRegion tracked, in CopyChunk chunk) => _order.HasEarlier(
-        RangeOrder.PlaceBehind(Mistakes.Make(Mistake.PieceBesideFormerWrite) ? 0 : tracked.Position),
-        chunk.OffsetBytes, chunk.LengthBytes);
+        RangeOrder.PlaceBehind(tracked.Position), chunk.OffsetBytes, chunk.LengthBytes);
 
     // No flush of the primary comes here while something is missing.
     private void WantIfApplied(in LeavingRegion leaving)

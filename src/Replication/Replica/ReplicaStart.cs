@@ -102,12 +102,6 @@ internal sealed class ReplicaStart
     {
         Stage = StartStage.Syncing;
         IsSyncing = true;
-        if (Mistakes.Make(Mistake.StartWithoutSync))
-        {
-            Record();
-            return;
-        }
-
         _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Start));
     }
 
@@ -164,10 +158,6 @@ internal sealed class ReplicaStart
         AddMissing(missing);
         Stamp();
         _context.Log.EndBatch(ReplicaContext.Name(ReplicaIo.Start));
-        if (Mistakes.Make(Mistake.StartAnsweredBeforeDurable))
-        {
-            _context.Effects.Send(Session, new EpochStarted(_start.Epoch, AnswerStatus.Ok));
-        }
     }
 
     /// <summary>The record is durable.</summary>
@@ -203,7 +193,7 @@ internal sealed class ReplicaStart
                 Enumerable.Range(first, last - first + 1).Any(
                     region => missing.TryGetClaim(region, out HistoryPoint claim) && claim == old))
             {
-                return !Mistakes.Make(Mistake.JoinForgetsOutOfOrder);
+                return true;
             }
         }
 
@@ -273,8 +263,7 @@ internal sealed class ReplicaStart
             isMissing.Add((int)run.FirstRegion, (int)run.Count);
         }
 
-        int begin = Mistakes.Make(Mistake.JoinWithoutIntents) ? State.Intents.Grains : 0;
-        for (int grain = State.Intents.NextIn(begin); grain < State.Intents.Grains;)
+        for (int grain = State.Intents.NextIn(0); grain < State.Intents.Grains;)
         {
             int region = grain / StoreFormat.GrainsPerRegion;
             isMissing.Add(region, 1);

@@ -97,7 +97,7 @@ internal sealed partial class ReplicaWrites
         }
 
         Next++;
-        if (!Holds && _progress.Has(sequence) && !Mistakes.Make(Mistake.AppliedTwice))
+        if (!Holds && _progress.Has(sequence))
         {
             Release(write.Operation, payload);
             Answer(sequence, _context.IsMissing(write.OffsetBytes, write.LengthBytes)
@@ -128,7 +128,7 @@ internal sealed partial class ReplicaWrites
         _order.Add(
             (int)(sequence & _mask), RangeOrder.PlaceOf(sequence), write.OffsetBytes, write.LengthBytes);
         _views.Want(write.View.Value);
-        if (Holds ? !Mistakes.Make(Mistake.WriteBeforeStart) : !_views.TryPass())
+        if (Holds || !_views.TryPass())
         {
             _held++;
         }
@@ -233,14 +233,13 @@ internal sealed partial class ReplicaWrites
     public bool OnImageEnded(int slot, int result)
     {
         ref ReplicaOperation operation = ref _operations[slot];
-        if (result is -Errno.ENOSPC or -Errno.EDQUOT && !Mistakes.Make(Mistake.FullDiskFails))
+        if (result is -Errno.ENOSPC or -Errno.EDQUOT)
         {
             WaitForRoom(slot);
             return true;
         }
 
-        if (!Mistakes.Make(Mistake.WriteErrorIgnored) &&
-            (result < 0 || operation.Operation == Mutation.Write && result != operation.LengthBytes))
+        if (result < 0 || operation.Operation == Mutation.Write && result != operation.LengthBytes)
         {
             operation.Stage = OperationStage.Breaking;
             operation.Status = AnswerStatus.IoError;
@@ -325,8 +324,7 @@ internal sealed partial class ReplicaWrites
     // versions behind this operation in the session that the region is newer.
     private void Stamp(in ReplicaOperation operation)
     {
-        int last = Mistakes.Make(Mistake.VersionNotStamped) ? -1
-            : ReplicaContext.RegionOf(operation.OffsetBytes + operation.LengthBytes - 1);
+        int last = ReplicaContext.RegionOf(operation.OffsetBytes + operation.LengthBytes - 1);
         for (int region = ReplicaContext.RegionOf(operation.OffsetBytes); region <= last; region++)
         {
             ulong version = _context.Live.Version(region);
@@ -347,7 +345,7 @@ internal sealed partial class ReplicaWrites
             return false;
         }
 
-        if (need.Step == IntentStep.Ready || Mistakes.Make(Mistake.IntentsNotDurable))
+        if (need.Step == IntentStep.Ready)
         {
             TryIssue(ref operation);
             return true;

@@ -37,6 +37,6 @@ internal sealed class ViewGate(ReplicaContext context)
             _onItsWay = isQueued ? _wanted : _onItsWay;
         }
 
-        return context.View >= _wanted || Mistakes.Make(Mistake.ViewNotDurable);
+        return context.View >= _wanted;
     }
 }

@@ -42,8 +42,7 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
 
         absence.IsKnown = false;
         absence.From = Math.Max(replicas[place].Applied, window.Base - 1);
-        ulong first = Mistakes.Make(Mistake.AbsenceWithoutWindow) ? window.Next : absence.From + 1;
-        for (ulong sequence = first; sequence < window.Next; sequence++)
+        for (ulong sequence = absence.From + 1; sequence < window.Next; sequence++)
         {
             absence.Written.Add(window[sequence].OffsetBytes, window[sequence].LengthBytes);
         }
@@ -72,7 +71,7 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
             return;
         }
 
-        absence.IsKnown = isAsItWas && applied >= absence.From || Mistakes.Make(Mistake.AbsenceTrusted);
+        absence.IsKnown = isAsItWas && applied >= absence.From;
         if (!absence.IsKnown)
         {
             End(place);

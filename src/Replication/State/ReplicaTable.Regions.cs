@@ -55,7 +55,7 @@ public sealed partial class ReplicaTable
         {
             if (!HasWriteQuorumIn((long)region * StoreFormat.RegionBytes, 1))
             {
-                return Mistakes.Make(Mistake.UnsettledShown);
+                return false;
             }
 
             _unsettled.Remove(region, 1);
@@ -108,7 +108,7 @@ public sealed partial class ReplicaTable
         foreach (int place in Needed)
         {
             bool isOwed = Touched.NextIn(_missing[place]!, 0) >= 0;
-            eligible = eligible.Set(place, !isOwed || Mistakes.Make(Mistake.FlushWithoutWhatIsTouched));
+            eligible = eligible.Set(place, !isOwed);
         }
 
         long held = Configuration.HighestHeld(_durable, eligible);

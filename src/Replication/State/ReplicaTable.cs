@@ -86,8 +86,7 @@ public sealed partial class ReplicaTable
     public void Move(int place, ReplicaStage stage, bool isCurrent)
     {
         bool counts = stage == ReplicaStage.InStream && isCurrent;
-        ReplicaMask had = Mistakes.Make(Mistake.ViewOfThoseWhoCount) ? Counting : InStream;
-        View = had.Has(place) && !counts ? new View(View.Value + 1) : View;
+        View = InStream.Has(place) && !counts ? new View(View.Value + 1) : View;
         _replicas[place].Stage = stage;
         Connected = Connected.Set(place, stage != ReplicaStage.Absent);
         InStream = InStream.Set(place, stage == ReplicaStage.InStream);
@@ -116,7 +115,7 @@ public sealed partial class ReplicaTable
     /// <param name="position">The last one that it is not sent.</param>
     internal void Rewind(int place, ulong position)
     {
-        if (_replicas[place].Applied > position && !Mistakes.Make(Mistake.FormerAppliedKept))
+        if (_replicas[place].Applied > position)
         {
             _replicas[place].Applied = position;
         }

@@ -33,7 +33,7 @@ internal sealed class VolumeFlushes
     public void Start(ulong id, ulong acknowledged)
     {
         _ = _requests.TryFind(id, out int slot);
-        if (_replicas.Committed >= acknowledged || Mistakes.Make(Mistake.FlushAnsweredAtOnce))
+        if (_replicas.Committed >= acknowledged)
         {
             _requests.Answer(slot, BlockStatus.Ok);
             return;

@@ -54,8 +54,8 @@ public sealed partial class VolumeMachine
     public void OnReplicaJoins(int replica, ulong position, bool hasFailed, long now)
     {
         _clock.Now = now;
-        _writes.Enter(replica, position, isCurrent: Mistakes.Make(Mistake.LearnerCounts));
-        _replicas.Doubt(replica, hasFailed && !Mistakes.Make(Mistake.FailedReplicaCounts));
+        _writes.Enter(replica, position, isCurrent: false);
+        _replicas.Doubt(replica, hasFailed);
         Settle();
     }
 

@@ -202,7 +202,7 @@ public sealed partial class VolumeMachine
         _clock.Now = now;
         if (Stage is VolumeStage.Serving or VolumeStage.Releasing)
         {
-            _replicas.Grant(replica, (Mistakes.Make(Mistake.LeaseFromReceipt) ? now : sentAt) + granted);
+            _replicas.Grant(replica, sentAt + granted);
             _reads.Wake(now);
         }
 

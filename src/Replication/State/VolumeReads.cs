@@ -55,8 +55,7 @@ internal sealed class VolumeReads
         }
 
         ref HostRequest request = ref _requests[slot];
-        if (!request.HasBytes && !Mistakes.Make(Mistake.ReadBeforeQuorum) &&
-            _writes.TryWaitForQuorum(id, ref request))
+        if (!request.HasBytes && _writes.TryWaitForQuorum(id, ref request))
         {
             return;
         }
@@ -67,8 +66,7 @@ internal sealed class VolumeReads
             _effects.CopyFirst(read.OffsetBytes, read.LengthBytes, CopyWaiter.Request);
             _waiting.Enqueue(id);
         }
-        else if (now >= _replicas.LeaseUntil && !Mistakes.Make(Mistake.LeaseIgnored) &&
-            !(request.HasBytes && Mistakes.Make(Mistake.LeaseNotChecked)))
+        else if (now >= _replicas.LeaseUntil)
         {
             _waiting.Enqueue(id);
         }
@@ -173,8 +171,7 @@ internal sealed class VolumeReads
             !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
             _effects.CanReadLocally(read.OffsetBytes, read.LengthBytes);
         int source = isLocal ? _local : SourceFor(read, request.Tried);
-        bool isDirect = isLocal && !_isChecked &&
-            (!_writes.IsLocalBehind || Mistakes.Make(Mistake.LocalReadTooEarly));
+        bool isDirect = isLocal && !_isChecked && !_writes.IsLocalBehind;
         if (source >= 0 && !isDirect && !read.Buffer.IsMemory)
         {
             _requests.Answer(slot, BlockStatus.NeedsMemory); // What a replica answers lies in memory first.

@@ -83,19 +83,17 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    private ReplicaMask WholeIn(in WindowOperation operation) => Mistakes.Make(Mistake.AnswersMakeWhole)
-        ? _replicas.Useful : _replicas.WholeIn(operation.OffsetBytes, operation.LengthBytes);
+    private ReplicaMask WholeIn(in WindowOperation operation) =>
+        _replicas.WholeIn(operation.OffsetBytes, operation.LengthBytes);
 
     private bool HasQuorumFor(in WindowOperation wanted) =>
-        _replicas.HasWriteQuorumIn(wanted.OffsetBytes, wanted.LengthBytes) ||
-        Mistakes.Make(Mistake.HeldRequestsNumbered);
+        _replicas.HasWriteQuorumIn(wanted.OffsetBytes, wanted.LengthBytes);
 
     // Others pass it: they may be for what W have.
     private bool TryWaitForCopy(ulong id, int slot)
     {
         BlockRequest request = _requests[slot].Request;
-        if (_replicas.HasWriteQuorumIn(request.OffsetBytes, request.LengthBytes) || !_replicas.CanServe ||
-            Mistakes.Make(Mistake.HeldRequestsNumbered))
+        if (_replicas.HasWriteQuorumIn(request.OffsetBytes, request.LengthBytes) || !_replicas.CanServe)
         {
             return false;
         }

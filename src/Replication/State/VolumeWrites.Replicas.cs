@@ -22,8 +22,7 @@ internal sealed partial class VolumeWrites
             operation.AnsweredBy = operation.AnsweredBy.Set(replica, hasIt);
             if (!operation.IsAcknowledged)
             {
-                operation.AppliedBy = operation.AppliedBy.Set(replica, hasIt && isCurrent ||
-                    Mistakes.Make(Mistake.FormerAnswersCount) && operation.AppliedBy.Has(replica));
+                operation.AppliedBy = operation.AppliedBy.Set(replica, hasIt && isCurrent);
             }
             else if (!hasIt)
             {
@@ -73,8 +72,7 @@ internal sealed partial class VolumeWrites
             first++;
         }
 
-        return Mistakes.Make(Mistake.UnacknowledgedNotSent)
-            ? last : Math.Max(first - 1, Math.Min(common, last));
+        return Math.Max(first - 1, Math.Min(common, last));
     }
 
     /// <summary>A replica no longer follows the stream.</summary>

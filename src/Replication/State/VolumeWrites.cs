@@ -111,11 +111,6 @@ internal sealed partial class VolumeWrites
         }
 
         ref WindowOperation operation = ref Window.At(slot);
-        if (Mistakes.Make(Mistake.FailedWriteNotWaitedFor) && !_requests.TryFind(operation.Request, out _))
-        {
-            return false;
-        }
-
         request.WaitsFor = operation.Sequence;
         request.NextWaiter = operation.FirstWaiter;
         operation.FirstWaiter = id;
@@ -251,7 +246,6 @@ internal sealed partial class VolumeWrites
     {
         int payload = wanted.PayloadBytes;
         bool isRead = _reading.TryFindOverlap(wanted.OffsetBytes, wanted.LengthBytes, ulong.MaxValue, out _);
-        isRead &= !Mistakes.Make(Mistake.WriteUnderRead);
         if (isRead || !HasQuorumFor(wanted) || (!Window.HasRoom(payload) && !TryRelieve(wanted)))
         {
             return false;
@@ -304,8 +298,7 @@ internal sealed partial class VolumeWrites
         // Reads go straight to the local image as long as it has answered everything.
         bool isLocalDone = _local < 0 || !_replicas.InStream.Has(_local) || LacksRoom(_local) ||
             operation.AnsweredBy.Has(_local);
-        if (!isLocalDone || !Mistakes.Make(Mistake.AcknowledgeBeforeQuorum) &&
-            !_replicas.Configuration.HasWriteQuorum(operation.AppliedBy))
+        if (!isLocalDone || !_replicas.Configuration.HasWriteQuorum(operation.AppliedBy))
         {
             return;
         }
@@ -326,7 +319,7 @@ internal sealed partial class VolumeWrites
         {
             bool isDurable = _options.AcknowledgesDurable ||
                 (operation.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
-            if (isDurable && !Mistakes.Make(Mistake.ForceUnitAccessIgnored))
+            if (isDurable)
             {
                 _flushes.Start(request, Acknowledged);
             }

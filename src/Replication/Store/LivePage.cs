@@ -127,8 +127,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
             return LivePageTrust.Foreign;
         }
 
-        if (LoadBits(LivePageLayout.BootAt) != BitsOf(boot.Boot) &&
-            !Mistakes.Make(Mistake.PageOfAnotherBoot))
+        if (LoadBits(LivePageLayout.BootAt) != BitsOf(boot.Boot))
         {
             return LivePageTrust.OtherBoot;
         }

@@ -125,10 +125,8 @@ public static class ReplicaStore
     {
         if (trust != LivePageTrust.Trusted)
         {
-            bool isKept = Mistakes.Make(Mistake.AppliedClaimedAfterPowerLoss) &&
-                live.Applied.Epoch == state.Durable.Epoch;
-            bool isVoid = state.Intents.Count > 0 && !Mistakes.Make(Mistake.NotVoided);
-            return (new LiveProgress(isKept ? live.Applied : state.Durable, []), isVoid);
+            bool isVoid = state.Intents.Count > 0;
+            return (new LiveProgress(state.Durable, []), isVoid);
         }
 
         if (live.HasFailed || (state.Condition & ReplicaCondition.Failed) != ReplicaCondition.Sound)

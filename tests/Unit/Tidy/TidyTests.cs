@@ -28,7 +28,7 @@ public sealed partial class TidyTests
     private static readonly string[] s_textEnds =
     [
         ".cs", ".csproj", ".props", ".targets", ".json", ".md", ".txt", ".c", ".h", ".sh", ".yml",
-        ".yaml",
+        ".yaml", ".edits",
         ".service", ".conf", ".editorconfig", ".gitignore", ".sln",
     ];
 

@@ -1,6 +1,4 @@
-using System.Diagnostics.CodeAnalysis;
-
-namespace Ublk.Node.Control;
+namespace Ublk.Node;
 
 /// <summary>
 /// Mistakes that the controller makes on purpose where a test asks for one, so that it is known that the
@@ -42,27 +40,14 @@ internal enum ControlMistake
     UnfinishedLeft,
 }
 
-/// <summary>Whether a mistake is to be made. In a program as it is shipped none ever is.</summary>
+/// <summary>Selects the mistake that the edited sources make.</summary>
 internal static class ControlMistakes
 {
-    private const string Switch = "Ublk.Node.PlantedMistakes";
+    /// <summary>The mistake that code on this thread makes.</summary>
+    [field: ThreadStatic]
+    public static ControlMistake Made { get; set; }
 
-    [ThreadStatic]
-    private static ControlMistake t_made;
-
-    /// <summary>The mistake that controllers on this thread make.</summary>
-    public static ControlMistake Made
-    {
-        get => t_made;
-        set => t_made = ArePossible || value == ControlMistake.None
-            ? value : throw new InvalidOperationException($"the switch {Switch} is off");
-    }
-
-    // A constant for the compilers: off, the trimmed and the compiled program have no mistake in them.
-    [FeatureSwitchDefinition(Switch)]
-    private static bool ArePossible { get; } = AppContext.TryGetSwitch(Switch, out bool isOn) && isOn;
-
-    /// <summary>Whether to make a mistake here.</summary>
-    /// <param name="mistake">Which.</param>
-    public static bool Make(ControlMistake mistake) => ArePossible && t_made == mistake;
+    /// <summary>Whether a mistake is the selected one.</summary>
+    /// <param name="mistake">The mistake.</param>
+    public static bool Make(ControlMistake mistake) => Made == mistake;
 }

@@ -2,7 +2,7 @@ using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 using Ublk.Tests.Unit.Metadata;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>
 /// A cluster for controllers, in steps of time: nodes that die, stand still and come back, links that are

@@ -2,7 +2,7 @@ using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 using Ublk.Tests.Unit.Metadata;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>
 /// What operations do for a controller, step by step as they do it: a replica learns, both groups decide, the

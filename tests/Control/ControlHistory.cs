@@ -1,6 +1,6 @@
 using Ublk.Node.Metadata;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>One history of a simulated cluster: faults for some minutes, then peace. One seed is one history.
 /// </summary>

@@ -1,7 +1,7 @@
-using Ublk.Node.Control;
+using Ublk.Node;
 using Xunit;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>
 /// Controllers in simulated clusters: none of them does harm, each volume ends up where it can be used, and

@@ -1,7 +1,7 @@
 using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>A node of the simulated cluster: its daemon, and what that knows.</summary>
 internal sealed class ControlNode(uint id, ControlOptions options, long skewMs)

@@ -1,5 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-
 namespace Ublk.Replication;
 
 /// <summary>
@@ -311,27 +309,14 @@ internal enum Mistake
     RepairOverNewer,
 }
 
-/// <summary>Whether a mistake is to be made. In a program as it is shipped none ever is.</summary>
+/// <summary>Selects the mistake that the edited sources make.</summary>
 internal static class Mistakes
 {
-    private const string Switch = "Ublk.Replication.PlantedMistakes";
+    /// <summary>The mistake that code on this thread makes.</summary>
+    [field: ThreadStatic]
+    public static Mistake Made { get; set; }
 
-    [ThreadStatic]
-    private static Mistake t_made;
-
-    /// <summary>The mistake that machines on this thread make.</summary>
-    public static Mistake Made
-    {
-        get => t_made;
-        set => t_made = ArePossible || value == Mistake.None
-            ? value : throw new InvalidOperationException($"the switch {Switch} is off");
-    }
-
-    // A constant for the compilers: off, the trimmed and the compiled program have no mistake in them.
-    [FeatureSwitchDefinition(Switch)]
-    private static bool ArePossible { get; } = AppContext.TryGetSwitch(Switch, out bool isOn) && isOn;
-
-    /// <summary>Whether to make a mistake here.</summary>
-    /// <param name="mistake">Which.</param>
-    public static bool Make(Mistake mistake) => ArePossible && t_made == mistake;
+    /// <summary>Whether a mistake is the selected one.</summary>
+    /// <param name="mistake">The mistake.</param>
+    public static bool Make(Mistake mistake) => Made == mistake;
 }

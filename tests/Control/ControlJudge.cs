@@ -2,7 +2,7 @@ using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 using Xunit.Sdk;
 
-namespace Ublk.Tests.Unit.Control;
+namespace Ublk.Tests.Control;
 
 /// <summary>Knows what really is so, and fails the history when a controller does harm.</summary>
 internal sealed class ControlJudge(ControlWorld world)
