@@ -45,7 +45,8 @@ internal sealed class AdminServer
         WebApplication host = BuildHost(path, logs);
         try
         {
-            var server = new AdminServer(host, operations, logs.CreateLogger<AdminServer>());
+            // Operators filter their logs by this category, so it does not follow the namespace.
+            var server = new AdminServer(host, operations, logs.CreateLogger("Ublk.Node.Admin.AdminServer"));
             server.Map();
             await host.StartAsync(cancellationToken).ConfigureAwait(false);
             return server;

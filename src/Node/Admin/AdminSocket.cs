@@ -17,7 +17,7 @@ internal static class AdminSocket
     /// <summary>Where it is unless somebody has chosen.</summary>
     public static string UsualPath =>
         Environment.GetEnvironmentVariable("QUBLK_SOCKET") is { Length: > 0 } path
-            ? path : Path.Combine(RunDirectory.Root, "admin.sock");
+            ? path : Path.Combine(RunRoot.Path, "admin.sock");
 
     /// <summary>
     /// Sees to it that the path is free: what a daemon that died has left there is removed.

@@ -1,9 +1,12 @@
+using Ublk.Node.Cli;
+using Ublk.Node.Metadata;
+
 namespace Ublk.Node.Admin;
 
 /// <summary>
 /// What an operator can do, on any node of the cluster. Any thread. Whatever cannot be is a
-/// <see cref="Cli.CommandException"/> that says what is wrong and what mends it, and changes nothing; where
-/// the metadata do not answer, a <see cref="Metadata.MetadataException"/>.
+/// <see cref="CommandException"/> that says what is wrong and what mends it, and changes nothing; where
+/// the metadata do not answer, a <see cref="MetadataException"/>.
 /// </summary>
 internal interface IClusterOperations
 {

@@ -6,14 +6,6 @@ using Ublk.Node.Cli;
 
 namespace Ublk.Node.Admin;
 
-/// <summary>A request that cannot be read as HTTP has it.</summary>
-/// <param name="status">Status code of HTTP.</param>
-/// <param name="message">What is wrong.</param>
-internal sealed class RequestException(int status, string message) : Exception(message)
-{
-    public int Status { get; } = status;
-}
-
 /// <summary>
 /// Reads the bodies of requests: one JSON object each, with the members of the request's type and no others.
 /// Whatever is wrong is told with its place.

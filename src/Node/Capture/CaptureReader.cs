@@ -1,3 +1,4 @@
+using Ublk.Node.Cli;
 using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Capture;
@@ -5,8 +6,10 @@ namespace Ublk.Node.Capture;
 /// <summary>A captured stream has bytes that are no message, or ends in the middle of one.</summary>
 /// <param name="positionBytes">The first byte that is wrong, or the end.</param>
 /// <param name="message">What is wrong, and where.</param>
-internal sealed class CaptureException(long positionBytes, string message) : Exception(message)
+internal sealed class CaptureException(long positionBytes, string message) : Exception(message), IHasExitCode
 {
+    public ExitCode Code => ExitCode.BadImage;
+
     public long PositionBytes { get; } = positionBytes;
 }
 

@@ -207,6 +207,6 @@ internal sealed class AttachOptions
     internal static Option<long> SizeOption(string name, string description) => new(name)
     {
         Description = description,
-        CustomParser = Sizes.Parse,
+        CustomParser = ArgumentParsers.Size,
     };
 }

@@ -1,4 +1,3 @@
-using System.CommandLine.Parsing;
 using System.Globalization;
 
 namespace Ublk.Node.Cli;
@@ -44,16 +43,4 @@ internal static class Durations
         < 2 * 86_400 => $"{seconds / 3600} h",
         _ => $"{seconds / 86_400} days",
     };
-
-    /// <summary>Parser of options that are durations.</summary>
-    public static long Parse(ArgumentResult result)
-    {
-        string text = result.Tokens[0].Value;
-        if (!TryParse(text, out long seconds))
-        {
-            result.AddError($"'{text}' is no duration; write a number with s, m, h or d");
-        }
-
-        return seconds;
-    }
 }

@@ -1,7 +1,4 @@
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Capture;
-using Ublk.Node.Metadata;
-using Ublk.Node.Metadata.Raft;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -40,10 +37,16 @@ internal enum ExitCode
     Interrupted = 130,
 }
 
+/// <summary>An exception that knows the exit code of the command it ends.</summary>
+internal interface IHasExitCode
+{
+    ExitCode Code { get; }
+}
+
 /// <summary>A command fails with a message for people and a code for scripts.</summary>
 /// <param name="code">Exit code.</param>
 /// <param name="message">What is wrong, where, and what mends it.</param>
-internal sealed class CommandException(ExitCode code, string message) : Exception(message)
+internal sealed class CommandException(ExitCode code, string message) : Exception(message), IHasExitCode
 {
     public ExitCode Code { get; } = code;
 }
@@ -54,14 +57,11 @@ internal static class ExitCodes
     /// <summary>The code for an exception; null for one that is a bug.</summary>
     public static ExitCode? Of(Exception exception) => exception switch
     {
-        CommandException command => command.Code,
+        IHasExitCode known => known.Code,
         UblkException ublk => Of(ublk.Error),
         ReplicaStoreException replica => Of(replica.Error),
         BlockImageException image => Of(image.Error),
         VolumeGrowthException growth => Of(growth.Error),
-        CaptureException => ExitCode.BadImage,
-        RaftException { Error: RaftError.Directory } => ExitCode.BadImage,
-        MetadataException { Error: MetadataError.OutcomeUnknown } => ExitCode.TimedOut,
         SystemCallException { Number: Errno.ENOSYS } => ExitCode.Unsupported,
         SystemCallException { Number: Errno.EPERM or Errno.EACCES } => ExitCode.NoPermission,
         UnauthorizedAccessException => ExitCode.NoPermission,

@@ -184,7 +184,7 @@ internal static class LocalCommands
         var size = new Argument<long>("SIZE")
         {
             Description = "New size: bytes, or with K, M, G, T",
-            CustomParser = Sizes.Parse,
+            CustomParser = ArgumentParsers.Size,
         };
         var shrink = new Option<bool>("--shrink")
         {

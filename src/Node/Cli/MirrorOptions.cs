@@ -11,8 +11,6 @@ internal sealed class MirrorOptions
     public const long MinMemory = 8 << 20;
 
     private const int MaxReplicas = 7;
-    private const long DefaultMemory = 64L << 20;
-    private const double HoursOfAWeek = 168;
 
     private readonly Argument<string[]> _images = new("IMAGE")
     {
@@ -31,14 +29,6 @@ internal sealed class MirrorOptions
     private readonly Option<double> _scrub = ScrubOption();
 
     private readonly NbdOptions _nbd = NbdOptions.BesideDevice();
-
-    /// <summary>What a mirror is served with where nothing else is known.</summary>
-    public static LocalOptions Standard { get; } = new()
-    {
-        Target = LocalTargetKind.Mirror,
-        PoolBytes = DefaultMemory,
-        ScrubHours = HoursOfAWeek,
-    };
 
     /// <summary>Adds them to a command.</summary>
     public void AddTo(Command command)
@@ -66,7 +56,8 @@ internal sealed class MirrorOptions
         Images = [.. parse.GetValue(_images)!.Select(Path.GetFullPath)],
         WriteQuorum = parse.GetValue(_quorum),
         ScrubHours = parse.GetValue(_scrub),
-        PoolBytes = parse.GetValue(_memory) is > 0 and long memory ? memory : DefaultMemory,
+        PoolBytes = parse.GetValue(_memory) is > 0 and long memory ? memory
+            : LocalOptions.MirrorDefaults.PoolBytes,
         Nbd = _nbd.Read(parse),
     };
 
@@ -84,7 +75,7 @@ internal sealed class MirrorOptions
         {
             Description = "Hours after which all replicas are compared, again and again, and what differs " +
                 "is repaired from the majority; 0 for never",
-            DefaultValueFactory = _ => HoursOfAWeek,
+            DefaultValueFactory = _ => LocalOptions.MirrorDefaults.ScrubHours,
         };
         AttachOptions.Range(scrub, value => value is 0 or (>= 0.0001 and <= 1000), "0, or 0.0001 to 1000");
         return scrub;

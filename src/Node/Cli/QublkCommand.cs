@@ -3,6 +3,7 @@ using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using Ublk.Node.Hosting;
+using Ublk.Node.Identity;
 
 namespace Ublk.Node.Cli;
 
@@ -83,7 +84,7 @@ internal sealed class QublkCommand
 
     // What was typed in the wrong place is repeated to who typed it, and to logs; a token is not.
     private static string WithoutSecrets(string text, string[] arguments) => arguments
-        .Where(argument => argument.Contains(Identity.JoinToken.Prefix, StringComparison.Ordinal))
+        .Where(argument => argument.Contains(JoinToken.Prefix, StringComparison.Ordinal))
         .Aggregate(text, (current, secret) => current.Replace(secret, "TOKEN", StringComparison.Ordinal));
 
     // The parser hands an option that it does not know to an argument that takes several values.

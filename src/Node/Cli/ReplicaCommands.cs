@@ -97,12 +97,12 @@ internal static class ReplicaCommands
         var size = new Option<long>("--size")
         {
             Description = "Size of the volume; without it, that of the image",
-            CustomParser = Sizes.Parse,
+            CustomParser = ArgumentParsers.Size,
         };
         var maxSize = new Option<long>("--max-size")
         {
             Description = "Size that the volume may grow to; without it, four times its size",
-            CustomParser = Sizes.Parse,
+            CustomParser = ArgumentParsers.Size,
         };
         Option<UInt128> cluster = Id("--cluster"), volume = Id("--volume");
         var replica = new Option<uint>("--replica")

@@ -1,4 +1,3 @@
-using System.CommandLine.Parsing;
 using System.Globalization;
 
 namespace Ublk.Node.Cli;
@@ -48,19 +47,6 @@ internal static class Sizes
 
         bytes = (long)value;
         return true;
-    }
-
-    /// <summary>Parser of options and arguments that are sizes.</summary>
-    public static long Parse(ArgumentResult result)
-    {
-        string text = result.Tokens[0].Value;
-        if (!TryParse(text, out long bytes))
-        {
-            result.AddError($"'{text}' is no size; write bytes, or a number with K, M, G, T or P, which " +
-                "are powers of 1024: 512M, 1.5G, 100GB");
-        }
-
-        return bytes;
     }
 
     /// <summary>A size for people: the largest unit, one decimal where it is not whole.</summary>

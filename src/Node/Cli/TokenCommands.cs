@@ -18,7 +18,7 @@ internal static class TokenCommands
         {
             Description = "How long it is good for, up to 30d; without it 1h",
             HelpName = "DURATION",
-            CustomParser = Durations.Parse,
+            CustomParser = ArgumentParsers.Duration,
             DefaultValueFactory = _ => TokenRequest.UsualTtlSeconds,
         };
         var uses = new Option<int>("--uses")

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Node.Admin;
+using Ublk.Node.Local;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
@@ -113,7 +114,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         {
             string volume = RequestRules.Volume(session.Value(name));
             bool hasNbd = session.Parse.GetResult(nbd) is not null;
-            Local.ExportTlsFiles? files = tls.Read(session.Parse);
+            ExportTlsFiles? files = tls.Read(session.Parse);
             AttachRequest request = RequestRules.Checked(new AttachRequest
             {
                 Node = session.Value(node),
@@ -199,7 +200,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         var size = new Argument<long>("SIZE")
         {
             Description = "New size, not below what it is: bytes, or with K, M, G, T",
-            CustomParser = Sizes.Parse,
+            CustomParser = ArgumentParsers.Size,
         };
         return new Command("resize", "Make a volume larger, while it is in use") { name, size }.Runs(
             async session => session.Answer(

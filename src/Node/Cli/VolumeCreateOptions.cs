@@ -16,7 +16,7 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         Description = "Size: bytes, or with K, M, G, T",
         HelpName = "SIZE",
         Required = true,
-        CustomParser = Sizes.Parse,
+        CustomParser = ArgumentParsers.Size,
     };
 
     private readonly Option<int> _replicas = new("--replicas")

@@ -38,12 +38,6 @@ internal sealed record FinishAction(string Volume, string Reason) : ControlActio
 /// <param name="Reason">Why, for people.</param>
 internal sealed record DeleteAction(string Volume, string Reason) : ControlAction(Volume, Reason);
 
-/// <summary>Something that people may want to know; told once for as long as it is so.</summary>
-/// <param name="Kind">Names the kind of it, kebab-case.</param>
-/// <param name="Subject">The volume or node it is about.</param>
-/// <param name="Text">What is so, and why.</param>
-internal sealed record ControlNote(string Kind, string Subject, string Text);
-
 /// <summary>What is known at a moment.</summary>
 /// <param name="State">What the cluster knows, as far as this node has heard.</param>
 /// <param name="Voters">Numbers of the nodes that keep it.</param>

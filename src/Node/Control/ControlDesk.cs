@@ -1,3 +1,5 @@
+using Ublk.Node.Metadata;
+
 namespace Ublk.Node.Control;
 
 /// <summary>The controller of a node, for any thread, with the time.</summary>
@@ -47,7 +49,7 @@ internal sealed class ControlDesk(uint self, ControlOptions options, TimeProvide
     /// <param name="state">What the cluster knows.</param>
     /// <param name="voters">Who keeps that.</param>
     /// <param name="leads">Whether this node leads them.</param>
-    public ControlPlan Decide(Metadata.ClusterState state, IReadOnlyList<uint> voters, bool leads)
+    public ControlPlan Decide(ClusterState state, IReadOnlyList<uint> voters, bool leads)
     {
         long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         lock (_lock)

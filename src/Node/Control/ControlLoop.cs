@@ -26,7 +26,7 @@ internal sealed class ControlLoop : IAsyncDisposable
 
     private readonly NodeHost _host;
     private readonly ClusterOperations _operations;
-    private readonly EventLog _events;
+    private readonly RecentEvents _events;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly CancellationTokenSource _ending = new();
@@ -41,7 +41,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     /// <param name="time">Clock.</param>
     /// <param name="log">Hears it, too.</param>
     public ControlLoop(
-        NodeHost host, ClusterOperations operations, EventLog events, TimeProvider time, ILogger log)
+        NodeHost host, ClusterOperations operations, RecentEvents events, TimeProvider time, ILogger log)
     {
         _host = host;
         _operations = operations;

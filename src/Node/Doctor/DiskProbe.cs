@@ -62,15 +62,16 @@ internal static class DiskProbe
 
     private static CheckReport FileSystem(DriveInfo drive) =>
         s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
-            ? new("filesystem", HostChecks.Failed, $"{drive.DriveFormat}: in memory, gone with the next boot",
+            ? new("filesystem", CheckReport.Failed,
+                $"{drive.DriveFormat}: in memory, gone with the next boot",
                 "choose a directory on a disk")
-            : new("filesystem", HostChecks.Ok, drive.DriveFormat, null);
+            : new("filesystem", CheckReport.Ok, drive.DriveFormat, null);
 
     private static CheckReport Room(DriveInfo drive)
     {
         long free = drive.AvailableFreeSpace;
-        return free >= LittleBytes ? new("room", HostChecks.Ok, Sizes.Format(free), null)
-            : new("room", HostChecks.Warning, $"only {Sizes.Format(free)}",
+        return free >= LittleBytes ? new("room", CheckReport.Ok, Sizes.Format(free), null)
+            : new("room", CheckReport.Warning, $"only {Sizes.Format(free)}",
                 "volumes need room for their data");
     }
 
@@ -83,14 +84,14 @@ internal static class DiskProbe
         string detail = $"4 KiB in {median:0} us, 99 of 100 within {slowest:0} us " +
             $"({plain[Writes / 2]:0.0} us without waiting for the disk)";
         yield return median - plain[Writes / 2] < ImpossibleUs
-            ? new("durable writes", HostChecks.Warning, detail,
+            ? new("durable writes", CheckReport.Warning, detail,
                 "no disk is so fast: something on the way says that it has what it may lose. Look at the " +
                 "cache mode of the virtual machine's disk, and at write-back caches without a battery")
             : slowest > SlowUs
-            ? new("durable writes", HostChecks.Warning, detail,
+            ? new("durable writes", CheckReport.Warning, detail,
                 "flushes of a volume wait for the slowest of its quorum; put it on a faster disk")
-            : new("durable writes", HostChecks.Ok, detail, null);
-        yield return new("long writes", HostChecks.Ok, $"{LongWrites(file, time):0} MiB/s, durable", null);
+            : new("durable writes", CheckReport.Ok, detail, null);
+        yield return new("long writes", CheckReport.Ok, $"{LongWrites(file, time):0} MiB/s, durable", null);
     }
 
     // Rising, in microseconds. Each block is written before, so that no allocation is measured.

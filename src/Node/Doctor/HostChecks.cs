@@ -1,8 +1,8 @@
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Cli;
 using Ublk.Uring;
 using Ublk.Uring.Abi;
 using Ublk.Uring.Native;
+using static Ublk.Node.Doctor.CheckReport;
 
 namespace Ublk.Node.Doctor;
 
@@ -20,15 +20,6 @@ internal static class HostChecks
 
     /// <summary>Verdict: no ublk device can be served.</summary>
     public const string Unusable = "unusable";
-
-    /// <summary>Result: all is well.</summary>
-    public const string Ok = "ok";
-
-    /// <summary>Result: it works, and could be better.</summary>
-    public const string Warning = "warning";
-
-    /// <summary>Result: it does not work.</summary>
-    public const string Failed = "failed";
 
     /// <summary>Runs every check; leaves nothing on the host.</summary>
     /// <param name="time">Clock of the driver's time limits.</param>

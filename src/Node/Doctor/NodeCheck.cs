@@ -22,10 +22,10 @@ internal static class NodeCheck
             NodeView? own = cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node);
             return own?.CertificateExpiresAt is not { } end ? null
                 : own.CertificateProblem is { } problem
-                ? new CheckReport("certificate", HostChecks.Warning,
+                ? new CheckReport("certificate", CheckReport.Warning,
                     $"that of node {own.Name} ends on {ClockGap.Text(end)} and cannot be renewed: {problem}",
                     "see which nodes keep the metadata and whether they answer: qublk node list")
-                : new CheckReport("certificate", HostChecks.Ok,
+                : new CheckReport("certificate", CheckReport.Ok,
                     $"that of node {own.Name} is good until {ClockGap.Text(end)}, and renewed before", null);
         }
         catch (Exception failure) when (

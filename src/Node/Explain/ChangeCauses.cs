@@ -1,4 +1,5 @@
 using Ublk.Node.Admin;
+using Ublk.Node.Cli;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
@@ -48,7 +49,7 @@ internal static class ChangeCauses
         if (s is { Phase: VolumePhase.Serving, Writer.SizeBytes: { } now } && now < wanted)
         {
             yield return new Finding(FindingCode.SizeChange, Severity.Note,
-                $"volume {s.Volume} grows from {Cli.Sizes.Format(now)} to {Cli.Sizes.Format(wanted)}: the " +
+                $"volume {s.Volume} grows from {Sizes.Format(now)} to {Sizes.Format(wanted)}: the " +
                 "new size counts when W replicas and all that follow have it. " + (!s.CanServe
                     ? $"It waits: {Shortfall.ToWrite(s)}." : "I/O goes on meanwhile."),
                 OperatorCommand.Show(s.Volume));

@@ -1,4 +1,5 @@
 using Ublk.Node.Admin;
+using Ublk.Node.Cli;
 
 namespace Ublk.Node.Explain;
 
@@ -58,8 +59,8 @@ internal static class ClusterCauses
     private static IEnumerable<Finding> DiskNearlyFull(VolumeSituation s) =>
         WithReplicas(s).Where(at => IsNearlyFull(at.Node)).Select(at => new Finding(
             FindingCode.DiskNearlyFull, Severity.Warning,
-            $"the disk of node {at.Node.Name} is nearly full: {Cli.Sizes.Format(at.Node.FreeBytes)} of " +
-            $"{Cli.Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of " +
+            $"the disk of node {at.Node.Name} is nearly full: {Sizes.Format(at.Node.FreeBytes)} of " +
+            $"{Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of " +
             $"volume {s.Volume} fails its writes and leaves the stream. Make room there.",
             OperatorCommand.ShowNode(at.Node.Name)));
 
@@ -67,9 +68,9 @@ internal static class ClusterCauses
         WithReplicas(s).Where(at => at.Node.TotalBytes > 0 && !IsNearlyFull(at.Node) &&
             MayNeed(s, at.Replica) > at.Node.FreeBytes).Select(at => new Finding(
             FindingCode.DiskShort, Severity.Note,
-            $"the disk of node {at.Node.Name} has {Cli.Sizes.Format(at.Node.FreeBytes)} left, and replica " +
+            $"the disk of node {at.Node.Name} has {Sizes.Format(at.Node.FreeBytes)} left, and replica " +
             $"{at.Replica.Id} of volume {s.Volume} may come to need " +
-            $"{Cli.Sizes.Format(MayNeed(s, at.Replica))} more: written to its end, the volume has no room " +
+            $"{Sizes.Format(MayNeed(s, at.Replica))} more: written to its end, the volume has no room " +
             "there.",
             OperatorCommand.ShowNode(at.Node.Name)));
 

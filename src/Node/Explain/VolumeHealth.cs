@@ -1,3 +1,5 @@
+using Ublk.Node.Admin;
+
 namespace Ublk.Node.Explain;
 
 /// <summary>A volume's state in one word: the worst that is so.</summary>
@@ -18,7 +20,7 @@ internal static class VolumeHealth
     /// <summary>Who could tell does not answer.</summary>
     public const string Unknown = "unknown";
 
-    /// <summary>The word for what <see cref="Admin.VolumeView.Health"/> is to say.</summary>
+    /// <summary>The word for what <see cref="VolumeView.Health"/> is to say.</summary>
     public static string Of(VolumeFacts facts) => Of(new VolumeSituation(facts));
 
     /// <summary>As above.</summary>

@@ -315,4 +315,4 @@ internal sealed class NodeRuntime : IAsyncDisposable
 /// <param name="Time">Clock.</param>
 /// <param name="OnFault">Something has died without which the process must end.</param>
 internal sealed record NodeSurroundings(
-    ILoggerFactory Logs, EventLog Events, TimeProvider Time, Action<Exception> OnFault);
+    ILoggerFactory Logs, RecentEvents Events, TimeProvider Time, Action<Exception> OnFault);

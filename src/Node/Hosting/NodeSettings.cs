@@ -4,6 +4,7 @@ using Microsoft.Extensions.Configuration;
 using Ublk.Node.Cli;
 using Ublk.Node.Control;
 using Ublk.Node.Identity;
+using Ublk.Node.Volumes;
 using Ublk.Uring;
 
 namespace Ublk.Node.Hosting;
@@ -53,7 +54,7 @@ internal sealed record NodeSettings
 
     public required LogFormat LogFormat { get; init; }
 
-    /// <summary>Program that is told of volumes (<see cref="Volumes.VolumeHook"/>); null for none.</summary>
+    /// <summary>Program that is told of volumes (<see cref="VolumeHook"/>); null for none.</summary>
     public string? Hook { get; init; }
 
     /// <summary>How long certificates of nodes are good for that this one issues.</summary>

@@ -87,7 +87,7 @@ internal static class ServeCommand
             () => NodeDirectory.Open(settings.Data),
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
             .ConfigureAwait(false);
-        var events = new EventLog(time);
+        var events = new RecentEvents(time);
         var host = new NodeHost(directory, settings, new NodeSurroundings(
             logs, events, time, failure => fault.TrySetResult(failure)));
         var operations = new ClusterOperations(host, events, time);

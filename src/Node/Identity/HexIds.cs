@@ -21,7 +21,7 @@ internal static class HexIds
         BinaryPrimitives.ReadUInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(ulong))) >> 1 | 1;
 
     /// <summary>The bits of an identifier.</summary>
-    /// <param name="text">32 hexadecimal digits, checked (<see cref="Metadata.ClusterRules.IsId"/>).</param>
+    /// <param name="text">32 hexadecimal digits, checked by the caller.</param>
     public static UInt128 Parse(string text) =>
         UInt128.Parse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
 }

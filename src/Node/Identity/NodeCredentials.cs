@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Ublk.Node.Cli;
 using Ublk.Node.Metadata;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
@@ -25,7 +26,7 @@ internal sealed class NodeCredentials
     /// <param name="directory">The node's.</param>
     /// <param name="state">What the node knows of the cluster.</param>
     /// <param name="time">The clock.</param>
-    /// <exception cref="Cli.CommandException">A file is missing or damaged.</exception>
+    /// <exception cref="CommandException">A file is missing or damaged.</exception>
     public NodeCredentials(NodeDirectory directory, Func<ClusterState> state, TimeProvider time)
     {
         _directory = directory;

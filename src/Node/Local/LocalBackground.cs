@@ -60,7 +60,7 @@ internal static class LocalBackground
         string json = await File.ReadAllTextAsync(report).ConfigureAwait(false);
         File.Delete(report);
         List<DeviceReport> devices =
-            JsonSerializer.Deserialize(json, ReportJson.Default.ListDeviceReport)!;
+            JsonSerializer.Deserialize(json, LocalReportJson.Default.ListDeviceReport)!;
         output.Attached(devices, $"process {child.Id}");
         return (int)ExitCode.Success;
     }

@@ -243,7 +243,8 @@ internal sealed class LocalForeground(
             [.. server.Devices.Select(local => operations.Show(local.Device.Id))];
         if (Environment.GetEnvironmentVariable(ReportVariable) is { } path)
         {
-            WholeFile.Write(path, JsonSerializer.Serialize(reports, ReportJson.Default.ListDeviceReport));
+            WholeFile.Write(
+                path, JsonSerializer.Serialize(reports, LocalReportJson.Default.ListDeviceReport));
             return;
         }
 

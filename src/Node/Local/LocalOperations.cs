@@ -230,7 +230,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         if (images.Length > 1)
         {
             return known is null || isMirror
-                ? (known ?? MirrorOptions.Standard) with { Images = images }
+                ? (known ?? LocalOptions.MirrorDefaults) with { Images = images }
                 : throw new CommandException(ExitCode.Usage,
                     $"device {deviceId} served {known.Image}, not a mirror; name one image");
         }

@@ -1,8 +1,10 @@
+using Ublk.Node.Identity;
+
 namespace Ublk.Node.Local;
 
 /// <summary>
 /// Files of a memory filesystem that a reader sees as they were or as they are, never a part. Those that have
-/// to outlive a loss of power are <see cref="Identity.DurableFile"/>s.
+/// to outlive a loss of power are <see cref="DurableFile"/>s.
 /// </summary>
 internal static class WholeFile
 {

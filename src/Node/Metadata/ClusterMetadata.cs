@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Cli;
 using Ublk.Node.Identity;
+using Ublk.Node.Metadata.Raft;
 
 namespace Ublk.Node.Metadata;
 
@@ -72,7 +73,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
     /// <param name="peers">The way to other nodes.</param>
     /// <param name="cancellationToken">Gives up.</param>
     /// <exception cref="CommandException">Something in the directory cannot be used.</exception>
-    /// <exception cref="Raft.RaftException">The part of the log cannot be used.</exception>
+    /// <exception cref="RaftException">The part of the log cannot be used.</exception>
     /// <exception cref="ArgumentException">An option is out of range.</exception>
     public static async Task<ClusterMetadata> StartAsync(
         ClusterMetadataOptions options, IMetadataPeers peers, CancellationToken cancellationToken = default)

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text.Json;
+using Ublk.Node.Cli;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata.Raft;
 
@@ -27,7 +28,7 @@ internal static class ClusterRecovery
     /// <param name="directory">The node's directory of the metadata.</param>
     /// <param name="cancellationToken">Gives up.</param>
     /// <exception cref="RaftException">The log cannot be used.</exception>
-    /// <exception cref="Cli.CommandException">What was heard last is damaged.</exception>
+    /// <exception cref="CommandException">What was heard last is damaged.</exception>
     public static async Task<MetadataFound> LookAsync(
         string directory, CancellationToken cancellationToken = default)
     {

@@ -86,7 +86,7 @@ internal sealed record NodeRecord
 
 /// <summary>Who issues the certificates of nodes.</summary>
 /// <param name="CertificatePem">
-/// Its certificate, and those of former ones (<see cref="Identity.AuthorityLine"/>).
+/// Its certificate, and those of former ones.
 /// </param>
 /// <param name="KeyPem">
 /// Its key, for those only who keep the state, and are trusted with all of it; empty in what others are told.

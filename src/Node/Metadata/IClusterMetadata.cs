@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Node.Cli;
 
 namespace Ublk.Node.Metadata;
 
@@ -54,8 +55,11 @@ internal enum MetadataError : byte
 /// <param name="message">For people.</param>
 /// <param name="inner">The cause, where there is one.</param>
 internal sealed class MetadataException(MetadataError error, string message, Exception? inner = null)
-    : IOException(message, inner)
+    : IOException(message, inner), IHasExitCode
 {
+    /// <inheritdoc/>
+    public ExitCode Code => Error == MetadataError.OutcomeUnknown ? ExitCode.TimedOut : ExitCode.Failure;
+
     /// <summary>Kind.</summary>
     public MetadataError Error { get; } = error;
 

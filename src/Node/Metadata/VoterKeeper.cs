@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Cli;
+using Ublk.Node.Metadata.Raft;
 
 namespace Ublk.Node.Metadata;
 
@@ -54,7 +55,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
     /// <exception cref="MetadataException">This node does not lead, or the new voter cannot take part.
     /// </exception>
     /// <exception cref="CommandException">It is no voter, or there is nobody for its place.</exception>
-    /// <exception cref="Raft.RaftException">As with <see cref="Raft.RaftLog.ReplaceVoterAsync"/>.</exception>
+    /// <exception cref="RaftException">As with <see cref="RaftLog.ReplaceVoterAsync"/>.</exception>
     public async Task ReplaceAsync(string lost, CancellationToken cancellationToken = default)
     {
         await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);

@@ -15,7 +15,7 @@ namespace Ublk.Node.Operations;
 /// <param name="host">This node.</param>
 /// <param name="events">What happens here.</param>
 /// <param name="time">Clock.</param>
-internal sealed partial class ClusterOperations(NodeHost host, EventLog events, TimeProvider time)
+internal sealed partial class ClusterOperations(NodeHost host, RecentEvents events, TimeProvider time)
     : IClusterOperations
 {
     private readonly JobBoard _jobs = new(events, time);

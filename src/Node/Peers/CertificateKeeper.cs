@@ -17,7 +17,7 @@ internal sealed class CertificateKeeper : IAsyncDisposable
     private readonly NodeCredentials _credentials;
     private readonly Certifier _certifier;
     private readonly AuthorityKeeper _authority;
-    private readonly EventLog _events;
+    private readonly RecentEvents _events;
     private readonly ILogger _log;
     private readonly TimeProvider _time;
     private readonly RenewalPlan _plan = new();
@@ -36,7 +36,7 @@ internal sealed class CertificateKeeper : IAsyncDisposable
     /// <param name="time">Clock.</param>
     public CertificateKeeper(
         NodeIdentity node, NodeCredentials credentials, Certifier certifier, AuthorityKeeper authority,
-        EventLog events, ILogger log, TimeProvider time)
+        RecentEvents events, ILogger log, TimeProvider time)
     {
         _node = node;
         _credentials = credentials;

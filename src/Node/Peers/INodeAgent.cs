@@ -1,9 +1,12 @@
+using Ublk.Node.Cli;
+using Ublk.Node.Metadata;
+
 namespace Ublk.Node.Peers;
 
 /// <summary>
 /// What one node does for the cluster, whether it is this one or is spoken with over the network. Any thread.
-/// What it cannot do is a <see cref="Cli.CommandException"/>, and has changed nothing; a node that does not
-/// answer is one of code <see cref="Cli.ExitCode.TimedOut"/>.
+/// What it cannot do is a <see cref="CommandException"/>, and has changed nothing; a node that does not
+/// answer is one of code <see cref="ExitCode.TimedOut"/>.
 /// </summary>
 internal interface INodeAgent
 {
@@ -40,5 +43,5 @@ internal interface INodeAgents
 {
     /// <summary>A node by its number.</summary>
     /// <param name="node">The number, and where it is.</param>
-    INodeAgent Of(Metadata.NodeRecord node);
+    INodeAgent Of(NodeRecord node);
 }

@@ -39,7 +39,7 @@ internal sealed record AttachmentHost
     /// <summary>The operator's program that is told of volumes.</summary>
     public required VolumeHook Hook { get; init; }
 
-    public required EventLog Events { get; init; }
+    public required RecentEvents Events { get; init; }
 
     public required ILogger Log { get; init; }
 

@@ -63,7 +63,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
     }
 
     /// <summary>
-    /// Takes what the cluster gives to this node by itself (<see cref="Control.ClusterController"/>).
+    /// Takes what the cluster gives to this node by itself.
     /// </summary>
     /// <param name="ending">Ends it.</param>
     public async Task FollowAsync(CancellationToken ending)

@@ -1,3 +1,4 @@
+using Ublk.Node.Cli;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
 using Ublk.Replication.Primary;
@@ -170,7 +171,7 @@ internal sealed partial class VolumeAttachment
         {
             return;
         }
-        catch (Exception failure) when (Cli.ExitCodes.Of(failure) is not null)
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
             Tell("resume-failed", $"volume {Name} is served, and its frontends are not: {failure.Message}; " +
                 $"detach it and attach it again: qublk volume detach {Name} --force");

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging;
+using Ublk.Node.Admin;
 using Ublk.Node.Cli;
 using Ublk.Node.Hosting;
 
@@ -15,7 +16,7 @@ namespace Ublk.Node.Volumes;
 /// <param name="log">Hears it, too.</param>
 /// <param name="time">Clock.</param>
 internal sealed class VolumeHook(
-    string? program, VolumeRunDirectory run, Admin.EventLog events, ILogger log, TimeProvider time)
+    string? program, VolumeRunDirectory run, RecentEvents events, ILogger log, TimeProvider time)
 {
     /// <summary>Longest time that it may take, 60 s; then it is killed, with all that it started.</summary>
     public static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);

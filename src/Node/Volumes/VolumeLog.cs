@@ -12,7 +12,7 @@ internal static partial class VolumeLog
     /// <param name="volume">Its name.</param>
     /// <param name="kind">Names the kind of it, kebab-case.</param>
     /// <param name="text">For people.</param>
-    public static void Tell(this ILogger log, EventLog events, string volume, string kind, string text)
+    public static void Tell(this ILogger log, RecentEvents events, string volume, string kind, string text)
     {
         events.Add(kind, volume, text);
         Said(log, volume, kind, text);

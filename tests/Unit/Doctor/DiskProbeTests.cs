@@ -27,9 +27,9 @@ public sealed class DiskProbeTests
     {
         using var directory = new TempDirectory("/dev/shm");
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(directory.Root, TimeProvider.System);
-        Assert.Equal(HostChecks.Failed, checks[0].Result);
+        Assert.Equal(CheckReport.Failed, checks[0].Result);
         Assert.Equal("choose a directory on a disk", checks[0].Advice);
-        Assert.Equal(HostChecks.Warning, checks[2].Result);
+        Assert.Equal(CheckReport.Warning, checks[2].Result);
         Assert.Contains("no disk is so fast", checks[2].Advice);
     }
 

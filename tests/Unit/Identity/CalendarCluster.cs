@@ -156,7 +156,7 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
     public async Task StartAsync()
     {
         _directory = NodeDirectory.Open(Data);
-        var events = new EventLog(clock);
+        var events = new RecentEvents(clock);
         _host = new NodeHost(_directory, Settings(), new NodeSurroundings(
             NullLoggerFactory.Instance, events, clock, _ => { }));
         _operations = new ClusterOperations(_host, events, clock);

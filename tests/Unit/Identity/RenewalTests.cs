@@ -1,5 +1,4 @@
 using Ublk.Node.Admin;
-using Ublk.Node.Cli;
 using Ublk.Node.Doctor;
 using Xunit;
 
@@ -78,12 +77,12 @@ public sealed class RenewalTests
         Assert.Contains(cluster.Nodes[0].Address, own.CertificateProblem);
         Assert.True(own.CertificateExpiresAt - cluster.Clock.GetUtcNow() > TimeSpan.FromDays(25));
         CheckReport? check = await NodeCheck.CertificateAsync(left.Operations, TimeProvider.System);
-        Assert.Equal(("certificate", HostChecks.Warning), (check!.Name, check.Result));
+        Assert.Equal(("certificate", CheckReport.Warning), (check!.Name, check.Result));
 
         await cluster.Nodes[0].StartAsync();
         cluster.Clock.Offset += TimeSpan.FromHours(2);
         await cluster.PassAsync(TimeSpan.Zero);
         check = await NodeCheck.CertificateAsync(left.Operations, TimeProvider.System);
-        Assert.Equal(HostChecks.Ok, check!.Result);
+        Assert.Equal(CheckReport.Ok, check!.Result);
     }
 }

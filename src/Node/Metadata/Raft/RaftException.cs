@@ -1,4 +1,5 @@
 using System.Net;
+using Ublk.Node.Cli;
 
 namespace Ublk.Node.Metadata.Raft;
 
@@ -22,8 +23,11 @@ internal enum RaftError : byte
 /// <param name="message">For people.</param>
 /// <param name="inner">The cause, where there is one.</param>
 internal sealed class RaftException(RaftError error, string message, Exception? inner = null)
-    : IOException(message, inner)
+    : IOException(message, inner), IHasExitCode
 {
+    /// <inheritdoc/>
+    public ExitCode Code => Error == RaftError.Directory ? ExitCode.BadImage : ExitCode.Failure;
+
     /// <summary>Kind.</summary>
     public RaftError Error { get; } = error;
 

@@ -7,7 +7,7 @@ namespace Ublk.Node.Admin;
 /// thread.
 /// </summary>
 /// <param name="time">Clock.</param>
-internal sealed class EventLog(TimeProvider time)
+internal sealed class RecentEvents(TimeProvider time)
 {
     private const int Kept = 4096;
 

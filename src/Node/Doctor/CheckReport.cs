@@ -1,0 +1,23 @@
+namespace Ublk.Node.Doctor;
+
+/// <summary>One line of doctor's report.</summary>
+/// <param name="Name">What was looked at.</param>
+/// <param name="Result">ok, warning or failed.</param>
+/// <param name="Detail">What was found.</param>
+/// <param name="Advice">What to do; null when all is well.</param>
+internal sealed record CheckReport(string Name, string Result, string Detail, string? Advice)
+{
+    /// <summary>Result: all is well.</summary>
+    public const string Ok = "ok";
+
+    /// <summary>Result: it works, and could be better.</summary>
+    public const string Warning = "warning";
+
+    /// <summary>Result: it does not work.</summary>
+    public const string Failed = "failed";
+}
+
+/// <summary>Doctor's report.</summary>
+/// <param name="Verdict">full, copying, or unusable.</param>
+/// <param name="Checks">Every check.</param>
+internal sealed record DoctorReport(string Verdict, IReadOnlyList<CheckReport> Checks);

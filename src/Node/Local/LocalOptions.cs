@@ -1,0 +1,92 @@
+using System.Text.Json.Serialization;
+using Ublk.Uring;
+
+namespace Ublk.Node.Local;
+
+/// <summary>What stands behind a local device.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<LocalTargetKind>))]
+internal enum LocalTargetKind
+{
+    /// <summary>A raw image.</summary>
+    Image,
+    /// <summary>Memory of the serving process; empty after it ends.</summary>
+    Memory,
+    /// <summary>Nothing: reads zeros.</summary>
+    Null,
+    /// <summary>A replicated volume, all replicas of which lie on this host.</summary>
+    Mirror,
+}
+
+/// <summary>How a local device is served; kept beside it so that another process can take it over.</summary>
+internal sealed record LocalOptions
+{
+    /// <summary>The options of a mirror unless the operator sets others.</summary>
+    public static LocalOptions MirrorDefaults { get; } = new()
+    {
+        Target = LocalTargetKind.Mirror,
+        PoolBytes = 64L << 20,
+        ScrubHours = 7 * 24,
+    };
+
+    /// <summary>Absolute path of the image; empty for the other targets.</summary>
+    public string Image { get; init; } = "";
+
+    public LocalTargetKind Target { get; init; }
+
+    /// <summary>Absolute paths of the images of a mirror, one a replica.</summary>
+    public IReadOnlyList<string> Images { get; init; } = [];
+
+    /// <summary>Replicas of a mirror that must have a write before it is answered; 0: a majority.</summary>
+    public int WriteQuorum { get; init; }
+
+    /// <summary>The replicas of a mirror are compared every so many hours; 0 for never.</summary>
+    public double ScrubHours { get; init; }
+
+    /// <summary>Wanted number; −1 for any.</summary>
+    public int DeviceId { get; init; } = -1;
+
+    /// <summary>Size of a memory or null target.</summary>
+    public long SizeBytes { get; init; }
+
+    public bool ReadOnly { get; init; }
+
+    /// <summary>Logical block; 0 for the image's own.</summary>
+    public int BlockBytes { get; init; }
+
+    [JsonConverter(typeof(JsonStringEnumConverter<DirectMode>))]
+    public DirectMode Direct { get; init; }
+
+    public int Queues { get; init; } = 1;
+
+    public int Depth { get; init; } = 128;
+
+    /// <summary>Whether writes are copied before they go to the image.</summary>
+    public bool WriteCopy { get; init; } = true;
+
+    /// <summary>Whether registered request pages are used where the kernel has them.</summary>
+    public bool AutoBuffers { get; init; } = true;
+
+    /// <summary>Payload memory in bytes.</summary>
+    public long PoolBytes { get; init; } = 32L << 20;
+
+    /// <summary>Request time limit in seconds; 0 for none.</summary>
+    public double RequestTimeoutSeconds { get; init; }
+
+    /// <summary>Processor for the loop; null for any.</summary>
+    public int? Processor { get; init; }
+
+    /// <summary>Absolute path of a symbolic link to the device; null for none.</summary>
+    public string? Link { get; init; }
+
+    /// <summary>Where NBD clients are served the same; null for nowhere.</summary>
+    public NbdOffer? Nbd { get; init; }
+
+    /// <summary>What is served, for people.</summary>
+    [JsonIgnore]
+    public string Subject => Target switch
+    {
+        LocalTargetKind.Image => Image,
+        LocalTargetKind.Mirror => $"mirror of {string.Join(", ", Images)}",
+        _ => Target.ToString(),
+    };
+}

@@ -1,0 +1,85 @@
+using System.Text.Json.Serialization;
+
+namespace Ublk.Node.Local;
+
+/// <summary>A device as JSON: what attach, list and show answer.</summary>
+internal sealed record DeviceReport
+{
+    public required int Id { get; init; }
+    public required string Path { get; init; }
+    public required string State { get; init; }
+    public required long SizeBytes { get; init; }
+    public required int BlockBytes { get; init; }
+    public required int Queues { get; init; }
+    public required int Depth { get; init; }
+    /// <summary>Process of the server; null when there is none.</summary>
+    public int? Pid { get; init; }
+    /// <summary>Whether this program made the device.</summary>
+    public required bool IsOurs { get; init; }
+    /// <summary>auto-buffers or user-copy.</summary>
+    public required string DataPath { get; init; }
+    public string? Target { get; init; }
+    public string? Image { get; init; }
+    /// <summary>The replicas of a mirror; null for other targets.</summary>
+    public IReadOnlyList<ReplicaLine>? Replicas { get; init; }
+    /// <summary>The last scrub of a mirror; null before any, and for other targets.</summary>
+    public ScrubLine? Scrub { get; init; }
+    /// <summary>How NBD clients reach the same; null where nobody asked for that.</summary>
+    public string? Nbd { get; init; }
+    public required IReadOnlyList<string> Flags { get; init; }
+    public bool HasVolatileCache { get; init; }
+    public bool IsReadOnly { get; init; }
+    public IReadOnlyDictionary<string, long>? Counters { get; init; }
+}
+
+/// <summary>An export as JSON: 'local export' answers a list of them once it listens.</summary>
+internal sealed record ExportReport
+{
+    public required string Uri { get; init; }
+    public required string Name { get; init; }
+    public required string Serves { get; init; }
+    public required long SizeBytes { get; init; }
+    public required int BlockBytes { get; init; }
+    public required bool IsReadOnly { get; init; }
+    public required int Pid { get; init; }
+}
+
+/// <summary>One replica of a mirror, as its server sees it.</summary>
+/// <param name="Image">Path of its image.</param>
+/// <param name="Stage">closed, behind, resyncing, or in sync.</param>
+/// <param name="MissingRegions">Regions of 1 MiB that it misses.</param>
+/// <param name="HasChecksums">Whether it keeps checksums.</param>
+/// <param name="Problem">Why it is not in sync; null when it is, or nothing is known.</param>
+/// <param name="Damage">What its disk did to its bytes; null when nothing is known.</param>
+internal sealed record ReplicaLine(
+    string Image, string Stage, int MissingRegions, bool HasChecksums, string? Problem, string? Damage);
+
+/// <summary>What the last scrub of a mirror has found.</summary>
+internal sealed record ScrubLine
+{
+    public required DateTimeOffset EndedAt { get; init; }
+
+    /// <summary>Regions of 1 MiB.</summary>
+    public required long RegionsCompared { get; init; }
+
+    public required long RegionsNotCompared { get; init; }
+
+    /// <summary>Blocks of 4 KiB.</summary>
+    public required long BlocksRepaired { get; init; }
+
+    public required long BlocksNotRepaired { get; init; }
+
+    /// <summary>The volume was given up before the scrub was through.</summary>
+    public bool IsBrokenOff { get; init; }
+
+    /// <summary>Where replicas differed, and how that ended: the first 100.</summary>
+    public required IReadOnlyList<string> Differences { get; init; }
+}
+
+[JsonSourceGenerationOptions(WriteIndented = true,
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(DeviceReport))]
+[JsonSerializable(typeof(List<DeviceReport>))]
+[JsonSerializable(typeof(List<ExportReport>))]
+internal sealed partial class LocalReportJson : JsonSerializerContext;

@@ -1,0 +1,164 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Cli;
+
+namespace Ublk.Node.Local;
+
+/// <summary>
+/// The run directory: one state file and one counter page per device. It is on a memory filesystem, as
+/// devices do not outlive the boot either.
+/// </summary>
+internal sealed class RunDirectory
+{
+    private readonly string _path;
+
+    public RunDirectory(string? root = null)
+    {
+        _path = Path.Combine(root ?? RunRoot.Path, "local");
+        LiveDirectory = Path.Combine(root ?? RunRoot.Path, "live");
+    }
+
+    /// <summary>Where the live pages of replicas lie.</summary>
+    public string LiveDirectory { get; }
+
+    public string CounterPath(int deviceId) => Path.Combine(_path, $"{deviceId}.counters");
+
+    /// <summary>Where the process that serves a mirror is spoken to.</summary>
+    public string ControlPath(int deviceId) => Path.Combine(_path, $"{deviceId}.control");
+
+    /// <summary>A counter page for a device that has no number yet.</summary>
+    public string PendingCounterPath() =>
+        Path.Combine(_path, $"pending-{ServerProcess.Own}.counters");
+
+    /// <summary>Where a background server tells its starter how it went.</summary>
+    public string StartReportPath() => Path.Combine(_path, $"start-{ServerProcess.Own}.json");
+
+    public void Create() => Directory.CreateDirectory(_path,
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+
+    /// <summary>Writes the state so that a reader sees the old one or the new one, never a part.</summary>
+    public void Write(LocalDeviceState state)
+    {
+        WriteWhole(StatePath(state.DeviceId), state, LocalJson.Default.LocalDeviceState);
+        if (state.Options.Link is { } link)
+        {
+            DeviceLink.Make(link, state.DeviceId);
+        }
+    }
+
+    /// <summary>The state of a device; null when there is none.</summary>
+    /// <exception cref="CommandException">The file is damaged.</exception>
+    public LocalDeviceState? Read(int deviceId)
+    {
+        string path = StatePath(deviceId);
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+
+        try
+        {
+            // Its server removes it when the device ends, which may be now.
+            return ReadIfThere(path, LocalJson.Default.LocalDeviceState);
+        }
+        catch (JsonException exception)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"{path} is damaged ({exception.Message}); name the image: " +
+                $"qublk local recover {deviceId} --image PATH");
+        }
+    }
+
+    /// <summary>Writes how far the replicas of a mirror are.</summary>
+    public void WriteReplicas(int deviceId, List<ReplicaLine> replicas) =>
+        WriteWhole(ReplicasPath(deviceId), replicas, LocalJson.Default.ListReplicaLine);
+
+    /// <summary>How far the replicas of a mirror are, as its server said last; else null.</summary>
+    public List<ReplicaLine>? ReadReplicas(int deviceId) =>
+        ReadIfThere(ReplicasPath(deviceId), LocalJson.Default.ListReplicaLine);
+
+    /// <summary>Writes what a scrub has found.</summary>
+    public void WriteScrub(int deviceId, ScrubLine scrub) =>
+        WriteWhole(ScrubPath(deviceId), scrub, LocalJson.Default.ScrubLine);
+
+    /// <summary>What the last scrub of a mirror has found; null before any.</summary>
+    public ScrubLine? ReadScrub(int deviceId) =>
+        ReadIfThere(ScrubPath(deviceId), LocalJson.Default.ScrubLine);
+
+    /// <summary>All readable states.</summary>
+    public List<LocalDeviceState> ReadAll()
+    {
+        var states = new List<LocalDeviceState>();
+        if (!Directory.Exists(_path))
+        {
+            return states;
+        }
+
+        foreach (string path in Directory.EnumerateFiles(_path, "*.json"))
+        {
+            if (int.TryParse(Path.GetFileNameWithoutExtension(path), out int id) &&
+                Read(id) is { } state)
+            {
+                states.Add(state);
+            }
+        }
+
+        return states;
+    }
+
+    /// <summary>Removes what this process has left; the number may be another device's by now.</summary>
+    public void RemoveOwn(int deviceId)
+    {
+        if (!File.Exists(StatePath(deviceId)) || Read(deviceId)?.Server == ServerProcess.Own)
+        {
+            Remove(deviceId);
+        }
+    }
+
+    public void Remove(int deviceId)
+    {
+        if (ReadIfSound(deviceId)?.Options.Link is { } link)
+        {
+            DeviceLink.Remove(link, deviceId);
+        }
+
+        File.Delete(StatePath(deviceId));
+        File.Delete(CounterPath(deviceId));
+        File.Delete(ReplicasPath(deviceId));
+        File.Delete(ScrubPath(deviceId));
+        File.Delete(ControlPath(deviceId));
+    }
+
+    private LocalDeviceState? ReadIfSound(int deviceId)
+    {
+        try
+        {
+            return Read(deviceId);
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
+    }
+
+    private static void WriteWhole<T>(string path, T content, JsonTypeInfo<T> type) =>
+        WholeFile.Write(path, JsonSerializer.Serialize(content, type));
+
+    private static T? ReadIfThere<T>(string path, JsonTypeInfo<T> type) where T : class
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(File.ReadAllText(path), type);
+        }
+        catch (FileNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    private string ScrubPath(int deviceId) => Path.Combine(_path, $"{deviceId}.scrub");
+
+    private string ReplicasPath(int deviceId) => Path.Combine(_path, $"{deviceId}.replicas");
+
+    private string StatePath(int deviceId) => Path.Combine(_path, $"{deviceId}.json");
+}
