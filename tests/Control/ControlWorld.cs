@@ -1,3 +1,4 @@
+using Ublk.Node.Contracts;
 using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 using Ublk.Tests.Unit.Metadata;

@@ -1,7 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 

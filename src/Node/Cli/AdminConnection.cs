@@ -3,8 +3,9 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using Ublk.Node.Admin;
-using Ublk.Node.Local;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 
 namespace Ublk.Node.Cli;
 

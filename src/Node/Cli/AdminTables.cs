@@ -1,4 +1,5 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;

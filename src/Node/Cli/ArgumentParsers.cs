@@ -1,4 +1,5 @@
 using System.CommandLine.Parsing;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 

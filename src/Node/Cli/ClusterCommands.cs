@@ -2,7 +2,8 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Text.Json;
-using Ublk.Node.Admin;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 

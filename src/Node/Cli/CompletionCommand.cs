@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
-using Ublk.Node.Admin;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Common;
 using Ublk.Node.Local;
 using Ublk.Uring;
 

@@ -2,7 +2,7 @@ using Ublk.Frontend.Targets;
 using Ublk.Frontend.Ublk;
 using Ublk.Uring;
 
-namespace Ublk.Node.Doctor;
+namespace Ublk.Node.Cli;
 
 /// <summary>
 /// Makes an empty device and removes it. The driver tells its features to anybody; whether this process may

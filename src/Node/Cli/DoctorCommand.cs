@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
-using Ublk.Node.Admin;
-using Ublk.Node.Doctor;
+using Ublk.Node.Common;
+using Ublk.Node.Daemon;
 
 namespace Ublk.Node.Cli;
 

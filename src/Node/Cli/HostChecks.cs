@@ -1,10 +1,11 @@
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Daemon;
 using Ublk.Uring;
 using Ublk.Uring.Abi;
 using Ublk.Uring.Native;
-using static Ublk.Node.Doctor.CheckReport;
+using static Ublk.Node.Daemon.CheckReport;
 
-namespace Ublk.Node.Doctor;
+namespace Ublk.Node.Cli;
 
 /// <summary>
 /// Looks at this host as the program will meet it: tries things, and asks the kernel, instead of

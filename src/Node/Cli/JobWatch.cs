@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
-using Ublk.Node.Admin;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Common;
 using Ublk.Node.Local;
 
 namespace Ublk.Node.Cli;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Text;
 using Ublk.Frontend.Nbd;
-using Ublk.Node.Local;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 

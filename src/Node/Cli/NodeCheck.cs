@@ -1,8 +1,9 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Node.Identity;
 
-namespace Ublk.Node.Doctor;
+namespace Ublk.Node.Cli;
 
 /// <summary>What the daemon of this host says of its node, where there is one.</summary>
 internal static class NodeCheck

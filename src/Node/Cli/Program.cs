@@ -1,7 +1,6 @@
-using Ublk.Node.Cli;
 using Ublk.Uring;
 
-namespace Ublk.Node;
+namespace Ublk.Node.Cli;
 
 /// <summary>The program <c>qublk</c>.</summary>
 internal static class Program

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 
 namespace Ublk.Node.Cli;

@@ -1,3 +1,4 @@
+using Ublk.Node.Common;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 

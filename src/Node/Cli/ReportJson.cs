@@ -1,5 +1,5 @@
 using System.Text.Json.Serialization;
-using Ublk.Node.Doctor;
+using Ublk.Node.Daemon;
 
 namespace Ublk.Node.Cli;
 

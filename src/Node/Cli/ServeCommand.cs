@@ -1,14 +1,13 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Control;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Node.Identity;
-using Ublk.Node.Operations;
 using Ublk.Uring;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Cli;
 
 /// <summary>The verb <c>serve</c>: the daemon.</summary>
 internal static class ServeCommand

@@ -1,6 +1,6 @@
 using System.CommandLine;
-using Ublk.Node.Admin;
-using Ublk.Node.Local;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;

@@ -1,5 +1,5 @@
 using System.CommandLine;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
-using Ublk.Node.Capture;
+using Ublk.Node.Cli.Capture;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 

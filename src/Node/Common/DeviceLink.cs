@@ -1,4 +1,4 @@
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// A symbolic link to a device, for who needs a path that stays the same: the kernel chooses the numbers of

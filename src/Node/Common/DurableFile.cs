@@ -1,6 +1,6 @@
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Identity;
+namespace Ublk.Node.Common;
 
 /// <summary>Small files that are there as a whole, as before or as after, whatever happens.</summary>
 internal static class DurableFile

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Ublk.Node.Cli;
+namespace Ublk.Node.Common;
 
 /// <summary>Durations as people write them: 90s, 15m, 1h, 7d; whole seconds.</summary>
 internal static class Durations

@@ -4,7 +4,7 @@ using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Cli;
+namespace Ublk.Node.Common;
 
 /// <summary>What the program's exit codes mean; scripts may rely on them.</summary>
 internal enum ExitCode

@@ -4,13 +4,11 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
 using Ublk.Uring;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
 
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// TLS of an export: clients show a certificate that the given authority has issued, or get nothing. Who of

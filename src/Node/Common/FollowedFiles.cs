@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 
-namespace Ublk.Node.Identity;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// What some files hold together, read again when they change. They are compared by what is in them, so it

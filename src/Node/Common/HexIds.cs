@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Security.Cryptography;
 
-namespace Ublk.Node.Identity;
+namespace Ublk.Node.Common;
 
 /// <summary>Identifiers of 128 bits, and of lives of processes: new ones, and as text.</summary>
 internal static class HexIds

@@ -3,7 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>Where an export listens: a unix socket by its path, or a host and a port of TCP.</summary>
 /// <param name="SocketPath">Absolute path; null for TCP.</param>

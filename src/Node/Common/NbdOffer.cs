@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>Files with what an export needs for TLS, each PEM.</summary>
 /// <param name="Certificate">The server's certificate, and what leads to its authority.</param>

@@ -2,11 +2,10 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
-using Ublk.Node.Cli;
 using Ublk.Uring;
 using Ublk.Wire.Transport;
 
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>The NBD server of a process: its listener, its connections, and what TLS needs.</summary>
 internal sealed class NbdService

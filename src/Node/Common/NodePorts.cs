@@ -1,8 +1,7 @@
 using System.Globalization;
 using System.Net;
-using Ublk.Node.Metadata.Raft;
 
-namespace Ublk.Node.Identity;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// Where things of a node are, by its address HOST:PORT: sessions with its replicas at that port, what nodes

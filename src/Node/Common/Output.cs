@@ -2,7 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Spectre.Console;
 
-namespace Ublk.Node.Cli;
+namespace Ublk.Node.Common;
 
 /// <summary>An error as JSON.</summary>
 internal sealed record ErrorReport(string Code, int ExitCode, string Message);

@@ -1,6 +1,6 @@
 using System.Reflection;
 
-namespace Ublk.Node.Cli;
+namespace Ublk.Node.Common;
 
 /// <summary>Which program this is.</summary>
 internal static class ProgramVersion

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// An empty host for HTTP: neither files nor variables of the surroundings configure it, signals are the

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// The text of a voter's address, HOST:PORT, with [ADDRESS]:PORT for IPv6: what files and log entries hold.

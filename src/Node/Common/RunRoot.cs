@@ -1,4 +1,4 @@
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>The directory for files that last until the host reboots.</summary>
 internal static class RunRoot

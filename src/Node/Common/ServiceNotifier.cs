@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// Tells a service manager how the daemon stands. Source: sd_notify(3): datagrams to the socket in

@@ -1,4 +1,4 @@
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// Keeps a service manager told of what the process does, from its start to its end, and asks for more time

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Threading.Channels;
 using Ublk.Uring;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Common;
 
 /// <summary>What every process needs that serves block devices or volumes.</summary>
 internal static class ServingProcess

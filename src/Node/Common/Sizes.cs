@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Ublk.Node.Cli;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// Sizes as people write them: 512, 64K, 100GB, 1.5T, "1 GiB"; powers of 1024, whatever the unit is called.

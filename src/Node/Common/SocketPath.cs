@@ -1,7 +1,6 @@
 using System.Net.Sockets;
-using Ublk.Node.Cli;
 
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>Paths of unix sockets.</summary>
 internal static class SocketPath

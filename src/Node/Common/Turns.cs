@@ -1,4 +1,4 @@
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Common;
 
 /// <summary>Lets one piece of work after the other be done, in the order in which they came. Any thread.
 /// </summary>

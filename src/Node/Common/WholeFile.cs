@@ -1,6 +1,4 @@
-using Ublk.Node.Identity;
-
-namespace Ublk.Node.Local;
+namespace Ublk.Node.Common;
 
 /// <summary>
 /// Files of a memory filesystem that a reader sees as they were or as they are, never a part. Those that have

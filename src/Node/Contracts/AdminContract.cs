@@ -3,7 +3,7 @@ using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 // A member with a default has 'set': the generated reader sets members with 'init' always, to nothing where
 // the JSON has none.

@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>Values as small words with hyphens; numbers are refused.</summary>
 /// <typeparam name="T">What they are values of.</typeparam>

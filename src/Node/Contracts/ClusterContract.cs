@@ -1,4 +1,4 @@
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>What is to hold for all nodes.</summary>
 /// <param name="Overcommit">How many times what is free may be promised to volumes, 1 to 100.</param>

@@ -1,4 +1,4 @@
-namespace Ublk.Node.Control;
+namespace Ublk.Node.Contracts;
 
 /// <summary>Something that people may want to know; told once for as long as it is so.</summary>
 /// <param name="Kind">Names the kind of it, kebab-case.</param>

@@ -1,4 +1,4 @@
-namespace Ublk.Node.Control;
+namespace Ublk.Node.Contracts;
 
 /// <summary>What a node says of itself, some times a second, to those who keep the metadata.</summary>
 internal sealed record Heartbeat

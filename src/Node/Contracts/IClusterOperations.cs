@@ -1,7 +1,7 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// What an operator can do, on any node of the cluster. Any thread. Whatever cannot be is a

@@ -1,7 +1,7 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Node.Peers;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// What one node does for the cluster, whether it is this one or is spoken with over the network. Any thread.

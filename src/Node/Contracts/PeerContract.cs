@@ -1,11 +1,9 @@
 using System.Text.Json.Serialization;
-using Ublk.Node.Admin;
-using Ublk.Node.Control;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 
-namespace Ublk.Node.Peers;
+namespace Ublk.Node.Contracts;
 
 /// <summary>A replica of a volume, by the names that replicas know.</summary>
 /// <param name="Volume">32 hexadecimal digits.</param>

@@ -1,9 +1,9 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// The one place where what goes wrong becomes an answer of the API. A request that nobody could have made

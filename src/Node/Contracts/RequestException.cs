@@ -1,4 +1,4 @@
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>A request that cannot be read as HTTP has it.</summary>
 /// <param name="status">Status code of HTTP.</param>

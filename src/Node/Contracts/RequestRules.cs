@@ -1,10 +1,9 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
-using Ublk.Node.Local;
 using Ublk.Node.Metadata;
 using Ublk.Replication.State;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// What requests may ask for, as far as that can be told without the cluster's state. Commands ask before

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// A stage as a small word with hyphens. Nodes and clients of other versions read it, so a word that this

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using Ublk.Node.Metadata;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>What values of the API's requests are, for people.</summary>
 internal static class ValueWords

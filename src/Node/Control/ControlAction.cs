@@ -1,3 +1,4 @@
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Control;

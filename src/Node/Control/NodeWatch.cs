@@ -1,3 +1,5 @@
+using Ublk.Node.Contracts;
+
 namespace Ublk.Node.Control;
 
 /// <summary>

@@ -1,7 +1,8 @@
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Daemon;
 
 /// <summary>Everything that the API can be asked; openapi.json says the same for others.</summary>
 internal static class AdminApi

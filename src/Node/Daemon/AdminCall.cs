@@ -1,8 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Daemon;
 
 /// <summary>One request to the API, while it is answered.</summary>
 /// <param name="context">The request and its answer.</param>

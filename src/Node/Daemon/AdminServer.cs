@@ -5,10 +5,10 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// Answers the admin API over a unix socket.

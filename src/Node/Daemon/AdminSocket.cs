@@ -1,10 +1,9 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
-using Ublk.Node.Cli;
-using Ublk.Node.Local;
+using Ublk.Node.Common;
 using Ublk.Uring;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Daemon;
 
 /// <summary>The socket of the admin API: of one daemon at a time, and for its user alone.</summary>
 internal static class AdminSocket

@@ -1,4 +1,4 @@
-namespace Ublk.Node.Doctor;
+namespace Ublk.Node.Daemon;
 
 /// <summary>One line of doctor's report.</summary>
 /// <param name="Name">What was looked at.</param>

@@ -1,12 +1,11 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <content>Nodes, and leaves to join.</content>
 internal sealed partial class ClusterOperations

@@ -1,12 +1,10 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <content>
 /// Replicas that come and go while the volume is used. Who decides changes by way of both groups together,

@@ -1,12 +1,10 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.State;
 using Ublk.Uring;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <content>Volumes, and where they are attached.</content>
 internal sealed partial class ClusterOperations

@@ -1,12 +1,10 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
-using Ublk.Node.Hosting;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// What an operator can do, on the node that is asked: each a few commands for the metadata, and a few orders

@@ -1,12 +1,11 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <summary>What a node knows of the cluster without asking others.</summary>
 /// <param name="State">Nodes and volumes.</param>

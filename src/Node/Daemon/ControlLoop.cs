@@ -1,13 +1,11 @@
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Control;
 using Ublk.Node.Metadata;
-using Ublk.Node.Operations;
 
-namespace Ublk.Node.Control;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// Drives the controller of this daemon's node: tells those who keep the metadata that the node is there, and

@@ -1,7 +1,7 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Doctor;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// Looks at the disk under a directory: whether it keeps anything at all, whether its durable writes cost

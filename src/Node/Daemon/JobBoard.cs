@@ -1,7 +1,7 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <summary>Long work of this daemon: what runs, and what ended lately. Any thread.</summary>
 /// <param name="events">Hears of beginnings and ends.</param>

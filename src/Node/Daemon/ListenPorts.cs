@@ -1,9 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Daemon;
 
 /// <summary>Where a node listens: the ports of its address, at the address that its daemon has.</summary>
 internal static class ListenPorts

@@ -1,6 +1,6 @@
-using Ublk.Node.Peers;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <summary>What nodes said of themselves when they were asked, and why others said nothing.</summary>
 /// <param name="Reports">By the node's number.</param>

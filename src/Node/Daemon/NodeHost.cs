@@ -1,12 +1,11 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Doctor;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
 using Ublk.Wire.Ids;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// The daemon's node: none before the directory belongs to one, then at work. Any thread.

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Daemon;
 
 /// <summary>How long a look at the cluster waits for nodes that do not answer.</summary>
 internal enum Patience

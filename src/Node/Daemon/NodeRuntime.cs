@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Control;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
@@ -12,7 +12,7 @@ using Ublk.Node.Volumes;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// A node of a cluster at work: its part of the metadata, its loop with replicas and volumes, and what others

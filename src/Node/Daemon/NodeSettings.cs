@@ -1,13 +1,13 @@
 using System.Globalization;
 using System.Net;
 using Microsoft.Extensions.Configuration;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Control;
 using Ublk.Node.Identity;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Node.Daemon;
 
 /// <summary>How records of the log look.</summary>
 internal enum LogFormat

@@ -2,9 +2,10 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Daemon;
 
 /// <summary>
 /// Reads the bodies of requests: one JSON object each, with the members of the request's type and no others.

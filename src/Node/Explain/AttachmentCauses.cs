@@ -1,4 +1,4 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;

@@ -1,5 +1,5 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Explain;
 

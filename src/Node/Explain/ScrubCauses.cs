@@ -1,4 +1,4 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Explain;

@@ -1,4 +1,4 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Explain;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Ublk.Node.Common;
 using Ublk.Replication.Store;
 
 namespace Ublk.Node.Identity;

@@ -1,4 +1,5 @@
 using Ublk.Frontend.Nbd;
+using Ublk.Node.Common;
 using Ublk.Uring;
 
 namespace Ublk.Node.Local;

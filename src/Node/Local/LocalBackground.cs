@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Uring;
 
 namespace Ublk.Node.Local;

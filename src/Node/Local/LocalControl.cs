@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Local;

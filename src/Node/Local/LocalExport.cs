@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Local;
 

@@ -1,8 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 

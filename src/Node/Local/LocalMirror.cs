@@ -1,5 +1,4 @@
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 using Ublk.Replication.Runtime;
 using Ublk.Uring;
 using Ublk.Wire.Ids;

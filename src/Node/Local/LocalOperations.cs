@@ -1,5 +1,5 @@
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Node.Common;
 using Ublk.Uring;
 
 namespace Ublk.Node.Local;

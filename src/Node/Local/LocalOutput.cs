@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Local;
 

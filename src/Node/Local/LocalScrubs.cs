@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 

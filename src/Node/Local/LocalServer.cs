@@ -1,5 +1,6 @@
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Common;
 using Ublk.Uring;
 
 namespace Ublk.Node.Local;

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Local;
 

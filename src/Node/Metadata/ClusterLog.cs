@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Text.Json;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
-using Ublk.Node.Identity;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Metadata;

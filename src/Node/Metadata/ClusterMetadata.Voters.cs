@@ -1,6 +1,6 @@
 using System.Net;
-using Ublk.Node.Identity;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,9 +1,8 @@
 using System.Net;
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 

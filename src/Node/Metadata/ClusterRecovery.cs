@@ -1,8 +1,7 @@
 using System.Net;
 using System.Text.Json;
-using Ublk.Node.Cli;
-using Ublk.Node.Identity;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,4 +1,4 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Cli;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 

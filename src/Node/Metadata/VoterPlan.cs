@@ -1,4 +1,4 @@
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Metadata;
 

@@ -1,3 +1,4 @@
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Wire.Ids;

@@ -1,5 +1,5 @@
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 
 namespace Ublk.Node.Peers;

@@ -1,4 +1,5 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Peers;

@@ -1,5 +1,6 @@
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Control;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;

@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// The state that a log builds up. Called by one thread at a time. Never throws for a command, whatever its

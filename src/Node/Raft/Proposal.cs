@@ -1,4 +1,4 @@
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// One command on its way through the log, for who waits for its answer. The library finds it again by its

@@ -1,9 +1,9 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Text;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// The directory of one voter, held by one process at a time:

@@ -1,7 +1,7 @@
 using System.Net;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>Why something was not done by the log, or is not known to be.</summary>
 internal enum RaftError : byte

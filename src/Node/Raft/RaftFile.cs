@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
-using Ublk.Node.Identity;
+using Ublk.Node.Common;
 using Ublk.Wire;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>What a file of the log's directory is.</summary>
 internal enum RaftFileKind : uint

@@ -1,8 +1,9 @@
 using System.Net;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
+using Ublk.Node.Common;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// The voters are one or three. The library counts an entry as committed by the answers that have come so

@@ -1,6 +1,6 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>What the leader does: proposals, and points of reading.</summary>
 internal sealed partial class RaftLog

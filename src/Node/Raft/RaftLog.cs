@@ -6,7 +6,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using DotNext.Threading;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>Who leads, as this voter sees it.</summary>
 /// <param name="Leader">Null while nobody is known to.</param>

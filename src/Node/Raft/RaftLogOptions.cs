@@ -1,8 +1,9 @@
 using System.Net;
+using Ublk.Node.Common;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>How a voter of the metadata runs.</summary>
 internal sealed record RaftLogOptions

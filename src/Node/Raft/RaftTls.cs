@@ -5,7 +5,7 @@ using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// TLS 1.3 between voters, both sides with certificates, trust as elsewhere in the cluster: by

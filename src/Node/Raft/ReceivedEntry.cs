@@ -2,7 +2,7 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// An entry from the leader, in memory. The library reads entries from the connection while it appends them,

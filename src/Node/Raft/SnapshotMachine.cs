@@ -2,7 +2,7 @@ using System.Buffers;
 using DotNext.IO;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// Between the library and the machine: feeds it the commands, answers their proposers, and keeps snapshots.

@@ -3,8 +3,9 @@ using System.Net;
 using System.Text;
 using DotNext.IO;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
+using Ublk.Node.Common;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// The voters of one configuration, as the library wants them. As bytes, which log entries hold as well:

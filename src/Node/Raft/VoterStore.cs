@@ -3,7 +3,7 @@ using System.Net;
 using DotNext.IO;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 
-namespace Ublk.Node.Metadata.Raft;
+namespace Ublk.Node.Raft;
 
 /// <summary>
 /// Who votes, durably: the newest configuration that was committed, with the index of its entry. Any thread.

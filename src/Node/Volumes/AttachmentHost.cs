@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Wire.Ids;

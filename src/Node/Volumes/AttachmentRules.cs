@@ -1,6 +1,6 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;

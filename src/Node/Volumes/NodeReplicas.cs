@@ -1,8 +1,7 @@
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;

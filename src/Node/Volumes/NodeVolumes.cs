@@ -1,8 +1,6 @@
-using Ublk.Node.Cli;
-using Ublk.Node.Control;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Volumes;

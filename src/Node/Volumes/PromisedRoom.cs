@@ -1,7 +1,7 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Uring;
 
 namespace Ublk.Node.Volumes;

@@ -1,9 +1,7 @@
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
-using Ublk.Node.Local;
-using Ublk.Node.Peers;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 

@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Volumes;
 

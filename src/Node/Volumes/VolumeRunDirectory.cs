@@ -1,5 +1,5 @@
 using System.Globalization;
-using Ublk.Node.Local;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Volumes;
 

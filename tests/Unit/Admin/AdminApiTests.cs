@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.Json;
-using Ublk.Node.Admin;
 using Ublk.Node.Cli;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Xunit;
 

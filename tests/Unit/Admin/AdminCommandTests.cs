@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Wire.Ids;

@@ -1,4 +1,4 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;

@@ -1,7 +1,8 @@
 using System.Net.Sockets;
 using System.Text;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Node.Metadata;
 using Ublk.Uring;
 using Xunit;

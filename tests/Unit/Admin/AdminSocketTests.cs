@@ -1,7 +1,9 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
-using Ublk.Node.Admin;
 using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 

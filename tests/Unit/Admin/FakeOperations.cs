@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using System.Threading.Channels;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;

@@ -1,4 +1,4 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Xunit;
 

@@ -1,5 +1,5 @@
-using Ublk.Node.Cli;
-using Ublk.Node.Doctor;
+using Ublk.Node.Common;
+using Ublk.Node.Daemon;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 

@@ -1,4 +1,4 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using static Ublk.Tests.Unit.Explain.VolumeStory;
 

@@ -1,6 +1,6 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;

@@ -1,6 +1,6 @@
 using System.Reflection;
 using System.Text;
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Tests.Unit.Tidy;
 using Xunit;

@@ -1,4 +1,4 @@
-using Ublk.Node.Admin;
+using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;

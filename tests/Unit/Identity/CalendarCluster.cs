@@ -1,9 +1,8 @@
 using Microsoft.Extensions.Logging.Abstractions;
-using Ublk.Node.Admin;
-using Ublk.Node.Cli;
-using Ublk.Node.Hosting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Node.Identity;
-using Ublk.Node.Operations;
 using Ublk.Node.Peers;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;

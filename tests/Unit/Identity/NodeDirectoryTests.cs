@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Tests.Unit.Metadata;
 using Ublk.Tests.Unit.Uring;

@@ -2,6 +2,7 @@ using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Peers;
 using Ublk.Wire.Ids;

@@ -1,5 +1,6 @@
-using Ublk.Node.Admin;
-using Ublk.Node.Doctor;
+using Ublk.Node.Cli;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;

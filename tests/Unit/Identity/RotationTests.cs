@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;

@@ -1,4 +1,4 @@
-using Ublk.Node.Local;
+using Ublk.Node.Common;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Local;

@@ -1,7 +1,7 @@
 using System.Text.Json;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Raft;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;

@@ -1,6 +1,6 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Raft;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Tests.Unit.Metadata.Raft;

@@ -1,5 +1,5 @@
 using Microsoft.Extensions.Time.Testing;
-using Ublk.Node.Operations;
+using Ublk.Node.Daemon;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
-using Ublk.Node.Peers;
 
 namespace Ublk.Tests.Unit.Operations;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using Ublk.Node.Capture;
+using Ublk.Node.Cli.Capture;
 
 namespace Ublk.Tests.Unit.Wire;
 

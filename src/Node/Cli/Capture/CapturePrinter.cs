@@ -2,7 +2,7 @@ using System.Text;
 using System.Text.Json;
 using Ublk.Wire.Messages;
 
-namespace Ublk.Node.Capture;
+namespace Ublk.Node.Cli.Capture;
 
 /// <summary>Prints a captured stream, one message a line.</summary>
 /// <param name="output">Where to.</param>

@@ -1,7 +1,7 @@
-using Ublk.Node.Cli;
+using Ublk.Node.Common;
 using Ublk.Wire.Messages;
 
-namespace Ublk.Node.Capture;
+namespace Ublk.Node.Cli.Capture;
 
 /// <summary>A captured stream has bytes that are no message, or ends in the middle of one.</summary>
 /// <param name="positionBytes">The first byte that is wrong, or the end.</param>

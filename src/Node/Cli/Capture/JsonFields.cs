@@ -2,7 +2,7 @@ using System.Text.Json;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
-namespace Ublk.Node.Capture;
+namespace Ublk.Node.Cli.Capture;
 
 /// <summary>
 /// Shows the fields of a message as members of a JSON object. 128 bits and the nonce of a writer are

@@ -2,7 +2,7 @@ using System.Text;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
-namespace Ublk.Node.Capture;
+namespace Ublk.Node.Cli.Capture;
 
 /// <summary>Shows the fields of a message as name=value on one line; long lists are shortened.</summary>
 /// <param name="line">The line.</param>

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Text;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Raft;
 
 namespace Ublk.Tests.Unit.Metadata.Raft;
 

@@ -1,5 +1,6 @@
 using System.Net;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Common;
+using Ublk.Node.Raft;
 using Xunit;
 using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 

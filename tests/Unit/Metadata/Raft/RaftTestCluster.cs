@@ -3,7 +3,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using Ublk.Node.Metadata.Raft;
+using Ublk.Node.Raft;
 using Ublk.Testing;
 using Ublk.Tests.Unit.Replication.Crash;
 using Ublk.Wire.Ids;

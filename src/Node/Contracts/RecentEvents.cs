@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Ublk.Node.Admin;
+namespace Ublk.Node.Contracts;
 
 /// <summary>
 /// What has happened on this node since its daemon began, the newest part of it, and whatever comes. Any
