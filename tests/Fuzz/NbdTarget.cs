@@ -92,7 +92,7 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
         while (true)
         {
             NbdNegotiationStage stage = negotiation.Stage;
-            long taken = negotiation.Take(left, output);
+            long taken = negotiation.ParseInput(left, output);
             left = left.Slice(taken);
             if (taken == 0 && negotiation.Stage == stage)
             {

@@ -138,7 +138,7 @@ internal sealed class NbdConnection
     {
         ReadResult read = await pipes.Input.ReadAsync().ConfigureAwait(false);
         NbdNegotiationStage stage = _negotiation.Stage;
-        long taken = _negotiation.Take(read.Buffer, pipes.Output);
+        long taken = _negotiation.ParseInput(read.Buffer, pipes.Output);
         bool isWaiting = taken == 0 && _negotiation.Stage == stage;
 
         // Said in the clear, it must not be taken for something that came through TLS.

@@ -120,7 +120,7 @@ internal sealed partial class NbdNegotiation
     /// <returns>
     /// How many bytes were taken; with 0 and an unchanged stage more have to come first.
     /// </returns>
-    public long Take(in ReadOnlySequence<byte> input, IBufferWriter<byte> output)
+    public long ParseInput(in ReadOnlySequence<byte> input, IBufferWriter<byte> output)
     {
         if (_skipBytes > 0)
         {

@@ -78,7 +78,7 @@ internal sealed partial class NbdTransmission
             ReadResult read = await _input.ReadAsync().ConfigureAwait(false);
             MadeProgress();
             ReadOnlySequence<byte> left = read.Buffer;
-            Take(ref left);
+            ParseInput(ref left);
             if (!read.IsCompleted && IsLongPayloadNext(left))
             {
                 await ReceiveLongPayloadAsync().ConfigureAwait(false);
@@ -106,7 +106,7 @@ internal sealed partial class NbdTransmission
         }
     }
 
-    private void Take(scoped ref ReadOnlySequence<byte> left)
+    private void ParseInput(scoped ref ReadOnlySequence<byte> left)
     {
         bool goesOn = true;
         while (goesOn)

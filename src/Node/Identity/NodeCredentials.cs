@@ -114,7 +114,7 @@ internal sealed class NodeCredentials
     /// another key meanwhile.
     /// </summary>
     /// <param name="certificate">PEM.</param>
-    public void Take(string certificate)
+    public void UseCertificate(string certificate)
     {
         lock (_changing)
         {

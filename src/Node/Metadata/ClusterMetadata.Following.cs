@@ -78,7 +78,7 @@ internal sealed partial class ClusterMetadata
                 _ = next.AddFirst(voter);
             }
 
-            while (view is not null && Take(address, view) && IsLed(address, view) && !IsVoter)
+            while (view is not null && AcceptView(address, view) && IsLed(address, view) && !IsVoter)
             {
                 hasFollowed = true;
                 await HealAsync(view.State.Revision, ending).ConfigureAwait(false);
@@ -111,7 +111,7 @@ internal sealed partial class ClusterMetadata
     }
 
     // False for another cluster's.
-    private bool Take(string address, MetadataView view)
+    private bool AcceptView(string address, MetadataView view)
     {
         if (!_newest.Offer(view.State, isWhole: false))
         {

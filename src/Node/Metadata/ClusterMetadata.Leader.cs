@@ -200,7 +200,7 @@ internal sealed partial class ClusterMetadata
         {
             try
             {
-                Take(leader, await _peers.WatchAsync(leader, State.Revision, cancellationToken)
+                AcceptView(leader, await _peers.WatchAsync(leader, State.Revision, cancellationToken)
                     .ConfigureAwait(false));
             }
             catch (MetadataException)

@@ -220,7 +220,7 @@ internal sealed partial class ClusterMetadata
             {
                 _ = await _peers.BarrierAsync(leader, both.Token).ConfigureAwait(false);
                 if (await LookAsync(leader, both.Token).ConfigureAwait(false) is { Voters.Count: > 0 } view &&
-                    Take(leader, view))
+                    AcceptView(leader, view))
                 {
                     return !view.Voters.Contains(_options.Address, StringComparer.Ordinal);
                 }

@@ -99,7 +99,7 @@ internal sealed class CertificateKeeper : IAsyncDisposable
             string certificate = await _certifier.CertifyAsync(
                 new CertifyOrder(_node.Node, _credentials.RequestAgain()), cancellationToken)
                 .ConfigureAwait(false);
-            _credentials.Take(certificate);
+            _credentials.UseCertificate(certificate);
             CertificateLog.Renewed(_log, ClockGap.Text(_credentials.Life.EndsAt));
             return _credentials.ClockProblemOf(certificate);
         }

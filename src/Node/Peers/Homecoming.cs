@@ -43,7 +43,7 @@ internal sealed class Homecoming(NodeDirectory directory, NodeCredentials creden
             return false;
         }
 
-        credentials.Take(best.Certificate);
+        credentials.UseCertificate(best.Certificate);
         if (best.View is { } view && view.State.Cluster == self.Cluster &&
             view.State.Revision > (known?.State.Revision ?? 0))
         {

@@ -71,7 +71,7 @@ internal sealed class SnapshotMachine(
         _applied = entry.Index;
         if (_takesSnapshots && _applied - (_snapshot?.Index ?? 0) >= interval)
         {
-            Take(entry.Term);
+            SaveSnapshot(entry.Term);
         }
 
         return _applied;
@@ -80,7 +80,7 @@ internal sealed class SnapshotMachine(
     /// <inheritdoc/>
     public ValueTask ReclaimGarbageAsync(long watermark, CancellationToken token) => ValueTask.CompletedTask;
 
-    private void Take(long term)
+    private void SaveSnapshot(long term)
     {
         byte[] state = machine.Save();
         if (state.Length > RaftLogOptions.MaxStateBytes)

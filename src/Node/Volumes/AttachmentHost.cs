@@ -65,7 +65,7 @@ internal sealed class BufferNumbers
     private ushort _next = First;
 
     /// <summary>One that nobody has.</summary>
-    public ushort Take()
+    public ushort Rent()
     {
         lock (_lock)
         {

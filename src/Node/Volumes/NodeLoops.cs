@@ -110,7 +110,7 @@ internal sealed class NodeLoops
     /// they have nothing there any more.
     /// </summary>
     /// <param name="volume">The volume.</param>
-    public LoopSeat Take(VolumeId volume)
+    public LoopSeat AssignLoop(VolumeId volume)
     {
         lock (_lock)
         {

@@ -267,7 +267,7 @@ internal sealed class NodeReplicas
 
     private async Task<Served> ServeAsync(ReplicaName name)
     {
-        LoopSeat seat = _loops.Take(VolumeOf(name));
+        LoopSeat seat = _loops.AssignLoop(VolumeOf(name));
         var served = new Served(seat, await seat.Home.Loop.InvokeAsync(
             () => seat.Home.Replicas.Add(ImageOf(name))).ConfigureAwait(false));
         lock (_lock)

@@ -165,7 +165,7 @@ internal sealed partial class VolumeAttachment : IDisposable
             ? AttachmentRules.FormerOf(before, _host.Run.ServerOf(Name), _host.Lives.IsDead).Nonce : 0;
         CommandAnswer answer = await _host.Metadata.ExecuteAsync(
             CommandOf(above: 0) with { TakesOver = takesOver }, cancellationToken).ConfigureAwait(false);
-        Take(answer.Status == CommandStatus.Done ? answer : throw AttachmentRules.Refusal(answer));
+        AcceptEpochs(answer.Status == CommandStatus.Done ? answer : throw AttachmentRules.Refusal(answer));
     }
 
     private AttachVolume CommandOf(ulong above) => new(
@@ -176,7 +176,7 @@ internal sealed partial class VolumeAttachment : IDisposable
         SecureNbd = _order.SecureNbd,
     };
 
-    private void Take(CommandAnswer answer)
+    private void AcceptEpochs(CommandAnswer answer)
     {
         _epochs = new EpochBlock(answer.Epoch);
         _known = _epochs.Last;
@@ -216,7 +216,7 @@ internal sealed partial class VolumeAttachment : IDisposable
             throw new InvalidOperationException(answer.Problem);
         }
 
-        Take(answer);
+        AcceptEpochs(answer);
     }
 
     private Task<CommandAnswer> ProposeAsync(ulong above)
@@ -291,7 +291,7 @@ internal sealed partial class VolumeAttachment : IDisposable
         ClusterState state = _host.Metadata.State;
         VolumeRecord volume = state.Volume(Name) ??
             throw new CommandException(ExitCode.NotFound, $"there is no volume {Name}");
-        _seat = _host.Loops.Take(VolumePlaces.IdOf(volume));
+        _seat = _host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
         var options = new AttachedVolumeOptions
         {
             Volume = VolumePlaces.IdOf(volume),

@@ -66,7 +66,7 @@ internal sealed class VolumeFrontends(AttachmentHost host, AttachOrder order)
         {
             var export = new NbdExport(order.Volume, order.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
-            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, host.Numbers.Take(), host.Time)
+            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, host.Numbers.Rent(), host.Time)
                 .ConfigureAwait(false);
         }
 

@@ -169,7 +169,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
         else if (join.Stage == JoinStage.Copying)
         {
-            join.Take(entries, Regions);
+            join.AddMissing(entries, Regions);
             EndList(place, join);
         }
     }

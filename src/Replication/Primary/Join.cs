@@ -80,7 +80,7 @@ internal sealed class Join(JoinStage stage)
     /// <summary>Takes a part of what it misses.</summary>
     /// <param name="entries">The part.</param>
     /// <param name="regions">Regions of the volume.</param>
-    public void Take(scoped in ClaimEntries entries, int regions)
+    public void AddMissing(scoped in ClaimEntries entries, int regions)
     {
         Backlog ??= new CopyBacklog(new GrainMap(regions));
         foreach (MissingRun run in entries.Missing)

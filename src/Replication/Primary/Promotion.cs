@@ -153,7 +153,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         if (Stage == PrimaryStage.Starting && entries.Epoch == _options.Epoch &&
             Led?.Joins[place] is { } join)
         {
-            join.Take(entries, MetadataState.RegionsOf(_options.SizeBytes));
+            join.AddMissing(entries, MetadataState.RegionsOf(_options.SizeBytes));
             return;
         }
 

@@ -7,7 +7,7 @@ namespace Ublk.Replication.Primary;
 /// <content>What replicas answer, and who takes it.</content>
 public sealed partial class VolumePrimary
 {
-    private void Take(int place, in Applied applied)
+    private void OnApplied(int place, in Applied applied)
     {
         // Before its start it speaks of what it was sent before, which the start makes uncertain.
         bool isOfBefore = _admissions.IsJoining(place);
@@ -19,7 +19,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in Flushed flushed)
+    private void OnFlushed(int place, in Flushed flushed)
     {
         if (flushed.Epoch == _options.Epoch && flushed.Status == AnswerStatus.Ok)
         {
@@ -27,7 +27,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in Grant grant)
+    private void OnGrant(int place, in Grant grant)
     {
         if (grant.Epoch == _options.Epoch && _volume is not null)
         {
@@ -46,7 +46,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, scoped in SessionState state)
+    private void OnSessionState(int place, scoped in SessionState state)
     {
         _isOpen[place] = true;
         if (state.PromisedEpoch > _options.Epoch)
@@ -63,7 +63,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, scoped in Claim claim)
+    private void OnClaim(int place, scoped in Claim claim)
     {
         if (claim.PromisedEpoch > _options.Epoch || claim.Answer == ClaimAnswer.OtherWriter)
         {
@@ -73,7 +73,7 @@ public sealed partial class VolumePrimary
         Answers.OnClaim(place, claim);
     }
 
-    private void Take(int place, in EpochStarted started)
+    private void OnEpochStarted(int place, in EpochStarted started)
     {
         if (_admissions.IsJoining(place))
         {
@@ -88,7 +88,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in Configured configured)
+    private void OnConfigured(int place, in Configured configured)
     {
         if (configured.Status != AnswerStatus.Ok)
         {
@@ -107,7 +107,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in Copied copied)
+    private void OnCopied(int place, in Copied copied)
     {
         if (!_admissions.TryTakeDone(place, copied))
         {
@@ -115,7 +115,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in Digests digests, in IoBuffer payload)
+    private void OnDigests(int place, in Digests digests, in IoBuffer payload)
     {
         if (!_scrub.TryTake(place, digests, payload))
         {
@@ -123,7 +123,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in CopyChunk chunk, in IoBuffer payload)
+    private void OnCopyChunk(int place, in CopyChunk chunk, in IoBuffer payload)
     {
         if (!_scrub.TryTake(place, chunk, payload))
         {
@@ -131,7 +131,7 @@ public sealed partial class VolumePrimary
         }
     }
 
-    private void Take(int place, in ReadReply reply, in IoBuffer payload)
+    private void OnReadReply(int place, in ReadReply reply, in IoBuffer payload)
     {
         if (_volume is null)
         {

@@ -129,21 +129,21 @@ public sealed partial class VolumePrimary : IVolumeEffects
         SetClock(now);
         switch (head.Kind)
         {
-            case MessageKind.Applied: Take(place, head.Read<Applied>()); break;
-            case MessageKind.Flushed: Take(place, head.Read<Flushed>()); break;
-            case MessageKind.Grant: Take(place, head.Read<Grant>()); break;
-            case MessageKind.SessionState: Take(place, head.Read<SessionState>()); break;
-            case MessageKind.Claim: Take(place, head.Read<Claim>()); break;
+            case MessageKind.Applied: OnApplied(place, head.Read<Applied>()); break;
+            case MessageKind.Flushed: OnFlushed(place, head.Read<Flushed>()); break;
+            case MessageKind.Grant: OnGrant(place, head.Read<Grant>()); break;
+            case MessageKind.SessionState: OnSessionState(place, head.Read<SessionState>()); break;
+            case MessageKind.Claim: OnClaim(place, head.Read<Claim>()); break;
             case MessageKind.ClaimEntries:
                 Answers.OnClaimEntries(place, head.Read<ClaimEntries>(), now);
                 break;
             case MessageKind.Versions: Answers.OnVersions(place, head.Read<Versions>()); break;
-            case MessageKind.EpochStarted: Take(place, head.Read<EpochStarted>()); break;
-            case MessageKind.Digests: Take(place, head.Read<Digests>(), payload); break;
-            case MessageKind.CopyChunk: Take(place, head.Read<CopyChunk>(), payload); break;
-            case MessageKind.Copied: Take(place, head.Read<Copied>()); break;
-            case MessageKind.ReadReply: Take(place, head.Read<ReadReply>(), payload); break;
-            case MessageKind.Configured: Take(place, head.Read<Configured>()); break;
+            case MessageKind.EpochStarted: OnEpochStarted(place, head.Read<EpochStarted>()); break;
+            case MessageKind.Digests: OnDigests(place, head.Read<Digests>(), payload); break;
+            case MessageKind.CopyChunk: OnCopyChunk(place, head.Read<CopyChunk>(), payload); break;
+            case MessageKind.Copied: OnCopied(place, head.Read<Copied>()); break;
+            case MessageKind.ReadReply: OnReadReply(place, head.Read<ReadReply>(), payload); break;
+            case MessageKind.Configured: OnConfigured(place, head.Read<Configured>()); break;
             case MessageKind.Close: break; // The driver ends the session.
             default:
                 _effects.Close(

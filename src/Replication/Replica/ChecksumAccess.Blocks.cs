@@ -28,7 +28,7 @@ internal sealed partial class ChecksumAccess
             {
                 ref uint kept = ref checksums[(int)(block - firstOfPage)];
                 uint before = kept;
-                Take(slot, block, ref kept);
+                CheckOrUpdate(slot, block, ref kept);
                 hasChanged |= kept != before;
             }
 
@@ -54,7 +54,7 @@ internal sealed partial class ChecksumAccess
         End(slot);
     }
 
-    private void Take(int slot, long block, ref uint kept)
+    private void CheckOrUpdate(int slot, long block, ref uint kept)
     {
         ref ChecksumOperation operation = ref _operations[slot];
         if (operation.Verb == ChecksumVerb.Expect)

@@ -35,7 +35,7 @@ public sealed partial class ReplicaMachine
     }
 
     // A volume never shrinks; the image is longer before anything says so.
-    private string? TakeConfigure(int session, in Configure configure)
+    private string? OnConfigure(int session, in Configure configure)
     {
         bool isNewer = configure.Number.Value > (State.Configuration?.Number ?? 0);
         bool isSize = configure.SizeBytes >= State.SizeBytes &&

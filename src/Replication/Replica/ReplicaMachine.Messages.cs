@@ -35,11 +35,11 @@ public sealed partial class ReplicaMachine
         }
         else if (peer.Opened.Role == SessionRole.Puller || IsQuestion(head.Kind))
         {
-            refusal = TakeQuestion(session, head, payload);
+            refusal = OnQuestion(session, head, payload);
         }
         else if (head.Kind == MessageKind.Promise)
         {
-            TakePromise(peer, head.Read<Promise>());
+            OnPromise(peer, head.Read<Promise>());
         }
         else if (session != _sessions.Writer)
         {
@@ -48,7 +48,7 @@ public sealed partial class ReplicaMachine
         else
         {
             isTaken = head.Kind is MessageKind.Write or MessageKind.CopyChunk;
-            refusal = TakeFromWriter(session, head, payload);
+            refusal = OnWriterMessage(session, head, payload);
         }
 
         if (!isTaken && head.PayloadBytes > 0)
@@ -129,7 +129,7 @@ public sealed partial class ReplicaMachine
         _sessions.Writer = session;
     }
 
-    private void TakePromise(in PeerSession peer, in Promise wanted)
+    private void OnPromise(in PeerSession peer, in Promise wanted)
     {
         if (wanted.Epoch != peer.Opened.Epoch || wanted.Writer != peer.Opened.Writer)
         {
@@ -149,7 +149,7 @@ public sealed partial class ReplicaMachine
         }
     }
 
-    private string? TakeQuestion(int session, scoped in MessageHead head, in IoBuffer payload)
+    private string? OnQuestion(int session, scoped in MessageHead head, in IoBuffer payload)
     {
         switch (head.Kind)
         {
@@ -157,7 +157,7 @@ public sealed partial class ReplicaMachine
                 _claims.SendVersions(session, head.Read<VersionsRequest>());
                 return null;
             case MessageKind.DigestsRequest:
-                return TakeDigests(session, head.Read<DigestsRequest>());
+                return OnDigests(session, head.Read<DigestsRequest>());
             case MessageKind.CopyRequest:
                 CopyRequest request = head.Read<CopyRequest>();
                 bool isRepair = session == _sessions.Writer && IsStarted &&
@@ -170,7 +170,7 @@ public sealed partial class ReplicaMachine
     }
 
     // The primary compares what is missing here in order to repair it.
-    private string? TakeDigests(int session, in DigestsRequest request)
+    private string? OnDigests(int session, in DigestsRequest request)
     {
         bool isInStream = session == _sessions.Writer && IsStarted;
         ulong position = request.Position.Value;
@@ -190,25 +190,25 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    private string? TakeFromWriter(int session, scoped in MessageHead head, in IoBuffer payload)
+    private string? OnWriterMessage(int session, scoped in MessageHead head, in IoBuffer payload)
     {
         switch (head.Kind)
         {
             case MessageKind.Write:
-                return TakeWrite(session, head.Read<Write>(), payload);
+                return OnWrite(session, head.Read<Write>(), payload);
             case MessageKind.Flush:
-                return TakeFlush(session, head.Read<Flush>());
+                return OnFlush(session, head.Read<Flush>());
             case MessageKind.Heartbeat:
-                return TakeHeartbeat(session, head.Read<Heartbeat>());
+                return OnHeartbeat(session, head.Read<Heartbeat>());
             case MessageKind.Release:
-                return TakeRelease(head.Read<Release>());
+                return OnRelease(head.Read<Release>());
             case MessageKind.Read:
                 _reads.Add(session, head.Read<Read>());
                 return null;
             case MessageKind.CopyChunk:
-                return TakeCopy(session, head.Read<CopyChunk>(), payload);
+                return OnCopy(session, head.Read<CopyChunk>(), payload);
             case MessageKind.RegionDone:
-                return TakeDone(session, head.Read<RegionDone>());
+                return OnDone(session, head.Read<RegionDone>());
             case MessageKind.ClaimEntries:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<ClaimEntries>())
                     ? null : "missing regions that cannot be";
@@ -216,15 +216,15 @@ public sealed partial class ReplicaMachine
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<Versions>())
                     ? null : "versions of regions that cannot be";
             case MessageKind.EpochStart:
-                return TakeStart(session, head.Read<EpochStart>());
+                return OnStart(session, head.Read<EpochStart>());
             case MessageKind.Configure:
-                return TakeConfigure(session, head.Read<Configure>());
+                return OnConfigure(session, head.Read<Configure>());
             default:
                 return $"{head.Kind} is nothing a replica is sent";
         }
     }
 
-    private string? TakeWrite(int session, in Write write, in IoBuffer payload)
+    private string? OnWrite(int session, in Write write, in IoBuffer payload)
     {
         bool isTooOld = write.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds;
         bool isOccupied = _writes.IsOccupied(write.Sequence.Value);
@@ -250,7 +250,7 @@ public sealed partial class ReplicaMachine
         return _writes.Accept(write, payload);
     }
 
-    private string? TakeFlush(int session, in Flush flush)
+    private string? OnFlush(int session, in Flush flush)
     {
         if (flush.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds)
         {
@@ -262,7 +262,7 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    private string? TakeHeartbeat(int session, in Heartbeat heartbeat)
+    private string? OnHeartbeat(int session, in Heartbeat heartbeat)
     {
         if (heartbeat.Epoch.Value != _promises.Current.Epoch)
         {
@@ -279,7 +279,7 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    private string? TakeRelease(in Release release)
+    private string? OnRelease(in Release release)
     {
         if (release.Epoch.Value == _promises.Current.Epoch)
         {
@@ -289,7 +289,7 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    private string? TakeCopy(int session, in CopyChunk chunk, in IoBuffer payload)
+    private string? OnCopy(int session, in CopyChunk chunk, in IoBuffer payload)
     {
         if (chunk.Epoch.Value == _promises.Current.Epoch && _start.Stage == StartStage.None)
         {
@@ -305,7 +305,7 @@ public sealed partial class ReplicaMachine
         return "a piece of another epoch";
     }
 
-    private string? TakeDone(int session, in RegionDone done)
+    private string? OnDone(int session, in RegionDone done)
     {
         if (!IsStarted || done.Region >= State.Missing.Regions)
         {
@@ -325,7 +325,7 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    private string? TakeStart(int session, in EpochStart start)
+    private string? OnStart(int session, in EpochStart start)
     {
         if (!_promises.IsFor(start.Epoch, start.Writer) || _start.Stage != StartStage.None)
         {

@@ -57,7 +57,7 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
         while (!_toReplica.IsEmpty)
         {
             wasAny = true;
-            MessageHead head = _toReplica.Take(out IoBuffer payload);
+            MessageHead head = _toReplica.Dequeue(out IoBuffer payload);
             replica.Driver!.OnMessage(_session, head, payload);
             _toReplica.Done();
         }
@@ -65,7 +65,7 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
         while (!_toWriter.IsEmpty)
         {
             wasAny = true;
-            MessageHead head = _toWriter.Take(out IoBuffer payload);
+            MessageHead head = _toWriter.Dequeue(out IoBuffer payload);
             writer.OnMessage(place, head, payload);
             _toWriter.Done();
         }

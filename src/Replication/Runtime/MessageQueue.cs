@@ -39,7 +39,7 @@ internal sealed class MessageQueue(VolumeMemory memory)
     /// <summary>Takes the oldest message; it is valid until <see cref="Done"/>.</summary>
     /// <param name="payload">Its payload, the taker's from now on.</param>
     /// <exception cref="InvalidOperationException">What was sent is no message: a bug.</exception>
-    public MessageHead Take(out IoBuffer payload)
+    public MessageHead Dequeue(out IoBuffer payload)
     {
         Frame frame = _frames.Dequeue();
         payload = frame.Payload;

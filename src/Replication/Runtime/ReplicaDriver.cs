@@ -114,7 +114,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <param name="payload">Its payload; empty without.</param>
     public void OnMessage(int session, scoped in MessageHead head, in IoBuffer payload)
     {
-        _payloads.Take(payload);
+        _payloads.Hold(payload);
         Machine.OnMessage(session, head, payload, _loop.NowNs);
     }
 
@@ -301,7 +301,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         bool isRented = _memory.TryRentRead(lengthBytes, out buffer);
         if (isRented)
         {
-            _payloads.Take(buffer);
+            _payloads.Hold(buffer);
         }
 
         return isRented;

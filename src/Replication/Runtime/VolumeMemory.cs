@@ -159,7 +159,7 @@ internal sealed class PayloadHolder(VolumeMemory memory)
 
     /// <summary>A share of a block is this party's from now on.</summary>
     /// <param name="buffer">The block; an empty one is none.</param>
-    public void Take(in IoBuffer buffer)
+    public void Hold(in IoBuffer buffer)
     {
         if (buffer.LengthBytes > 0)
         {

@@ -160,7 +160,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         if (request.Operation == BlockOperation.Write)
         {
             _memory.Share(request.Buffer);
-            _payloads.Take(request.Buffer);
+            _payloads.Hold(request.Buffer);
         }
 
         Primary.Submit(request, completion, Now);
@@ -203,7 +203,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="payload">Its payload, the writer's from now on; empty without.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload)
     {
-        _payloads.Take(payload);
+        _payloads.Hold(payload);
         Primary.OnMessage(place, head, payload, Now);
     }
 

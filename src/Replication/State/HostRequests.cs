@@ -133,7 +133,7 @@ internal sealed class HostRequests
 
     /// <summary>Takes a request out of hand without an answer: somebody else gives it.</summary>
     /// <param name="slot">Its slot.</param>
-    public HostRequest Take(int slot)
+    public HostRequest HandOver(int slot)
     {
         HostRequest request = _slots[slot];
         _slots.Return(slot);

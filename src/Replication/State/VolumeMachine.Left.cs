@@ -48,7 +48,7 @@ public sealed partial class VolumeMachine
         {
             if (_requests.IdAt(slot) != 0)
             {
-                HostRequest left = _requests.Take(slot);
+                HostRequest left = _requests.HandOver(slot);
 
                 // One that is applied by W is not written again: it may lie under a later one.
                 bool isApplied = left.Through != 0;

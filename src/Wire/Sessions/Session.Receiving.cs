@@ -57,7 +57,7 @@ public sealed partial class Session
 
             ReadResult read = await _input.ReadAsync().ConfigureAwait(false);
             ReadOnlySequence<byte> left = read.Buffer;
-            Take(ref left);
+            ParseInput(ref left);
             if (!read.IsCompleted && IsLongPayloadNext(left))
             {
                 Flush();
@@ -108,7 +108,7 @@ public sealed partial class Session
         }
     }
 
-    private void Take(scoped ref ReadOnlySequence<byte> left)
+    private void ParseInput(scoped ref ReadOnlySequence<byte> left)
     {
         bool goesOn = true;
         while (goesOn && !left.IsEmpty)

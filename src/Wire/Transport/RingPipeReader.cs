@@ -211,7 +211,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         }
         else
         {
-            Take(result, flags);
+            AcceptReceived(result, flags);
         }
 
         if (result < 0 && !IsEnding && !IsHarmless(result, wasStopping))
@@ -235,7 +235,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         result is -Errno.ENOBUFS or -Errno.EINTR || (result == -Errno.ECANCELED && wasStopping);
 
     // What comes after the end is dropped, but its memory goes back.
-    private void Take(int result, CompletionFlags flags)
+    private void AcceptReceived(int result, CompletionFlags flags)
     {
         bool hasBuffer = (flags & CompletionFlags.Buffer) != CompletionFlags.None;
         bool isWanted = result > 0 && !IsEnding;

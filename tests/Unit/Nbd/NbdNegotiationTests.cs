@@ -294,7 +294,7 @@ public sealed class NbdNegotiationTests
         while (true)
         {
             NbdNegotiationStage before = negotiation.Stage;
-            long taken = negotiation.Take(left, _output);
+            long taken = negotiation.ParseInput(left, _output);
             left = left.Slice(taken);
             if (taken == 0 && negotiation.Stage == before)
             {
