@@ -218,7 +218,7 @@ internal static class AdminTables
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
 
     private static bool IsWell(ReplicaView replica) =>
-        replica.Stage is LocalReplicaStage.InSync or LocalReplicaStage.Open;
+        replica.Stage is ReplicaStage.InSync or ReplicaStage.Open;
 
     private static string State(NodeView node) =>
         ValueWords.Of(node.Standing) + (node.IsReachable ? "" : ", no answer");

@@ -87,7 +87,7 @@ internal static class ServeCommand
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
             .ConfigureAwait(false);
         var events = new RecentEvents(time);
-        var host = new NodeHost(directory, settings, new NodeSurroundings(
+        var host = new NodeLifecycle(directory, settings, new NodeSurroundings(
             logs, events, time, failure => fault.TrySetResult(failure)));
         var operations = new ClusterOperations(host, events, time);
         AdminServer admin = await AdminServer.StartAsync(
@@ -129,7 +129,7 @@ internal static class ServeCommand
 
     // Ends with the signal, or with what is wrong.
     private static async Task<string?> WatchAsync(
-        NodeHost host, ServiceNotifier manager, Task<Exception> fault, Task<PosixSignal> signal,
+        NodeLifecycle host, ServiceNotifier manager, Task<Exception> fault, Task<PosixSignal> signal,
         TimeProvider time)
     {
         TimeSpan period = manager.WatchdogPeriod / 3 ?? TimeSpan.FromSeconds(5);
@@ -158,7 +158,7 @@ internal static class ServeCommand
         }
     }
 
-    private static string Standing(NodeHost host) => host.Runtime is { } runtime
+    private static string Standing(NodeLifecycle host) => host.Runtime is { } runtime
         ? $"node {runtime.Identity.Name} of cluster {runtime.Identity.Cluster} at {runtime.Identity.Address}"
         : "no node yet: waits for 'qublk node init' or 'qublk node join'";
 }

@@ -8,7 +8,7 @@ namespace Ublk.Node.Common;
 /// The text of a voter's address, HOST:PORT, with [ADDRESS]:PORT for IPv6: what files and log entries hold.
 /// A voter is known by this text, so one address has one text.
 /// </summary>
-internal static class RaftEndPoint
+internal static class HostPort
 {
     /// <summary>As text.</summary>
     /// <param name="endPoint">An <see cref="IPEndPoint"/> or <see cref="DnsEndPoint"/>.</param>

@@ -32,7 +32,7 @@ internal static class NodePorts
 
     /// <summary>The node's address, by that of its part of the log.</summary>
     /// <param name="log">An answer of <see cref="Log"/>.</param>
-    public static string OfLog(EndPoint log) => RaftEndPoint.Format(log switch
+    public static string OfLog(EndPoint log) => HostPort.Format(log switch
     {
         IPEndPoint ip => new IPEndPoint(ip.Address, ip.Port - LogStep),
         DnsEndPoint name => new DnsEndPoint(name.Host, name.Port - LogStep),
@@ -47,8 +47,8 @@ internal static class NodePorts
     {
         bool hasPort = text.LastIndexOf(':') > text.LastIndexOf(']');
         string whole = hasPort ? text : string.Create(CultureInfo.InvariantCulture, $"{text}:{Default}");
-        return RaftEndPoint.TryParse(whole, out EndPoint? endPoint) && PortOf(endPoint) <= Highest
-            ? RaftEndPoint.Format(endPoint) : null;
+        return HostPort.TryParse(whole, out EndPoint? endPoint) && PortOf(endPoint) <= Highest
+            ? HostPort.Format(endPoint) : null;
     }
 
     private static int PortOf(EndPoint endPoint) => endPoint is IPEndPoint ip ? ip.Port
@@ -56,7 +56,7 @@ internal static class NodePorts
 
     private static EndPoint At(string address, int step)
     {
-        if (!RaftEndPoint.TryParse(address, out EndPoint? endPoint))
+        if (!HostPort.TryParse(address, out EndPoint? endPoint))
         {
             throw new ArgumentException($"{address} is no HOST:PORT", nameof(address));
         }

@@ -2,7 +2,7 @@ namespace Ublk.Node.Common;
 
 /// <summary>Lets one piece of work after the other be done, in the order in which they came. Any thread.
 /// </summary>
-internal sealed class Turns
+internal sealed class SerialQueue
 {
     private readonly Lock _lock = new();
     private Task _last = Task.CompletedTask;

@@ -222,9 +222,9 @@ internal sealed record ReplicaView
     /// closed, behind, resyncing, or in-sync, as who has the volume attached sees it; open while it is
     /// attached nowhere and the replica is well; unknown where nobody answers.
     /// </summary>
-    [JsonConverter(typeof(StageConverter<LocalReplicaStage>))]
+    [JsonConverter(typeof(StageConverter<ReplicaStage>))]
     [JsonIgnore(Condition = JsonIgnoreCondition.Never)]
-    public required LocalReplicaStage? Stage { get; init; }
+    public required ReplicaStage? Stage { get; init; }
 
     /// <summary>Regions of 1 MiB that it misses; null where it is not known.</summary>
     public long? MissingRegions { get; init; }

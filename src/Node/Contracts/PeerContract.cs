@@ -125,7 +125,7 @@ internal sealed record ReplicaStatus
 /// <param name="Problem">Why it is not in sync; null when nothing is known.</param>
 /// <param name="Damage">What its disk did to its bytes; null when nothing is known.</param>
 internal sealed record PlaceReport(
-    int Place, [property: JsonConverter(typeof(StageConverter<LocalReplicaStage>))] LocalReplicaStage? Stage,
+    int Place, [property: JsonConverter(typeof(StageConverter<ReplicaStage>))] ReplicaStage? Stage,
     string? Problem, string? Damage)
 {
     /// <summary>

@@ -7,7 +7,7 @@ namespace Ublk.Node.Control;
 /// <param name="self">This node.</param>
 /// <param name="options">How long is waited for what.</param>
 /// <param name="time">Clock.</param>
-internal sealed class ControlDesk(uint self, ControlOptions options, TimeProvider time)
+internal sealed class SynchronizedController(uint self, ControlOptions options, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly ClusterController _controller = new(self, options);

@@ -14,8 +14,8 @@ internal sealed partial class ClusterOperations
     public async Task<NodeView> BeginNodeAsync(NodeRequest request, CancellationToken cancellationToken)
     {
         await host.BeginAsync(request, cancellationToken).ConfigureAwait(false);
-        ClusterPicture picture = await LookAsync(cancellationToken).ConfigureAwait(false);
-        return picture.ViewOf(picture.State.Node(Node.Identity.Node)!);
+        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        return snapshot.ViewOf(snapshot.State.Node(Node.Identity.Node)!);
     }
 
     /// <inheritdoc/>
@@ -25,8 +25,8 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<NodeView> NodeAsync(string node, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await LookAsync(cancellationToken).ConfigureAwait(false);
-        return picture.ViewOf(NodeIn(picture.State, node));
+        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        return snapshot.ViewOf(NodeIn(snapshot.State, node));
     }
 
     /// <inheritdoc/>
@@ -61,15 +61,15 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<NodeView> RemoveNodeAsync(string node, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        NodeRecord record = NodeIn(picture.State, node);
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        NodeRecord record = NodeIn(snapshot.State, node);
         if (record.Id == Node.Identity.Node)
         {
             throw new CommandException(ExitCode.Busy,
                 $"node {node} is the one that is asked; ask another one to remove it");
         }
 
-        NodeView view = picture.ViewOf(record);
+        NodeView view = snapshot.ViewOf(record);
         await StandAsync(node, NodeStanding.Removed, cancellationToken).ConfigureAwait(false);
         events.Add("node-removed", node, $"node {node} is of the cluster no more");
         return view with { Standing = NodeStanding.Removed };
@@ -166,16 +166,16 @@ internal sealed partial class ClusterOperations
     // The node of a replica that is in sync, where it answers; else any that does.
     private async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, uint leaving)
     {
-        ClusterPicture picture = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
-        bool MayHave(uint node) => node != leaving && picture.ReportOf(node) is not null &&
-            picture.State.Node(node)?.Standing == NodeStanding.Active;
-        AttachmentReport? attachment = picture.AttachmentOf(volume);
+        ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
+        bool MayHave(uint node) => node != leaving && snapshot.ReportOf(node) is not null &&
+            snapshot.State.Node(node)?.Standing == NodeStanding.Active;
+        AttachmentReport? attachment = snapshot.AttachmentOf(volume);
         ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
             attachment?.Places.Any(place => place.Place == replica.Place &&
-                place.Stage == LocalReplicaStage.InSync) == true)
+                place.Stage == ReplicaStage.InSync) == true)
             ?? volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node));
-        uint? node = best?.Node ?? picture.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
-        return node is { } id ? picture.State.Node(id)! : throw new CommandException(ExitCode.Failure,
+        uint? node = best?.Node ?? snapshot.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
+        return node is { } id ? snapshot.State.Node(id)! : throw new CommandException(ExitCode.Failure,
             $"no other node can have volume {volume.Name}: none that is active answers");
     }
 }

@@ -81,11 +81,11 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        return [.. Balance.Plan(picture.State, picture.Rooms).Select(move => new ReplicaMoveView(
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        return [.. Balance.Plan(snapshot.State, snapshot.Rooms).Select(move => new ReplicaMoveView(
             move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes))];
 
-        string NameOf(uint node) => picture.State.Node(node)!.Name;
+        string NameOf(uint node) => snapshot.State.Node(node)!.Name;
     }
 
     /// <inheritdoc/>
@@ -214,16 +214,16 @@ internal sealed partial class ClusterOperations
     // A replica is made; one that was begun before goes on.
     private async Task<ReplicaRecord> MakeAsync(string volume, string? node, JobProgress job)
     {
-        ClusterPicture picture = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
-        VolumeRecord record = VolumeIn(picture.State, volume);
-        uint? wanted = node is null ? null : NodeIn(picture.State, node).Id;
+        ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
+        VolumeRecord record = VolumeIn(snapshot.State, volume);
+        uint? wanted = node is null ? null : NodeIn(snapshot.State, node).Id;
         ReplicaRecord? begun = record.Replicas.FirstOrDefault(one =>
             !record.Configuration.Group.Replicas.Contains(one.Id) &&
             record.Configuration.Next?.Replicas.Contains(one.Id) != true &&
             (wanted is null || one.Node == wanted));
         if (begun is null)
         {
-            uint to = wanted ?? PlaceFor(picture, record);
+            uint to = wanted ?? PlaceFor(snapshot, record);
             CommandAnswer answer = await ExecuteAsync(
                 new AddReplica(volume, record.Version, new ReplicaSpecification(to, HexIds.NextText())),
                 CancellationToken.None).ConfigureAwait(false);
@@ -237,10 +237,10 @@ internal sealed partial class ClusterOperations
         return begun;
     }
 
-    private static uint PlaceFor(ClusterPicture picture, VolumeRecord volume)
+    private static uint PlaceFor(ClusterSnapshot snapshot, VolumeRecord volume)
     {
         string? problem = Placement.Choose(
-            picture.State, picture.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
+            snapshot.State, snapshot.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
             volume.Configuration.SizeBytes, DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
         return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
     }
@@ -252,20 +252,20 @@ internal sealed partial class ClusterOperations
         long lastThere = time.GetTimestamp();
         while (true)
         {
-            ClusterPicture picture = await LookAtAsync(volume, replica).ConfigureAwait(false);
-            VolumeRecord record = VolumeIn(picture.State, volume);
+            ClusterSnapshot snapshot = await LookAtAsync(volume, replica).ConfigureAwait(false);
+            VolumeRecord record = VolumeIn(snapshot.State, volume);
             _ = ReplicaIn(record, replica.Id);
-            PlaceReport? place = picture.PlaceOf(record, replica);
+            PlaceReport? place = snapshot.PlaceOf(record, replica);
             bool isGone = unlessGone is not null &&
-                picture.PlaceOf(record, unlessGone)?.Stage is
-                    LocalReplicaStage.Closed or LocalReplicaStage.Behind;
+                snapshot.PlaceOf(record, unlessGone)?.Stage is
+                    ReplicaStage.Closed or ReplicaStage.Behind;
             lastThere = isGone ? lastThere : time.GetTimestamp();
-            if (place?.Stage == LocalReplicaStage.InSync || time.GetElapsedTime(lastThere) > s_goneAfter)
+            if (place?.Stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > s_goneAfter)
             {
                 return;
             }
 
-            long missing = picture.StatusOf(record, replica)?.MissingRegions ?? 0;
+            long missing = snapshot.StatusOf(record, replica)?.MissingRegions ?? 0;
             const long RegionBytes = 1 << 20;
             long regions = Math.Max(1, record.Configuration.SizeBytes / RegionBytes);
             job.Say(
@@ -309,9 +309,9 @@ internal sealed partial class ClusterOperations
     {
         while (true)
         {
-            ClusterPicture picture = await LookAtAsync(volume).ConfigureAwait(false);
-            VolumeRecord record = VolumeIn(picture.State, volume);
-            AttachmentReport? attachment = picture.AttachmentOf(record);
+            ClusterSnapshot snapshot = await LookAtAsync(volume).ConfigureAwait(false);
+            VolumeRecord record = VolumeIn(snapshot.State, volume);
+            AttachmentReport? attachment = snapshot.AttachmentOf(record);
             if (record.InForce >= configuration.Number && attachment?.Configuration >= configuration.Number &&
                 (configuration.Next is null || attachment.IsSettled))
             {
@@ -345,8 +345,8 @@ internal sealed partial class ClusterOperations
     {
         while (true)
         {
-            ClusterPicture picture = await LookAtAsync(volume).ConfigureAwait(false);
-            ScrubState? scrub = picture.AttachmentOf(VolumeIn(picture.State, volume))?.Scrub;
+            ClusterSnapshot snapshot = await LookAtAsync(volume).ConfigureAwait(false);
+            ScrubState? scrub = snapshot.AttachmentOf(VolumeIn(snapshot.State, volume))?.Scrub;
             if (scrub is { IsRunning: false })
             {
                 job.Say(scrub.Result!);

@@ -16,15 +16,15 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<IReadOnlyList<VolumeView>> VolumesAsync(CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await LookAsync(cancellationToken).ConfigureAwait(false);
-        return [.. picture.State.Volumes.Select(picture.ViewOf)];
+        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        return [.. snapshot.State.Volumes.Select(snapshot.ViewOf)];
     }
 
     /// <inheritdoc/>
     public async Task<VolumeView> VolumeAsync(string volume, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await LookAsync(cancellationToken).ConfigureAwait(false);
-        return picture.ViewOf(VolumeIn(picture.State, volume));
+        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        return snapshot.ViewOf(VolumeIn(snapshot.State, volume));
     }
 
     /// <inheritdoc/>
@@ -48,12 +48,12 @@ internal sealed partial class ClusterOperations
     private async Task<VolumeView> PlaceVolumeAsync(
         VolumeRequest request, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        IReadOnlyList<uint> nodes = NodesFor(request, picture);
-        if (nodes.FirstOrDefault(node => picture.ReportOf(node) is null) is > 0 and uint silent)
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<uint> nodes = NodesFor(request, snapshot);
+        if (nodes.FirstOrDefault(node => snapshot.ReportOf(node) is null) is > 0 and uint silent)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"node {picture.State.Node(silent)?.Name} does not answer; nothing was changed");
+                $"node {snapshot.State.Node(silent)?.Name} does not answer; nothing was changed");
         }
 
         int quorum = request.WriteQuorum > 0 ? request.WriteQuorum
@@ -168,17 +168,17 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> MoveAsync(
         string volume, MoveRequest request, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        VolumeRecord record = VolumeIn(picture.State, volume);
-        NodeRecord to = NodeIn(picture.State, request.Node);
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = VolumeIn(snapshot.State, volume);
+        NodeRecord to = NodeIn(snapshot.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
             $"volume {volume} is attached nowhere: qublk volume attach {volume} --node {to.Name}");
         if (from.Node == to.Id)
         {
-            return picture.ViewOf(record);
+            return snapshot.ViewOf(record);
         }
 
-        if (picture.ReportOf(to.Id) is null || to.Standing != NodeStanding.Active)
+        if (snapshot.ReportOf(to.Id) is null || to.Standing != NodeStanding.Active)
         {
             throw new CommandException(ExitCode.Busy, $"node {to.Name} does not answer, or is not active");
         }
@@ -291,8 +291,8 @@ internal sealed partial class ClusterOperations
     // What was done shows, also where another node did it.
     private async Task<VolumeView> AfterAsync(string volume, CancellationToken cancellationToken)
     {
-        ClusterPicture picture = await ReadAsync(cancellationToken, Patience.Short).ConfigureAwait(false);
-        return picture.ViewOf(VolumeIn(picture.State, volume));
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken, Patience.Short).ConfigureAwait(false);
+        return snapshot.ViewOf(VolumeIn(snapshot.State, volume));
     }
 
     private static ReplicaOrder OrderOf(VolumeRecord volume, ReplicaRecord replica, bool isFirst) => new()
@@ -305,17 +305,17 @@ internal sealed partial class ClusterOperations
         IsFirst = isFirst,
     };
 
-    private static IReadOnlyList<uint> NodesFor(VolumeRequest request, ClusterPicture picture)
+    private static IReadOnlyList<uint> NodesFor(VolumeRequest request, ClusterSnapshot snapshot)
     {
         if (request.Nodes.Count > 0)
         {
-            return [.. request.Nodes.Select(name => NodeIn(picture.State, name).Id)];
+            return [.. request.Nodes.Select(name => NodeIn(snapshot.State, name).Id)];
         }
 
-        int there = picture.State.Nodes.Count(node => node.Standing == NodeStanding.Active);
+        int there = snapshot.State.Nodes.Count(node => node.Standing == NodeStanding.Active);
         int count = request.Replicas > 0 ? request.Replicas : Math.Clamp(there, 1, UsualReplicas);
         string? problem = Placement.Choose(
-            picture.State, picture.Rooms, [], count, request.SizeBytes,
+            snapshot.State, snapshot.Rooms, [], count, request.SizeBytes,
             request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
             out IReadOnlyList<uint> nodes);
         return problem is null ? nodes : throw new CommandException(ExitCode.Failure, problem);

@@ -13,13 +13,13 @@ namespace Ublk.Node.Daemon;
 /// <param name="host">This node.</param>
 /// <param name="events">What happens here.</param>
 /// <param name="time">Clock.</param>
-internal sealed partial class ClusterOperations(NodeHost host, RecentEvents events, TimeProvider time)
+internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents events, TimeProvider time)
     : IClusterOperations
 {
-    private readonly JobBoard _jobs = new(events, time);
+    private readonly JobRegistry _jobs = new(events, time);
     private readonly NodeQuestions _questions = new(time);
 
-    private NodeRuntime Node => host.Required;
+    private RunningNode Node => host.Required;
 
     private ClusterMetadata Metadata => Node.Metadata;
 
@@ -34,17 +34,17 @@ internal sealed partial class ClusterOperations(NodeHost host, RecentEvents even
             };
         }
 
-        ClusterPicture picture = await LookAsync(cancellationToken).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
         return new ClusterView
         {
-            Cluster = picture.State.Cluster,
+            Cluster = snapshot.State.Cluster,
             Node = runtime.Identity.Name,
             Version = ProgramVersion.Text,
-            Revision = picture.State.Revision,
-            Leader = picture.Leader,
-            Overcommit = picture.State.Overcommit,
-            Nodes = picture.Nodes,
-            Volumes = [.. picture.State.Volumes.Select(picture.ViewOf)],
+            Revision = snapshot.State.Revision,
+            Leader = snapshot.Leader,
+            Overcommit = snapshot.State.Overcommit,
+            Nodes = snapshot.Nodes,
+            Volumes = [.. snapshot.State.Volumes.Select(snapshot.ViewOf)],
             Jobs = _jobs.All,
         };
     }
@@ -72,24 +72,24 @@ internal sealed partial class ClusterOperations(NodeHost host, RecentEvents even
     {
         // What it advises is right only where this node knows the newest, and a silent node is not just slow.
         (ClusterState state, string? leader) = await NewestAsync(cancellationToken).ConfigureAwait(false);
-        ClusterPicture picture = await PictureAsync(
+        ClusterSnapshot snapshot = await SnapshotAsync(
             state, leader, _ => true, Patience.Long, cancellationToken).ConfigureAwait(false);
-        VolumeRecord record = VolumeIn(picture.State, volume);
-        VolumeView view = picture.ViewOf(record);
-        return new Explanation(view, VolumeExplainer.Explain(picture.FactsOf(record, view)));
+        VolumeRecord record = VolumeIn(snapshot.State, volume);
+        VolumeView view = snapshot.ViewOf(record);
+        return new Explanation(view, VolumeExplainer.Explain(snapshot.FactsOf(record, view)));
     }
 
     // As far as is known here: also while the metadata have no majority.
-    private Task<ClusterPicture> LookAsync(CancellationToken cancellationToken) =>
-        PictureAsync(Metadata.State, Metadata.Leader, _ => true, Patience.Short, cancellationToken);
+    private Task<ClusterSnapshot> LookAsync(CancellationToken cancellationToken) =>
+        SnapshotAsync(Metadata.State, Metadata.Leader, _ => true, Patience.Short, cancellationToken);
 
     // The same of those only who have a volume attached, or one of its replicas: a look that is repeated does
     // not wait for those it does not need.
-    private Task<ClusterPicture> LookAtAsync(string volume, ReplicaRecord? replica = null)
+    private Task<ClusterSnapshot> LookAtAsync(string volume, ReplicaRecord? replica = null)
     {
         ClusterState state = Metadata.State;
         uint? holder = state.Volume(volume)?.Attachment?.Node;
-        return PictureAsync(
+        return SnapshotAsync(
             state, Metadata.Leader, node => node.Id == holder || node.Id == replica?.Node, Patience.Short,
             CancellationToken.None);
     }
@@ -112,13 +112,13 @@ internal sealed partial class ClusterOperations(NodeHost host, RecentEvents even
     }
 
     // As everything stands that anybody was told.
-    private async Task<ClusterPicture> ReadAsync(
+    private async Task<ClusterSnapshot> ReadAsync(
         CancellationToken cancellationToken, Patience patience = Patience.Long) =>
-        await PictureAsync(
+        await SnapshotAsync(
             await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false), Metadata.Leader, _ => true,
             patience, cancellationToken).ConfigureAwait(false);
 
-    private async Task<ClusterPicture> PictureAsync(
+    private async Task<ClusterSnapshot> SnapshotAsync(
         ClusterState state, string? leader, Func<NodeRecord, bool> isAsked, Patience patience,
         CancellationToken cancellationToken)
     {
@@ -126,7 +126,7 @@ internal sealed partial class ClusterOperations(NodeHost host, RecentEvents even
             Node.Agents,
             state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
             patience, cancellationToken).ConfigureAwait(false);
-        return new ClusterPicture(
+        return new ClusterSnapshot(
             new ClusterKnowledge(state, Metadata.Voters, leader, Node.Identity.Name, time.GetUtcNow()),
             answers);
     }

@@ -21,7 +21,7 @@ internal sealed record ClusterKnowledge(
 /// The cluster at one moment: what a node knows of the metadata, and what each node says of itself, as far
 /// as it answers.
 /// </summary>
-internal sealed class ClusterPicture
+internal sealed class ClusterSnapshot
 {
     private readonly ClusterKnowledge _known;
     private readonly NodeAnswers _answers;
@@ -34,7 +34,7 @@ internal sealed class ClusterPicture
     /// <summary>Puts together what is known.</summary>
     /// <param name="known">Without asking.</param>
     /// <param name="answers">By asking; of who was not asked nothing is known.</param>
-    public ClusterPicture(ClusterKnowledge known, NodeAnswers answers)
+    public ClusterSnapshot(ClusterKnowledge known, NodeAnswers answers)
     {
         _known = known;
         _answers = answers;
@@ -220,14 +220,14 @@ internal sealed class ClusterPicture
             Node = State.Node(replica.Node)?.Name ?? $"{replica.Node}",
             Decides = configuration.Group.Replicas.Contains(replica.Id) ||
                 configuration.Next?.Replicas.Contains(replica.Id) == true,
-            Stage = place?.Stage ?? (status is { IsOpen: false } ? LocalReplicaStage.Closed
-                : status is not null && volume.Attachment is null ? LocalReplicaStage.Open : null),
+            Stage = place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
+                : status is not null && volume.Attachment is null ? ReplicaStage.Open : null),
             MissingRegions = missing,
             CopiedBytesPerSecond = place?.CopiedBytesPerSecond,
             SecondsLeft = place?.CopiedBytesPerSecond is > 0 and { } rate && missing is { } regions
                 ? (regions * StoreFormat.RegionBytes + rate - 1) / rate : null,
             Problem = status is { IsOpen: false } ? status.Problem
-                : place?.Stage == LocalReplicaStage.InSync ? null
+                : place?.Stage == ReplicaStage.InSync ? null
                 : place?.Problem ??
                     (status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null),
             Damage = status?.Damage ?? place?.Damage,

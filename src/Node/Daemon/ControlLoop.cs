@@ -22,7 +22,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     // on top of a silence.
     private static readonly TimeSpan s_look = s_period / 4;
 
-    private readonly NodeHost _host;
+    private readonly NodeLifecycle _host;
     private readonly ClusterOperations _operations;
     private readonly RecentEvents _events;
     private readonly TimeProvider _time;
@@ -39,7 +39,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     /// <param name="time">Clock.</param>
     /// <param name="log">Hears it, too.</param>
     public ControlLoop(
-        NodeHost host, ClusterOperations operations, RecentEvents events, TimeProvider time, ILogger log)
+        NodeLifecycle host, ClusterOperations operations, RecentEvents events, TimeProvider time, ILogger log)
     {
         _host = host;
         _operations = operations;
@@ -94,7 +94,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private void Beat(NodeRuntime node, IReadOnlyList<HeldVolume> held)
+    private void Beat(RunningNode node, IReadOnlyList<HeldVolume> held)
     {
         Heartbeat beat = node.BeatOf(held, isPausing: false);
         node.Control.Hear(beat);
@@ -108,10 +108,10 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private static IEnumerable<string> OthersOf(NodeRuntime node) =>
+    private static IEnumerable<string> OthersOf(RunningNode node) =>
         node.Metadata.Voters.Where(voter => voter != node.Metadata.Address);
 
-    private static async Task TellAsync(NodeRuntime node, string voter, Heartbeat beat)
+    private static async Task TellAsync(RunningNode node, string voter, Heartbeat beat)
     {
         try
         {
@@ -123,7 +123,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private void Act(NodeRuntime node, bool leads)
+    private void Act(RunningNode node, bool leads)
     {
         ClusterState state = node.Metadata.State;
         ControlPlan plan = node.Control.Decide(state, KeepersOf(state, node.Metadata.Voters), leads);
@@ -152,7 +152,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         return _keepers.Nodes;
     }
 
-    private async Task ActAsync(NodeRuntime node, ControlAction action)
+    private async Task ActAsync(RunningNode node, ControlAction action)
     {
         string? problem;
         try
@@ -182,7 +182,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     }
 
     // Here or not at all: another one who leads decides by what it hears itself.
-    private static async Task<string?> ProposeAsync(NodeRuntime node, ClusterCommand command)
+    private static async Task<string?> ProposeAsync(RunningNode node, ClusterCommand command)
     {
         CommandAnswer answer = await node.Metadata.ProposeHereAsync(
             JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand))

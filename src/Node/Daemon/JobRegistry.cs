@@ -6,7 +6,7 @@ namespace Ublk.Node.Daemon;
 /// <summary>Long work of this daemon: what runs, and what ended lately. Any thread.</summary>
 /// <param name="events">Hears of beginnings and ends.</param>
 /// <param name="time">Clock.</param>
-internal sealed class JobBoard(RecentEvents events, TimeProvider time)
+internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
 {
     private const int Kept = 100;
     private static readonly TimeSpan s_waitLimit = TimeSpan.FromSeconds(20);

@@ -13,19 +13,19 @@ namespace Ublk.Node.Daemon;
 /// <param name="directory">The node's directory, held by this process.</param>
 /// <param name="settings">How the daemon runs.</param>
 /// <param name="surroundings">What the node shares with the rest of the daemon.</param>
-internal sealed class NodeHost(
+internal sealed class NodeLifecycle(
     NodeDirectory directory, NodeSettings settings, NodeSurroundings surroundings)
 {
-    private readonly Turns _changes = new();
-    private volatile NodeRuntime? _runtime;
+    private readonly SerialQueue _changes = new();
+    private volatile RunningNode? _runtime;
     private (NodeRequest Request, NewKey Key)? _asked;
 
     /// <summary>The node at work; null before it belongs to a cluster.</summary>
-    public NodeRuntime? Runtime => _runtime;
+    public RunningNode? Runtime => _runtime;
 
     /// <summary>The node at work.</summary>
     /// <exception cref="CommandException">It belongs to no cluster, or is not at work yet.</exception>
-    public NodeRuntime Required => _runtime ?? throw (directory.Identity is { } known
+    public RunningNode Required => _runtime ?? throw (directory.Identity is { } known
         ? new CommandException(ExitCode.Busy,
             $"node {known.Name} is being started, or could not be; ask again, or see the daemon's log")
         : new CommandException(ExitCode.NotFound,
@@ -37,7 +37,7 @@ internal sealed class NodeHost(
     {
         if (directory.Identity is not null)
         {
-            _runtime = await NodeRuntime.StartAsync(directory, settings, surroundings).ConfigureAwait(false);
+            _runtime = await RunningNode.StartAsync(directory, settings, surroundings).ConfigureAwait(false);
         }
     }
 

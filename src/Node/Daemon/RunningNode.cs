@@ -18,21 +18,21 @@ namespace Ublk.Node.Daemon;
 /// A node of a cluster at work: its part of the metadata, its loop with replicas and volumes, and what others
 /// ask of it. Started in the order in which one needs the other, and stopped the other way round.
 /// </summary>
-internal sealed class NodeRuntime : IAsyncDisposable
+internal sealed class RunningNode : IAsyncDisposable
 {
     private readonly PeerServer _server;
     private readonly VoterKeeper _voters;
     private readonly NodeLoops _loops;
     private readonly NodeVolumes _volumes;
-    private readonly AttachmentHost _host;
+    private readonly VolumeServices _host;
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _following;
 
-    private NodeRuntime(
+    private RunningNode(
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
-        AttachmentHost host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
+        VolumeServices host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
         CertificateKeeper certificates, LevelQuestions levels, PeerServer server, VoterKeeper voters,
-        ControlDesk control)
+        SynchronizedController control)
     {
         Directory = directory;
         Metadata = metadata;
@@ -81,7 +81,7 @@ internal sealed class NodeRuntime : IAsyncDisposable
     public LevelQuestions Levels { get; }
 
     /// <summary>Decides where volumes are, where this node leads the metadata.</summary>
-    public ControlDesk Control { get; }
+    public SynchronizedController Control { get; }
 
     /// <summary>What it does now, in a few words for people.</summary>
     public string Doing => _volumes.Doing;
@@ -124,7 +124,7 @@ internal sealed class NodeRuntime : IAsyncDisposable
     /// <param name="surroundings">What it shares with the rest of the daemon.</param>
     /// <exception cref="CommandException">A port cannot be had.</exception>
     /// <exception cref="IOException">A file is damaged.</exception>
-    public static async Task<NodeRuntime> StartAsync(
+    public static async Task<RunningNode> StartAsync(
         NodeDirectory directory, NodeSettings settings, NodeSurroundings surroundings)
     {
         NodeIdentity identity = directory.Identity!;
@@ -153,7 +153,7 @@ internal sealed class NodeRuntime : IAsyncDisposable
         await replicas.ServeAsync(metadata.State).ConfigureAwait(false);
         loops.Open();
         var run = new VolumeRunDirectory(settings.Run);
-        var host = new AttachmentHost
+        var host = new VolumeServices
         {
             Node = node,
             Lives = lives,
@@ -169,7 +169,7 @@ internal sealed class NodeRuntime : IAsyncDisposable
             Time = time,
         };
         var volumes = new NodeVolumes(host);
-        var control = new ControlDesk(identity.Node, settings.Control, time);
+        var control = new SynchronizedController(identity.Node, settings.Control, time);
         var admission = new Admission(metadata, settings.CertificateLife, time);
         var agent = new LocalAgent(directory, metadata, replicas, volumes, credentials, control);
         PeerServer server = await PeerServer.StartAsync(
@@ -186,7 +186,7 @@ internal sealed class NodeRuntime : IAsyncDisposable
             }).ConfigureAwait(false);
         var levels = new LevelQuestions(metadata, peers, time);
         var certifier = new Certifier(admission, metadata, peers);
-        return new NodeRuntime(
+        return new RunningNode(
             directory, metadata, credentials, peers, host, volumes,
             new NodeAgents(agent, identity.Node, peers), certifier,
             new CertificateKeeper(

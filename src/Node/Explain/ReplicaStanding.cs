@@ -7,7 +7,7 @@ namespace Ublk.Node.Explain;
 /// <summary>One replica of a volume, from all that is known of it.</summary>
 internal sealed class ReplicaStanding
 {
-    private readonly LocalReplicaStage? _stage;
+    private readonly ReplicaStage? _stage;
     private readonly bool _isSeenByWriter;
 
     /// <summary>Puts together what is known.</summary>
@@ -57,11 +57,11 @@ internal sealed class ReplicaStanding
     /// <summary>Whether its node answers the one that was asked.</summary>
     public bool IsNodeReachable => NodeView is { IsReachable: true, Standing: not NodeStanding.Removed };
 
-    public bool IsInSync => _stage == LocalReplicaStage.InSync;
+    public bool IsInSync => _stage == ReplicaStage.InSync;
 
-    public bool IsResyncing => _stage == LocalReplicaStage.Resyncing;
+    public bool IsResyncing => _stage == ReplicaStage.Resyncing;
 
-    public bool IsBehind => _stage == LocalReplicaStage.Behind;
+    public bool IsBehind => _stage == ReplicaStage.Behind;
 
     /// <summary>Whether a volume can go on with it: all of it counts, or what it does not miss.</summary>
     public bool Serves => IsInSync || IsResyncing && Facts is { CountsWhereWhole: true };
@@ -71,7 +71,7 @@ internal sealed class ReplicaStanding
         or ReplicaFault.StoreDamaged or ReplicaFault.WrongReplica;
 
     /// <summary>Whether whoever sees it has it open.</summary>
-    public bool IsOpen => _stage is not (null or LocalReplicaStage.Closed);
+    public bool IsOpen => _stage is not (null or ReplicaStage.Closed);
 
     /// <summary>Whether nobody could say how it is.</summary>
     public bool IsUnknown => _stage is null;

@@ -20,10 +20,10 @@ internal sealed class LocalMirror
     private readonly Lock _writing = new();
     private volatile List<ReplicaLine> _latest = [];
     private LocalScrubs? _scrubs;
-    private LocalControl? _control;
+    private MirrorControlSocket? _control;
 
     private LocalMirror(
-        LocalOptions options, Loop loop, RunDirectory run, PayloadPool pool, ReplicatedTarget target,
+        LocalOptions options, Loop loop, RunDirectory run, PayloadPool pool, MirrorTarget target,
         TimeProvider time)
     {
         _options = options;
@@ -38,7 +38,7 @@ internal sealed class LocalMirror
     public PayloadPool Pool { get; }
 
     /// <summary>The volume.</summary>
-    public ReplicatedTarget Target { get; }
+    public MirrorTarget Target { get; }
 
     /// <summary>Opens the replicas, gets the volume in a new epoch, and answers when it is served.</summary>
     /// <param name="options">Images, quorum, memory.</param>
@@ -69,7 +69,7 @@ internal sealed class LocalMirror
         {
             var pool = new PayloadPool(options.PoolBytes, loop.Buffers);
             return new LocalMirror(
-                options, loop, run, pool, ReplicatedTarget.Create(files, loop, pool), time);
+                options, loop, run, pool, MirrorTarget.Create(files, loop, pool), time);
         }).ConfigureAwait(false);
         try
         {
@@ -92,7 +92,7 @@ internal sealed class LocalMirror
     /// <param name="deviceId">The device.</param>
     public async Task ReportAsync(int deviceId)
     {
-        _control = LocalControl.Open(_run.ControlPath(deviceId), Target, _time);
+        _control = MirrorControlSocket.Open(_run.ControlPath(deviceId), Target, _time);
         StartScrubs($"/dev/ublkb{deviceId}", scrub => _run.WriteScrub(deviceId, scrub));
         await _loop.InvokeAsync(() =>
         {
@@ -144,21 +144,14 @@ internal sealed class LocalMirror
         IReadOnlyList<LocalReplicaStatus> status =
             await _loop.InvokeAsync(Target.Status).ConfigureAwait(false);
         return string.Join("; ", Lines(status).Select(
-            line => $"{line.Image} is {line.Stage}" + (line.Problem is null ? "" : $" ({line.Problem})")));
+            line => $"{line.Image} is {MirrorStageConverter.WordFor(line.Stage)}" +
+                (line.Problem is null ? "" : $" ({line.Problem})")));
     }
 
     private List<ReplicaLine> Lines(IReadOnlyList<LocalReplicaStatus> status) =>
     [
         .. status.Select(replica => new ReplicaLine(
-            replica.Image, Name(replica.Stage), replica.MissingRegions, Target.HasChecksums, replica.Problem,
+            replica.Image, replica.Stage, replica.MissingRegions, Target.HasChecksums, replica.Problem,
             replica.Damage)),
     ];
-
-    private static string Name(LocalReplicaStage stage) => stage switch
-    {
-        LocalReplicaStage.Closed => "closed",
-        LocalReplicaStage.Behind => "behind",
-        LocalReplicaStage.Resyncing => "resyncing",
-        _ => "in sync",
-    };
 }

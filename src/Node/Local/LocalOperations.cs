@@ -130,7 +130,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         }
         else if (isMirror)
         {
-            await LocalControl.GrowAsync(run.ControlPath(deviceId), sizeBytes, time).ConfigureAwait(false);
+            await MirrorControlSocket.GrowAsync(run.ControlPath(deviceId), sizeBytes, time)
+                .ConfigureAwait(false);
         }
 
         UblkSupport.Resize(driver, deviceId, sizeBytes);
@@ -309,7 +310,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     private List<ReplicaLine> Replicas(int deviceId, LocalOptions options) =>
         run.ReadReplicas(deviceId) ??
         [.. options.Images.Select(image => new ReplicaLine(
-            image, "unknown", 0, HasChecksums: false, Problem: null, Damage: null))];
+            image, Stage: null, 0, HasChecksums: false, Problem: null, Damage: null))];
 
     private Dictionary<string, long>? Counters(int deviceId)
     {

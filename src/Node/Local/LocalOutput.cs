@@ -101,7 +101,7 @@ internal static class LocalOutput
 
         foreach (ReplicaLine replica in device.Replicas ?? [])
         {
-            Row("replica", $"{replica.Image}: {replica.Stage}" +
+            Row("replica", $"{replica.Image}: {MirrorStageConverter.WordFor(replica.Stage)}" +
                 (replica.MissingRegions > 0 ? $", {replica.MissingRegions} regions missing" : "") +
                 (replica.Problem is null ? "" : $" ({replica.Problem})"));
             if (replica.Damage is { } damage)

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Local;
 
@@ -46,13 +47,16 @@ internal sealed record ExportReport
 
 /// <summary>One replica of a mirror, as its server sees it.</summary>
 /// <param name="Image">Path of its image.</param>
-/// <param name="Stage">closed, behind, resyncing, or in sync.</param>
+/// <param name="Stage">Null where the server has not reported it.</param>
 /// <param name="MissingRegions">Regions of 1 MiB that it misses.</param>
 /// <param name="HasChecksums">Whether it keeps checksums.</param>
 /// <param name="Problem">Why it is not in sync; null when it is, or nothing is known.</param>
 /// <param name="Damage">What its disk did to its bytes; null when nothing is known.</param>
 internal sealed record ReplicaLine(
-    string Image, string Stage, int MissingRegions, bool HasChecksums, string? Problem, string? Damage);
+    string Image,
+    [property: JsonConverter(typeof(MirrorStageConverter))]
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] ReplicaStage? Stage,
+    int MissingRegions, bool HasChecksums, string? Problem, string? Damage);
 
 /// <summary>What the last scrub of a mirror has found.</summary>
 internal sealed record ScrubLine

@@ -12,7 +12,7 @@ namespace Ublk.Node.Local;
 /// <param name="leaveWord">Takes what was found; null for notes only.</param>
 /// <param name="time">Clock.</param>
 internal sealed class LocalScrubs(
-    ReplicatedTarget target, LocalOptions options, string name, Action<ScrubLine>? leaveWord,
+    MirrorTarget target, LocalOptions options, string name, Action<ScrubLine>? leaveWord,
     TimeProvider time)
 {
     private const int MaxLines = 100;

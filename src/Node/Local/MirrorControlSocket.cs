@@ -19,7 +19,7 @@ internal sealed record ControlAnswer(ExitCode Code, string? Message);
 /// The door of the process that serves a mirror, for other processes of this host: a socket in the run
 /// directory, which belongs to root alone. One request and one answer for each connection.
 /// </summary>
-internal sealed class LocalControl : IAsyncDisposable
+internal sealed class MirrorControlSocket : IAsyncDisposable
 {
     private const int MaxLineBytes = 4096;
     private const int Backlog = 4;
@@ -32,13 +32,13 @@ internal sealed class LocalControl : IAsyncDisposable
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(60);
 
     private readonly string _path;
-    private readonly ReplicatedTarget _target;
+    private readonly MirrorTarget _target;
     private readonly TimeProvider _time;
     private readonly Socket _listener;
     private readonly CancellationTokenSource _end = new();
     private readonly Task _running;
 
-    private LocalControl(string path, Socket listener, ReplicatedTarget target, TimeProvider time)
+    private MirrorControlSocket(string path, Socket listener, MirrorTarget target, TimeProvider time)
     {
         _path = path;
         _listener = listener;
@@ -52,14 +52,14 @@ internal sealed class LocalControl : IAsyncDisposable
     /// <param name="target">The volume.</param>
     /// <param name="time">Clock.</param>
     /// <exception cref="CommandException">The path is too long for a socket.</exception>
-    public static LocalControl Open(string path, ReplicatedTarget target, TimeProvider time)
+    public static MirrorControlSocket Open(string path, MirrorTarget target, TimeProvider time)
     {
         UnixDomainSocketEndPoint place = SocketPath.EndPointOf(path);
         File.Delete(path);
         var listener = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         listener.Bind(place);
         listener.Listen(Backlog);
-        return new LocalControl(path, listener, target, time);
+        return new MirrorControlSocket(path, listener, target, time);
     }
 
     /// <summary>Closes the door; who has asked gets an answer, if there is one.</summary>

@@ -17,13 +17,13 @@ internal sealed class LocalAgent : INodeAgent
     private readonly NodeReplicas _replicas;
     private readonly NodeVolumes _volumes;
     private readonly NodeCredentials _credentials;
-    private readonly ControlDesk _control;
+    private readonly SynchronizedController _control;
     private NewKey? _newKey;
 
     /// <summary>Puts a node's parts together.</summary>
     public LocalAgent(
         NodeDirectory directory, IClusterMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
-        NodeCredentials credentials, ControlDesk control)
+        NodeCredentials credentials, SynchronizedController control)
     {
         _directory = directory;
         _metadata = metadata;

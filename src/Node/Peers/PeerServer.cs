@@ -311,7 +311,7 @@ internal sealed record PeerServices
 
     public required INodeAgent Agent { get; init; }
 
-    public required ControlDesk Control { get; init; }
+    public required SynchronizedController Control { get; init; }
 
     public required Admission Join { get; init; }
 

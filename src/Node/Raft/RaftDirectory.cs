@@ -154,7 +154,7 @@ internal sealed class RaftDirectory : IDisposable
     public void Complete(EndPoint self)
     {
         DurableFile.SyncDirectory(LogPath);
-        byte[] name = Encoding.UTF8.GetBytes(RaftEndPoint.Format(self));
+        byte[] name = Encoding.UTF8.GetBytes(HostPort.Format(self));
         RaftFile.Replace(IdentityPath, new RaftFile(RaftFileKind.Identity, 0, 0, name).Encode());
         IsNew = false;
     }
@@ -207,10 +207,10 @@ internal sealed class RaftDirectory : IDisposable
         }
 
         string owner = Encoding.UTF8.GetString(identity.Content.Span);
-        if (self is not null && owner != RaftEndPoint.Format(self))
+        if (self is not null && owner != HostPort.Format(self))
         {
             throw new RaftException(RaftError.Directory,
-                $"{Root} is the directory of the voter {owner}, not of {RaftEndPoint.Format(self)}");
+                $"{Root} is the directory of the voter {owner}, not of {HostPort.Format(self)}");
         }
 
         Need(VotersPath, exactBytes: null);

@@ -40,7 +40,7 @@ internal sealed class RaftException(RaftError error, string message, Exception? 
     /// <param name="leader">Who leads; null when nobody is known to.</param>
     public static RaftException NotLeader(EndPoint? leader) => new(
         RaftError.NotLeader, leader is null ? "no leader of the metadata is known now; try again"
-            : $"this node does not lead the metadata; {RaftEndPoint.Format(leader)} does")
+            : $"this node does not lead the metadata; {HostPort.Format(leader)} does")
     {
         Leader = leader,
     };

@@ -40,7 +40,7 @@ internal sealed partial class RaftLog
         HoldAsync(
             async voters =>
             {
-                EndPoint[] wanted = [RaftEndPoint.Normalize(second), RaftEndPoint.Normalize(third)];
+                EndPoint[] wanted = [HostPort.Normalize(second), HostPort.Normalize(third)];
                 EndPoint[] missing = [.. wanted.Distinct().Except(voters)];
                 bool isDone = voters.Count == 3 && missing.Length == 0;
                 if (!isDone && (voters.Count + missing.Length != 3 || wanted[0].Equals(wanted[1])))
@@ -76,8 +76,8 @@ internal sealed partial class RaftLog
         HoldAsync(
             async voters =>
             {
-                EndPoint from = RaftEndPoint.Normalize(lost);
-                EndPoint to = RaftEndPoint.Normalize(replacement);
+                EndPoint from = HostPort.Normalize(lost);
+                EndPoint to = HostPort.Normalize(replacement);
                 bool isSame = from.Equals(to);
                 bool hasLost = voters.Contains(from), hasNew = voters.Contains(to) && !isSame;
                 bool isDone = voters.Count == 3 && hasNew && !hasLost;
@@ -107,8 +107,8 @@ internal sealed partial class RaftLog
     /// <param name="cancellationToken">Gives up.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
     public Task AddVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
-        voters => voters.Count == 2 && !voters.Contains(RaftEndPoint.Normalize(voter))
-            ? AddAsync(RaftEndPoint.Normalize(voter), cancellationToken)
+        voters => voters.Count == 2 && !voters.Contains(HostPort.Normalize(voter))
+            ? AddAsync(HostPort.Normalize(voter), cancellationToken)
             : throw Refused($"a single voter is added to two only, and there are {Describe(voters)}; " +
                 "one voter becomes three at once"),
         cancellationToken);
@@ -118,9 +118,9 @@ internal sealed partial class RaftLog
     /// <param name="cancellationToken">Gives up.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
     public Task RemoveVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
-        voters => voters.Count == 2 && voters.Contains(RaftEndPoint.Normalize(voter)) &&
-            !RaftEndPoint.Normalize(voter).Equals(_options.Self)
-            ? RemoveAsync(RaftEndPoint.Normalize(voter), cancellationToken)
+        voters => voters.Count == 2 && voters.Contains(HostPort.Normalize(voter)) &&
+            !HostPort.Normalize(voter).Equals(_options.Self)
+            ? RemoveAsync(HostPort.Normalize(voter), cancellationToken)
             : throw Refused($"the other one of two voters can go, and there are {Describe(voters)}; " +
                 "one of three is replaced"),
         cancellationToken);

@@ -133,8 +133,8 @@ internal sealed record RaftLogOptions
         return options with
         {
             Directory = Path.GetFullPath(options.Directory),
-            Self = RaftEndPoint.Normalize(options.Self),
-            KnownVoters = options.IsFirst ? [] : [.. options.KnownVoters.Select(RaftEndPoint.Normalize)],
+            Self = HostPort.Normalize(options.Self),
+            KnownVoters = options.IsFirst ? [] : [.. options.KnownVoters.Select(HostPort.Normalize)],
         };
     }
 }

@@ -49,7 +49,7 @@ internal static class RaftRecovery
     /// <exception cref="RaftException">It cannot be used; nothing was changed.</exception>
     public static Task<Extent> RecoverAsync(
         string directory, EndPoint self, CancellationToken cancellationToken = default) =>
-        OpenAsync(directory, RaftEndPoint.Normalize(self), machine: null, cancellationToken);
+        OpenAsync(directory, HostPort.Normalize(self), machine: null, cancellationToken);
 
     private static async Task<Extent> OpenAsync(
         string path, EndPoint? newSelf, IReplicatedMachine? machine, CancellationToken cancellationToken)

@@ -11,11 +11,11 @@ namespace Ublk.Node.Raft;
 /// The voters of one configuration, as the library wants them. As bytes, which log entries hold as well:
 /// their addresses in UTF-8, sorted, one a line.
 /// </summary>
-/// <param name="voters">In their one form (<see cref="RaftEndPoint.Normalize"/>).</param>
+/// <param name="voters">In their one form (<see cref="HostPort.Normalize"/>).</param>
 internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConfiguration<EndPoint>
 {
     private readonly byte[] _bytes = Encoding.UTF8.GetBytes(string.Concat(
-        voters.Select(RaftEndPoint.Format).Order(StringComparer.Ordinal).Select(line => line + '\n')));
+        voters.Select(HostPort.Format).Order(StringComparer.Ordinal).Select(line => line + '\n')));
 
     /// <summary>Nobody.</summary>
     public static VoterSet Empty { get; } = new([]);
@@ -25,7 +25,7 @@ internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConf
 
     /// <summary>In the order of their text; the same object each time.</summary>
     public IReadOnlyList<EndPoint> Ordered { get; } =
-        [.. voters.OrderBy(RaftEndPoint.Format, StringComparer.Ordinal)];
+        [.. voters.OrderBy(HostPort.Format, StringComparer.Ordinal)];
 
     /// <summary>As bytes.</summary>
     public ReadOnlyMemory<byte> Bytes => _bytes;
@@ -45,7 +45,7 @@ internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConf
         string text = Encoding.UTF8.GetString(bytes);
         foreach (string line in text.Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
-            if (!RaftEndPoint.TryParse(line, out EndPoint? voter))
+            if (!HostPort.TryParse(line, out EndPoint? voter))
             {
                 return null;
             }

@@ -24,7 +24,7 @@ internal sealed class NodeReplicas
     private readonly NodeLoops _loops;
     private readonly TimeProvider _time;
     private readonly PromisedRoom _room;
-    private readonly Turns _changes = new();
+    private readonly SerialQueue _changes = new();
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, Served> _served = [];
 

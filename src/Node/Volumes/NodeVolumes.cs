@@ -7,19 +7,19 @@ namespace Ublk.Node.Volumes;
 
 /// <summary>The volumes that are attached to a node. Any thread.</summary>
 /// <param name="host">The node.</param>
-internal sealed class NodeVolumes(AttachmentHost host)
+internal sealed class NodeVolumes(VolumeServices host)
 {
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(200);
 
     // Of what is left of a volume; longer, only where nobody leads the metadata.
     private static readonly TimeSpan s_leftLimit = TimeSpan.FromSeconds(30);
 
-    private readonly Turns _changes = new();
+    private readonly SerialQueue _changes = new();
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, VolumeAttachment> _attached = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ServedVolume> _attached = new(StringComparer.Ordinal);
 
     // What was asked for and is not served yet; and the last epochs of what is attached no more.
-    private readonly Dictionary<string, VolumeAttachment?> _begun = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ServedVolume?> _begun = new(StringComparer.Ordinal);
     private readonly Dictionary<string, ulong> _ended = new(StringComparer.Ordinal);
 
     // What was lost, by its identifier, and why: a device of it may be in use here still.
@@ -28,7 +28,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
     // What an earlier daemon has left of volumes that are not this node's, as far as is known here.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
 
-    private VolumeAttachment[] All
+    private ServedVolume[] All
     {
         get
         {
@@ -50,7 +50,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         {
             foreach (VolumeRecord volume in state.Volumes.Where(IsHere))
             {
-                Keep(VolumeAttachment.Resume(host, volume));
+                Keep(ServedVolume.Resume(host, volume));
             }
 
             foreach (string name in host.Run.Volumes().Where(name => Find(name) is null))
@@ -108,7 +108,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
 
             try
             {
-                VolumeAttachment attachment = await VolumeAttachment.StartAsync(
+                ServedVolume attachment = await ServedVolume.StartAsync(
                     host, order, Begin, cancellationToken).ConfigureAwait(false);
                 Keep(attachment);
                 return await attachment.ReportAsync().ConfigureAwait(false);
@@ -152,10 +152,10 @@ internal sealed class NodeVolumes(AttachmentHost host)
     /// <summary>How they stand, and those that are about to be served.</summary>
     public async Task<IReadOnlyList<AttachmentReport>> ReportAsync()
     {
-        VolumeAttachment[] begun;
+        ServedVolume[] begun;
         lock (_lock)
         {
-            begun = [.. _begun.Values.OfType<VolumeAttachment>().Except(_attached.Values)];
+            begun = [.. _begun.Values.OfType<ServedVolume>().Except(_attached.Values)];
         }
 
         return await Task.WhenAll(All.Concat(begun).Select(one => one.ReportAsync())).ConfigureAwait(false);
@@ -178,7 +178,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
     {
         get
         {
-            VolumeAttachment[] all = All;
+            ServedVolume[] all = All;
             int served = all.Count(one => one is { IsServed: true, Loss: null });
             string serves = $"serves {served} volume{(served == 1 ? "" : "s")}";
             return served == all.Length ? serves : $"{serves}, recovers {all.Length - served}";
@@ -188,12 +188,12 @@ internal sealed class NodeVolumes(AttachmentHost host)
     /// <summary>The volumes that this node has, as heartbeats tell it.</summary>
     public async Task<IReadOnlyList<HeldVolume>> HeldAsync()
     {
-        VolumeAttachment[] all = All;
+        ServedVolume[] all = All;
         AttachmentReport[] reports = await Task.WhenAll(all.Select(one => one.ReportAsync()))
             .ConfigureAwait(false);
         return [.. all.Zip(reports, static (one, report) => new HeldVolume(
             one.Name, one is { IsServed: true, Loss: null },
-            [.. report.Places.Where(place => place.Stage == LocalReplicaStage.InSync)
+            [.. report.Places.Where(place => place.Stage == ReplicaStage.InSync)
                 .Select(place => place.Place)]))];
     }
 
@@ -201,7 +201,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
     public Task LeaveAsync() =>
         _changes.RunAsync(() => Task.WhenAll(All.Select(one => one.LeaveAsync())));
 
-    private VolumeAttachment? Find(string volume)
+    private ServedVolume? Find(string volume)
     {
         lock (_lock)
         {
@@ -228,7 +228,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         state = isNew ? state : await ReadAsync(ending).ConfigureAwait(false);
         if (state.Volume(name) is { } volume && IsHere(volume))
         {
-            Keep(VolumeAttachment.Resume(host, volume));
+            Keep(ServedVolume.Resume(host, volume));
         }
         else
         {
@@ -270,7 +270,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
     }
 
     // The one that is there; or else nobody but who asks begins another one.
-    private VolumeAttachment? FindOrBegin(string volume)
+    private ServedVolume? FindOrBegin(string volume)
     {
         lock (_lock)
         {
@@ -284,7 +284,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         }
     }
 
-    private void Begin(VolumeAttachment attachment)
+    private void Begin(ServedVolume attachment)
     {
         lock (_lock)
         {
@@ -310,7 +310,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
 
             if (_ended.GetValueOrDefault(volume.Name) < epoch)
             {
-                Keep(VolumeAttachment.Resume(host, volume));
+                Keep(ServedVolume.Resume(host, volume));
             }
 
             return true;
@@ -327,7 +327,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         }
     }
 
-    private void Keep(VolumeAttachment attachment)
+    private void Keep(ServedVolume attachment)
     {
         lock (_lock)
         {
@@ -338,7 +338,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         _ = ForgetWhenGoneAsync(attachment);
     }
 
-    private async Task ForgetWhenGoneAsync(VolumeAttachment attachment)
+    private async Task ForgetWhenGoneAsync(ServedVolume attachment)
     {
         try
         {
@@ -352,7 +352,7 @@ internal sealed class NodeVolumes(AttachmentHost host)
         Forget(attachment);
     }
 
-    private void Forget(VolumeAttachment attachment)
+    private void Forget(ServedVolume attachment)
     {
         lock (_lock)
         {

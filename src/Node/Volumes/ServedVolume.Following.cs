@@ -10,7 +10,7 @@ namespace Ublk.Node.Volumes;
 /// It follows the metadata for as long as it has the volume: what they have recorded is brought about, and
 /// they are told when it is in force. So a change goes on whatever becomes of whoever asked for it.
 /// </content>
-internal sealed partial class VolumeAttachment
+internal sealed partial class ServedVolume
 {
     private static readonly TimeSpan s_pendingPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(2);
@@ -40,7 +40,7 @@ internal sealed partial class VolumeAttachment
     /// <summary>How a volume stands, whatever is before it. On its loop.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="volume">The volume.</param>
-    public static AttachmentReport ReportOf(string name, AttachedVolume volume) => new()
+    public static AttachmentReport ReportOf(string name, ClusterVolumeTarget volume) => new()
     {
         Volume = name,
         Epoch = volume.Epoch.Value,
@@ -94,7 +94,7 @@ internal sealed partial class VolumeAttachment
         Places = [], Stage = PrimaryStage.Claiming,
     };
 
-    private async Task ScrubAsync(AttachedVolume volume, ScrubState begun)
+    private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
     {
         ScrubState ended = begun with { IsRunning = false };
         try
@@ -141,7 +141,7 @@ internal sealed partial class VolumeAttachment
         {
             Task<ClusterState> asked = AskAsync();
             await (_volume is null ? BeginAsync() : Task.CompletedTask).ConfigureAwait(false);
-            AttachedVolume volume = _volume!;
+            ClusterVolumeTarget volume = _volume!;
             while (!volume.Served.IsCompleted)
             {
                 if (LossIn(_host.Metadata.State) is { } why)
@@ -316,7 +316,7 @@ internal sealed partial class VolumeAttachment
     }
 
     // Waits, as requests do, for as long as fewer than a quorum are there.
-    private async Task ReconfigureAsync(AttachedVolume attached, VolumeRecord volume)
+    private async Task ReconfigureAsync(ClusterVolumeTarget attached, VolumeRecord volume)
     {
         try
         {
@@ -331,7 +331,7 @@ internal sealed partial class VolumeAttachment
     }
 
     private async Task ReplacePlacesAsync(
-        AttachedVolume attached, VolumeRecord volume, ClusterState state)
+        ClusterVolumeTarget attached, VolumeRecord volume, ClusterState state)
     {
         foreach (ReplicaRecord gone in _replicas.Where(one => volume.Replicas.All(now => now.Id != one.Id)))
         {

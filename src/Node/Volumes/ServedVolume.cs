@@ -14,19 +14,19 @@ namespace Ublk.Node.Volumes;
 /// served it follows the metadata: other replicas, another configuration, another size; and it ends when the
 /// metadata give the volume to somebody else.
 /// </summary>
-internal sealed partial class VolumeAttachment : IDisposable
+internal sealed partial class ServedVolume : IDisposable
 {
     // Of a change that was recorded, and of a volume that another node has taken.
     private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(30);
 
-    private readonly AttachmentHost _host;
+    private readonly VolumeServices _host;
     private readonly AttachOrder _order;
     private readonly CancellationTokenSource _ending = new();
     private readonly VolumeFrontends _frontends;
     private Task _following = Task.CompletedTask;
     private Task _proposed = Task.CompletedTask;
     private PayloadPool? _pool;
-    private AttachedVolume? _volume;
+    private ClusterVolumeTarget? _volume;
     private LoopSeat? _seat;
     private volatile EpochBlock _epochs = new(1);
     private ulong _former;
@@ -37,7 +37,7 @@ internal sealed partial class VolumeAttachment : IDisposable
     private volatile string? _loss;
     private ScrubState? _scrub;
 
-    private VolumeAttachment(AttachmentHost host, AttachOrder order)
+    private ServedVolume(VolumeServices host, AttachOrder order)
     {
         _host = host;
         _order = order;
@@ -73,13 +73,13 @@ internal sealed partial class VolumeAttachment : IDisposable
     /// </param>
     /// <param name="cancellationToken">Gives up.</param>
     /// <exception cref="CommandException">It cannot be; nothing was changed.</exception>
-    public static async Task<VolumeAttachment> StartAsync(
-        AttachmentHost host, AttachOrder order, Action<VolumeAttachment> onBegun,
+    public static async Task<ServedVolume> StartAsync(
+        VolumeServices host, AttachOrder order, Action<ServedVolume> onBegun,
         CancellationToken cancellationToken)
     {
         ClusterState state = await host.Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
         VolumeRecord volume = AttachmentRules.Check(state, order, host.Node, host.Nonce);
-        var attachment = new VolumeAttachment(host, order);
+        var attachment = new ServedVolume(host, order);
         attachment._frontends.Check();
         onBegun(attachment);
         await attachment.TakeAsync(volume, order.TakesOver, cancellationToken).ConfigureAwait(false);
@@ -103,11 +103,11 @@ internal sealed partial class VolumeAttachment : IDisposable
     /// </summary>
     /// <param name="host">This node.</param>
     /// <param name="volume">The volume, attached to this node or an earlier life of it.</param>
-    public static VolumeAttachment Resume(AttachmentHost host, VolumeRecord volume)
+    public static ServedVolume Resume(VolumeServices host, VolumeRecord volume)
     {
         AttachmentRecord before = volume.Attachment!;
         AttachOrder order = AttachOrder.As(volume.Name, before) with { TakesOver = true };
-        var attachment = new VolumeAttachment(host, order);
+        var attachment = new ServedVolume(host, order);
         ServedLife former = AttachmentRules.FormerOf(
             before, host.Run.ServerOf(volume.Name), host.Lives.IsDead);
         attachment._isRecorded = before.Nonce == host.Nonce;
@@ -255,7 +255,7 @@ internal sealed partial class VolumeAttachment : IDisposable
         _following = FollowAsync();
     }
 
-    private async Task StartFrontendsAsync(AttachedVolume volume)
+    private async Task StartFrontendsAsync(ClusterVolumeTarget volume)
     {
         await DropIfOldAsync(volume).ConfigureAwait(false);
         _host.Run.KeepServer(Name, new ServedLife(_host.Nonce, volume.Epoch.Value));
@@ -266,7 +266,7 @@ internal sealed partial class VolumeAttachment : IDisposable
 
     // Who uses a device remembers what it read. Where others have written since, going on would destroy that,
     // whatever the metadata say of who had the volume: they may have been put back to what they were before.
-    private async Task DropIfOldAsync(AttachedVolume volume)
+    private async Task DropIfOldAsync(ClusterVolumeTarget volume)
     {
         if (_host.Run.DeviceOf(Name) is null && !_host.Run.IsStarted(Name))
         {
@@ -292,7 +292,7 @@ internal sealed partial class VolumeAttachment : IDisposable
         VolumeRecord volume = state.Volume(Name) ??
             throw new CommandException(ExitCode.NotFound, $"there is no volume {Name}");
         _seat = _host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
-        var options = new AttachedVolumeOptions
+        var options = new ClusterVolumeOptions
         {
             Volume = VolumePlaces.IdOf(volume),
             Writer = new Writer(_host.Node, _host.Nonce),
@@ -318,7 +318,7 @@ internal sealed partial class VolumeAttachment : IDisposable
             try
             {
                 pool.Join(loop.Buffers);
-                return AttachedVolume.Create(options, loop, pool, _host.Time);
+                return ClusterVolumeTarget.Create(options, loop, pool, _host.Time);
             }
             catch
             {

@@ -12,14 +12,14 @@ namespace Ublk.Node.Volumes;
 /// </summary>
 /// <param name="host">This node.</param>
 /// <param name="order">What was asked for.</param>
-internal sealed class VolumeFrontends(AttachmentHost host, AttachOrder order)
+internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
 {
     private static readonly UblkDeviceOptions s_shape = new();
 
     // What has no answer by then is asked of the next daemon.
     private static readonly TimeSpan s_leaveLimit = TimeSpan.FromMilliseconds(100);
 
-    private readonly Turns _ends = new();
+    private readonly SerialQueue _ends = new();
     private UblkDevice? _device;
     private UblkCounters? _counters;
     private NbdService? _nbd;

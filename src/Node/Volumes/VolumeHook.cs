@@ -23,7 +23,7 @@ internal sealed class VolumeHook(
     private const int MaxSaid = 400;
 
     // What is started is not stopped before it has ended, and the other way round.
-    private readonly Turns _turns = new();
+    private readonly SerialQueue _turns = new();
 
     /// <summary>A volume can be used here. Asked again, the program has nothing to do.</summary>
     /// <param name="volume">Its name.</param>

@@ -32,7 +32,7 @@ internal static class VolumePlaces
     /// <param name="host">This node.</param>
     /// <param name="loop">The volume's loop here.</param>
     public static IReadOnlyList<VolumePlace> Of(
-        VolumeRecord volume, ClusterState state, AttachmentHost host, NodeLoop loop)
+        VolumeRecord volume, ClusterState state, VolumeServices host, NodeLoop loop)
     {
         int count = volume.Replicas.Max(replica => replica.Place) + 1;
         var places = new VolumePlace[count];

@@ -8,7 +8,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Volumes;
 
 /// <summary>What all attachments of a node share.</summary>
-internal sealed record AttachmentHost
+internal sealed record VolumeServices
 {
     public required NodeId Node { get; init; }
 

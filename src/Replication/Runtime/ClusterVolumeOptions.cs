@@ -12,7 +12,7 @@ namespace Ublk.Replication.Runtime;
 public sealed record VolumePlace(ReplicaMember? Member, ServedReplica? Local, ReplicaPeerOptions? Peer);
 
 /// <summary>One attachment of a volume to this node.</summary>
-public sealed record AttachedVolumeOptions
+public sealed record ClusterVolumeOptions
 {
     /// <summary>The volume.</summary>
     public required VolumeId Volume { get; init; }
@@ -76,7 +76,7 @@ public sealed record AttachedVolumeOptions
 /// <param name="Problem">Why there is no session, or was not before; null when all is well.</param>
 /// <param name="Damage">What its disk did to its bytes, as far as the writer knows; null for nothing.</param>
 public sealed record VolumePlaceStatus(
-    int Place, LocalReplicaStage Stage, string? Address, string? Problem, string? Damage)
+    int Place, ReplicaStage Stage, string? Address, string? Problem, string? Damage)
 {
     /// <summary>
     /// Whether the volume can go on with it although it misses something: it counts where it is whole.

@@ -9,11 +9,11 @@ namespace Ublk.Replication.Runtime;
 /// The cluster metadata has recorded a change before it is told here; where an attempt fails meanwhile, the
 /// next one begins with it.
 /// </content>
-public sealed partial class AttachedVolume
+public sealed partial class ClusterVolumeTarget
 {
     private static readonly VolumePlace s_nobody = new(null, null, null);
 
-    private readonly ScrubDesk _scrubs = new();
+    private readonly PendingScrub _scrubs = new();
     private VolumeConfiguration _configuration;
     private long _wantedBytes;
     private long _sizeBytes;
@@ -52,13 +52,13 @@ public sealed partial class AttachedVolume
         _places[place] = replica with { Local = null };
         _problems[place] = null;
         _damages[place] = null;
-        _ways[place] = WayTo(_places[place]);
+        _links[place] = LinkTo(_places[place]);
         if (_writer.HasBegun)
         {
             _writer.Primary.Add(place, member);
         }
 
-        (_ways[place] as PeerLink)?.Start(place, _writer);
+        (_links[place] as PeerLink)?.Start(place, _writer);
         _turn.End();
         return true;
     });
@@ -184,8 +184,8 @@ public sealed partial class AttachedVolume
         }
 
         _turn.Begin();
-        IReplicaWay way = _ways[place];
-        way.Close(CloseReason.WrongConfiguration, "it is no replica of the volume any more");
+        IReplicaLink link = _links[place];
+        link.Close(CloseReason.WrongConfiguration, "it is no replica of the volume any more");
         _turn.End(); // The writer has heard of it.
         if (place == _localPlace)
         {
@@ -195,8 +195,8 @@ public sealed partial class AttachedVolume
         }
 
         _places[place] = s_nobody;
-        _ways[place] = NoWay.Instance;
-        Task gone = way is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;
+        _links[place] = NoLink.Instance;
+        Task gone = link is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;
         _leaving = Task.WhenAll(_leaving, gone);
         return gone;
     }

@@ -4,7 +4,7 @@ using Ublk.Replication.State;
 namespace Ublk.Replication.Runtime;
 
 /// <content>How it stands.</content>
-public sealed partial class AttachedVolume
+public sealed partial class ClusterVolumeTarget
 {
     // A volume that is served just now has its first lease as soon as W replicas have answered once.
     private const long NoticesLeaseNs = 500_000_000;
@@ -29,15 +29,15 @@ public sealed partial class AttachedVolume
                 continue;
             }
 
-            LocalReplicaStage stage = StageOf(place);
-            var peer = _ways[place] as PeerLink;
+            ReplicaStage stage = StageOf(place);
+            var peer = _links[place] as PeerLink;
             string? problem = peer?.Snapshot.LastFailure ?? _problems[place] ??
                 _places[place].Local?.Problem;
             status.Add(new VolumePlaceStatus(
-                place, stage, peer?.EndPoint.ToString(), stage == LocalReplicaStage.InSync ? null : problem,
+                place, stage, peer?.EndPoint.ToString(), stage == ReplicaStage.InSync ? null : problem,
                 _damages[place])
             {
-                CountsWhereWhole = stage == LocalReplicaStage.Resyncing && Replicas!.Useful.Has(place),
+                CountsWhereWhole = stage == ReplicaStage.Resyncing && Replicas!.Useful.Has(place),
                 MissingRegions = MissingAt(place),
                 CopiedBytesPerSecond = _rates[place].BytesPerSecond,
             });
@@ -62,10 +62,10 @@ public sealed partial class AttachedVolume
     private bool IsLeased => Replicas?.LeaseUntil > _loop.NowNs;
 
     private int? MissingAt(int place) =>
-        _ways[place].IsOpen ? Replicas?.MissingAt(place)?.Count : null;
+        _links[place].IsOpen ? Replicas?.MissingAt(place)?.Count : null;
 
-    private LocalReplicaStage StageOf(int place) =>
-        _ways[place].IsOpen ? _writer.StageOf(place) : LocalReplicaStage.Closed;
+    private ReplicaStage StageOf(int place) =>
+        _links[place].IsOpen ? _writer.StageOf(place) : ReplicaStage.Closed;
 
     private void TellChanges()
     {
@@ -74,11 +74,11 @@ public sealed partial class AttachedVolume
         bool hasChanged = false;
         for (int place = 0; place < _stages.Length; place++)
         {
-            LocalReplicaStage stage = StageOf(place);
+            ReplicaStage stage = StageOf(place);
             hasChanged |= stage != _stages[place];
             _stages[place] = stage;
             _rates[place].Note(MissingAt(place), _loop.NowNs);
-            if (stage == LocalReplicaStage.InSync)
+            if (stage == ReplicaStage.InSync)
             {
                 _problems[place] = null;
             }

@@ -11,23 +11,23 @@ namespace Ublk.Replication.Runtime;
 /// A volume that is attached to this node, with replicas on this and other nodes, as a frontend sees it.
 /// Reads go to the replica of this node where there is one. On the loop's thread, except where said.
 /// </summary>
-public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWriterHome
+public sealed partial class ClusterVolumeTarget : IBlockTarget, IBlockExtents, IWriterHome
 {
     private const long AttemptPauseNs = 200_000_000, LeaveLimitNs = 1_000_000_000;
     private const long MaxRangeBytes = 1L << 30;
 
     private readonly Loop _loop;
-    private readonly AttachedVolumeOptions _options;
+    private readonly ClusterVolumeOptions _options;
     private readonly PayloadPool _pool;
     private readonly ServedReplica? _local;
     private readonly EventTurn _turn;
     private readonly VolumeMemory _memory;
-    private readonly IReplicaWay[] _ways;
+    private readonly IReplicaLink[] _links;
     private readonly WriterDriver _writer;
     private readonly VolumePlace[] _places = new VolumePlace[ReplicaMask.Places];
     private readonly string?[] _problems = new string?[ReplicaMask.Places];
     private readonly string?[] _damages = new string?[ReplicaMask.Places];
-    private readonly LocalReplicaStage[] _stages = new LocalReplicaStage[ReplicaMask.Places];
+    private readonly ReplicaStage[] _stages = new ReplicaStage[ReplicaMask.Places];
     private readonly LoopTimer _timer;
     private readonly TaskCompletionSource _served = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -41,7 +41,7 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
     private bool _isQuietElsewhere;
     private bool _isClosed;
 
-    private AttachedVolume(AttachedVolumeOptions options, Loop loop, PayloadPool pool, TimeProvider time)
+    private ClusterVolumeTarget(ClusterVolumeOptions options, Loop loop, PayloadPool pool, TimeProvider time)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(
             pool.CapacityBytes, VolumeDriver.MinPoolBytes, nameof(pool));
@@ -70,8 +70,8 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
         _memory.Host = pool;
         _ = _local?.IsOfHost = true;
         Limits = LimitsOf(options);
-        _ways = [.. _places.Select(WayTo)];
-        _writer = new WriterDriver(loop, _turn, _memory, _ways, _local?.Replica, this);
+        _links = [.. _places.Select(LinkTo)];
+        _writer = new WriterDriver(loop, _turn, _memory, _links, _local?.Replica, this);
         _turn.Add(_writer);
         _hadLeaseAt = loop.NowNs;
     }
@@ -110,13 +110,13 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
     /// <param name="pool">Where the payload of writes lies: at least 8 MiB, and this volume's alone.</param>
     /// <param name="time">The clock of connectors.</param>
     /// <exception cref="InvalidOperationException">The volume is attached to this node already.</exception>
-    public static AttachedVolume Create(
-        AttachedVolumeOptions options, Loop loop, PayloadPool pool, TimeProvider time)
+    public static ClusterVolumeTarget Create(
+        ClusterVolumeOptions options, Loop loop, PayloadPool pool, TimeProvider time)
     {
-        var volume = new AttachedVolume(options, loop, pool, time);
-        for (int place = 0; place < volume._ways.Length; place++)
+        var volume = new ClusterVolumeTarget(options, loop, pool, time);
+        for (int place = 0; place < volume._links.Length; place++)
         {
-            (volume._ways[place] as PeerLink)?.Start(place, volume._writer);
+            (volume._links[place] as PeerLink)?.Start(place, volume._writer);
         }
 
         volume.AskForEpoch(default);
@@ -194,7 +194,7 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
         OnChanged?.Invoke();
     }
 
-    private static BlockLimits LimitsOf(AttachedVolumeOptions options)
+    private static BlockLimits LimitsOf(ClusterVolumeOptions options)
     {
         const int PageBytes = 4096;
         int physical = options.HasChecksums ? Math.Max(options.BlockBytes, PageBytes) : options.BlockBytes;
@@ -214,11 +214,11 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
         };
     }
 
-    private IReplicaWay WayTo(VolumePlace place) =>
+    private IReplicaLink LinkTo(VolumePlace place) =>
         place.Local is { } local ? new LocalLink(local.Replica, _memory)
         : place.Peer is { } peer
         ? new PeerLink(peer, _loop, _turn, _memory, _time) { OnReachable = ConnectAll }
-        : NoWay.Instance;
+        : NoLink.Instance;
 
     private Task Stop()
     {
@@ -260,9 +260,9 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
             AskForEpoch(higher > Epoch ? higher : Epoch);
         }
 
-        foreach (IReplicaWay way in _ways)
+        foreach (IReplicaLink link in _links)
         {
-            (way as PeerLink)?.OnTick();
+            (link as PeerLink)?.OnTick();
         }
 
         ConnectAll();
@@ -344,11 +344,11 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
             return;
         }
 
-        for (int place = 0; place < _ways.Length; place++)
+        for (int place = 0; place < _links.Length; place++)
         {
             bool isDue = _places[place].Local is not { } local ||
                 _loop.NowNs >= local.Replica.NextAttemptAt;
-            if (_ways[place].CanOpen && isDue)
+            if (_links[place].CanOpen && isDue)
             {
                 _writer.Connect(place);
             }
@@ -361,7 +361,7 @@ public sealed partial class AttachedVolume : IBlockTarget, IBlockExtents, IWrite
         GiveUpChange();
         _writer.CloseAll(CloseReason.Done, "the volume is detached");
         Task peers = Task.WhenAll(
-            _ways.OfType<PeerLink>().Select(peer => peer.DisposeAsync().AsTask()).Append(_leaving));
+            _links.OfType<PeerLink>().Select(peer => peer.DisposeAsync().AsTask()).Append(_leaving));
         _ = peers.ContinueWith(
             _ => _loop.Post(() =>
             {

@@ -7,7 +7,7 @@ namespace Ublk.Replication.Runtime;
 /// The way from a writer to one replica: one session after the other, each an ordered stream in both
 /// directions. A session that ends takes along what was under way. Used on the loop's thread.
 /// </summary>
-internal interface IReplicaWay
+internal interface IReplicaLink
 {
     /// <summary>Whether a session is open.</summary>
     bool IsOpen { get; }

@@ -9,7 +9,7 @@ namespace Ublk.Replication.Runtime;
 /// </summary>
 /// <param name="replica">The replica.</param>
 /// <param name="memory">Where payload goes back to that nobody takes.</param>
-internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IReplicaWay, IReplicaSession
+internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IReplicaLink, IReplicaSession
 {
     private const int None = -1;
 

@@ -1,20 +1,5 @@
 namespace Ublk.Replication.Runtime;
 
-/// <summary>How far a replica is, as those see it who speak with it.</summary>
-public enum LocalReplicaStage : byte
-{
-    /// <summary>Its files are not open: lost, held back, or about to be opened.</summary>
-    Closed,
-    /// <summary>Open, and not in the volume's stream of operations.</summary>
-    Behind,
-    /// <summary>In the stream, and being brought what it misses.</summary>
-    Resyncing,
-    /// <summary>Has everything that was acknowledged.</summary>
-    InSync,
-    /// <summary>Open, while nobody has the volume attached: what it misses shows when somebody has.</summary>
-    Open,
-}
-
 /// <summary>A replica of a local volume as others see it.</summary>
 /// <param name="Image">Path of its image.</param>
 /// <param name="Stage">How far it is.</param>
@@ -25,4 +10,4 @@ public enum LocalReplicaStage : byte
 /// files are opened anew; null when nothing is known.
 /// </param>
 public sealed record LocalReplicaStatus(
-    string Image, LocalReplicaStage Stage, int MissingRegions, string? Problem, string? Damage);
+    string Image, ReplicaStage Stage, int MissingRegions, string? Problem, string? Damage);

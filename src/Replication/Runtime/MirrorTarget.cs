@@ -11,12 +11,12 @@ namespace Ublk.Replication.Runtime;
 /// looked at before it is shown. Writes come from blocks of the loop's payload pool and stay
 /// there until every replica that follows has them. On the loop's thread, except where said.
 /// </summary>
-public sealed class ReplicatedTarget : IBlockTarget, IBlockExtents
+public sealed class MirrorTarget : IBlockTarget, IBlockExtents
 {
     private readonly VolumeDriver _driver;
     private readonly Loop _loop;
 
-    private ReplicatedTarget(VolumeDriver driver, Loop loop, BlockLimits limits, LocalVolumeFiles files)
+    private MirrorTarget(VolumeDriver driver, Loop loop, BlockLimits limits, LocalVolumeFiles files)
     {
         _driver = driver;
         _loop = loop;
@@ -59,12 +59,12 @@ public sealed class ReplicatedTarget : IBlockTarget, IBlockExtents
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="pool">Where the payload of writes lies: at least 8 MiB, and this volume's alone.</param>
     /// <exception cref="LoopFullException">The loop has no room.</exception>
-    public static ReplicatedTarget Create(LocalVolumeFiles files, Loop loop, PayloadPool pool)
+    public static MirrorTarget Create(LocalVolumeFiles files, Loop loop, PayloadPool pool)
     {
         try
         {
             BlockLimits limits = LimitsOf(files);
-            return new ReplicatedTarget(new VolumeDriver(files, loop, pool), loop, limits, files);
+            return new MirrorTarget(new VolumeDriver(files, loop, pool), loop, limits, files);
         }
         catch
         {

@@ -4,9 +4,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>The way to a place where nobody is, or nobody knows where.</summary>
-internal sealed class NoWay : IReplicaWay
+internal sealed class NoLink : IReplicaLink
 {
-    public static readonly NoWay Instance = new();
+    public static readonly NoLink Instance = new();
 
     public bool IsOpen => false;
 

@@ -11,7 +11,7 @@ namespace Ublk.Replication.Runtime;
 /// each other; the writer opens the replica's session over it when it wants to, and each connection serves
 /// one such session. Used on the loop's thread, where its connections have to be.
 /// </summary>
-internal sealed class PeerLink : IReplicaWay, ISessionHandler, ISessionMemory, IAsyncDisposable
+internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, IAsyncDisposable
 {
     // What waits for memory waits for other replicas, each of which may wait for this one.
     private const long MemoryLimitNs = 5_000_000_000;

@@ -3,7 +3,7 @@ using Ublk.Replication.Primary;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>The scrub of a volume that somebody waits for, one at a time. On the loop's thread.</summary>
-internal sealed class ScrubDesk
+internal sealed class PendingScrub
 {
     private TaskCompletionSource<ScrubReport>? _scrub;
     private Action<ScrubDifference>? _onDifference;

@@ -8,7 +8,7 @@ namespace Ublk.Replication.Runtime;
 /// <content>Replicas that come and go, and the end of it all.</content>
 internal sealed partial class VolumeDriver
 {
-    private readonly LocalReplicaStage[] _stages;
+    private readonly ReplicaStage[] _stages;
 
     /// <summary>Called when a replica has come to another stage; on the loop's thread.</summary>
     public Action? OnChanged { get; set; }
@@ -20,10 +20,10 @@ internal sealed partial class VolumeDriver
         for (int place = 0; place < status.Length; place++)
         {
             LocalReplica replica = _replicas[place];
-            LocalReplicaStage stage = StageOf(place);
+            ReplicaStage stage = StageOf(place);
             status[place] = new LocalReplicaStatus(
                 replica.Image, stage, replica.IsOpen ? replica.Driver!.Machine.State.Missing.Count : 0,
-                stage == LocalReplicaStage.InSync ? null : replica.Problem, replica.Damage);
+                stage == ReplicaStage.InSync ? null : replica.Problem, replica.Damage);
         }
 
         return status;
@@ -131,7 +131,7 @@ internal sealed partial class VolumeDriver
         for (int place = 0; place < _replicas.Length; place++)
         {
             _replicas[place].LookAfter();
-            if (StageOf(place) == LocalReplicaStage.InSync)
+            if (StageOf(place) == ReplicaStage.InSync)
             {
                 _replicas[place].Recovered();
             }
@@ -154,15 +154,15 @@ internal sealed partial class VolumeDriver
         }
     }
 
-    private LocalReplicaStage StageOf(int place) =>
-        _replicas[place].IsOpen ? _writer.StageOf(place) : LocalReplicaStage.Closed;
+    private ReplicaStage StageOf(int place) =>
+        _replicas[place].IsOpen ? _writer.StageOf(place) : ReplicaStage.Closed;
 
     private void TellChanges()
     {
         bool hasChanged = false;
         for (int place = 0; place < _stages.Length; place++)
         {
-            LocalReplicaStage stage = StageOf(place);
+            ReplicaStage stage = StageOf(place);
             hasChanged |= stage != _stages[place];
             _stages[place] = stage;
         }

@@ -5,7 +5,7 @@ namespace Ublk.Replication.Runtime;
 /// <content>Comparing the replicas, and what is found.</content>
 internal sealed partial class VolumeDriver
 {
-    private readonly ScrubDesk _scrubs = new();
+    private readonly PendingScrub _scrubs = new();
 
     /// <summary>Compares all replicas that are in sync and repairs what differs.</summary>
     /// <param name="options">How fast.</param>

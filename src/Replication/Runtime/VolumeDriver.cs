@@ -58,7 +58,7 @@ internal sealed partial class VolumeDriver : IWriterHome, IReplicaKeeper
         _links = new LocalLink[count];
         _isNewcomer = new bool[count];
         _members = found.Members();
-        _stages = new LocalReplicaStage[count];
+        _stages = new ReplicaStage[count];
         _local = -1;
         var settings = new LocalReplicaSettings(options.Direct, options.LiveDirectory, options.Writer);
         _turn.Begin();

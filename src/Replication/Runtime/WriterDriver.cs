@@ -40,14 +40,14 @@ internal interface IWriterHome
 
 /// <summary>
 /// The writer of a volume on a loop, one attempt after the other: carries out what
-/// <see cref="VolumePrimary"/> decides, over one way to each replica, near or far. Used on the loop's thread.
+/// <see cref="VolumePrimary"/> decides, over one link to each replica. Used on the loop's thread.
 /// </summary>
 internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 {
     private readonly Loop _loop;
     private readonly EventTurn _turn;
     private readonly VolumeMemory _memory;
-    private readonly IReplicaWay[] _ways;
+    private readonly IReplicaLink[] _links;
     private readonly LocalReplica? _local;
     private readonly IWriterHome _home;
     private readonly PayloadHolder _payloads;
@@ -61,17 +61,17 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="turn">The turn of the volume.</param>
     /// <param name="memory">Memory of the volume's payload.</param>
-    /// <param name="ways">To each place.</param>
+    /// <param name="links">To each place.</param>
     /// <param name="local">The replica that the host reads; null without one.</param>
     /// <param name="home">Hears what it comes to.</param>
     public WriterDriver(
-        Loop loop, EventTurn turn, VolumeMemory memory, IReplicaWay[] ways, LocalReplica? local,
+        Loop loop, EventTurn turn, VolumeMemory memory, IReplicaLink[] links, LocalReplica? local,
         IWriterHome home)
     {
         _loop = loop;
         _turn = turn;
         _memory = memory;
-        _ways = ways;
+        _links = links;
         _local = local;
         _home = home;
         _payloads = new PayloadHolder(memory);
@@ -89,12 +89,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     /// <summary>How far a replica is that can be spoken with.</summary>
     /// <param name="place">Its place.</param>
-    public LocalReplicaStage StageOf(int place)
+    public ReplicaStage StageOf(int place)
     {
         VolumeMachine? volume = _primary?.Volume;
         return volume is null || !volume.Replicas.InStream.Has(place) || volume.LacksRoom(place)
-            ? LocalReplicaStage.Behind
-            : volume.Replicas.Counting.Has(place) ? LocalReplicaStage.InSync : LocalReplicaStage.Resyncing;
+            ? ReplicaStage.Behind
+            : volume.Replicas.Counting.Has(place) ? ReplicaStage.InSync : ReplicaStage.Resyncing;
     }
 
     /// <summary>Blocks of payload held.</summary>
@@ -121,7 +121,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="place">The place.</param>
     public void Connect(int place)
     {
-        _ways[place].Open();
+        _links[place].Open();
         Primary.OnSession(place, Now);
     }
 
@@ -130,9 +130,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="text">For people.</param>
     public void CloseAll(CloseReason reason, string text)
     {
-        foreach (IReplicaWay way in _ways)
+        foreach (IReplicaLink link in _links)
         {
-            way.Close(reason, text);
+            link.Close(reason, text);
         }
     }
 
@@ -170,7 +170,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private void SubmitIfFast(in BlockRequest request, IBlockCompletion completion)
     {
         bool keepsSpace = request.Flags.HasFlag(BlockRequestFlags.NoUnmap);
-        if (keepsSpace || !Array.TrueForAll(_ways, static way => way.CanPunch))
+        if (keepsSpace || !Array.TrueForAll(_links, static link => link.CanPunch))
         {
             completion.OnBlockCompleted(request.Token, BlockStatus.NotSupported);
             return;
@@ -230,9 +230,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     bool ITurnParty.TryDeliver()
     {
         bool wasAny = false;
-        for (int place = 0; place < _ways.Length; place++)
+        for (int place = 0; place < _links.Length; place++)
         {
-            wasAny |= _ways[place].TryDeliver(place, this);
+            wasAny |= _links[place].TryDeliver(place, this);
         }
 
         if (wasAny || !_hasStageChanged)
@@ -272,33 +272,33 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     void IPrimaryEffects.Send<T>(int replica, in T message)
     {
-        if (_ways[replica].IsOpen)
+        if (_links[replica].IsOpen)
         {
-            _ways[replica].Send(message);
+            _links[replica].Send(message);
         }
     }
 
     void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload)
     {
-        if (_ways[replica].IsOpen)
+        if (_links[replica].IsOpen)
         {
             _memory.Share(payload);
-            _ways[replica].Send(message, payload);
+            _links[replica].Send(message, payload);
         }
     }
 
     void IPrimaryEffects.SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload)
     {
-        if (_ways[replica].IsOpen)
+        if (_links[replica].IsOpen)
         {
-            _ways[replica].Send(message, _memory.CopyOf(payload));
+            _links[replica].Send(message, _memory.CopyOf(payload));
         }
     }
 
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _home.OnClosing(replica, reason, text);
-        _ways[replica].Close(reason, text);
+        _links[replica].Close(reason, text);
     }
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>

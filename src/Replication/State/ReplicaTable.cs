@@ -3,7 +3,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Replication.State;
 
 /// <summary>Where a replica stands, seen from the primary.</summary>
-public enum ReplicaStage : byte
+public enum LinkStage : byte
 {
     /// <summary>No session.</summary>
     Absent,
@@ -83,19 +83,19 @@ public sealed partial class ReplicaTable
     /// <param name="place">Its place.</param>
     /// <param name="stage">The new stage.</param>
     /// <param name="isCurrent">Whether all of it is current; only in the stream.</param>
-    public void Move(int place, ReplicaStage stage, bool isCurrent)
+    public void Move(int place, LinkStage stage, bool isCurrent)
     {
-        bool counts = stage == ReplicaStage.InStream && isCurrent;
+        bool counts = stage == LinkStage.InStream && isCurrent;
         View = InStream.Has(place) && !counts ? new View(View.Value + 1) : View;
         _replicas[place].Stage = stage;
-        Connected = Connected.Set(place, stage != ReplicaStage.Absent);
-        InStream = InStream.Set(place, stage == ReplicaStage.InStream);
+        Connected = Connected.Set(place, stage != LinkStage.Absent);
+        InStream = InStream.Set(place, stage == LinkStage.InStream);
         Counting = Counting.Set(place, counts);
         Knowing = Knowing.Set(place, counts);
         Doubted = Doubted.Set(place, false);
         Lagging = Lagging.Without(place);
         _unsettled = HasWriteQuorum ? null : _unsettled;
-        if (stage == ReplicaStage.Absent)
+        if (stage == LinkStage.Absent)
         {
             _replicas[place].FlushSent = 0;
         }
@@ -177,7 +177,7 @@ public sealed partial class ReplicaTable
 public struct ReplicaView
 {
     /// <summary>Where it stands.</summary>
-    public ReplicaStage Stage;
+    public LinkStage Stage;
 
     /// <summary>A: it has applied every operation up to this.</summary>
     public ulong Applied;

@@ -26,7 +26,7 @@ public sealed partial class VolumeMachine
         }
         else
         {
-            _writes.Leave(replica, ReplicaStage.Behind);
+            _writes.Leave(replica, LinkStage.Behind);
         }
 
         Settle();
@@ -117,7 +117,7 @@ public sealed partial class VolumeMachine
         _clock.Now = now;
         bool mayReturn = Stage == VolumeStage.Serving && _options.KeepsForAbsent &&
             _replicas.Configuration.Members.Has(replica);
-        _writes.Leave(replica, ReplicaStage.Absent, mayReturn);
+        _writes.Leave(replica, LinkStage.Absent, mayReturn);
         Settle();
     }
 }

@@ -161,7 +161,7 @@ public sealed partial class VolumeMachine
         if (status == ApplyStatus.Failed)
         {
             _effects.LeaveStream(replica, LeaveReason.Failed);
-            _writes.Leave(replica, ReplicaStage.Behind);
+            _writes.Leave(replica, LinkStage.Behind);
         }
         else
         {

@@ -11,7 +11,7 @@ internal sealed partial class VolumeWrites
     {
         _lags[replica] = new ReplicaLag { AnsweredAt = _clock.Now };
         _kept = _kept.Without(replica);
-        _replicas.Move(replica, ReplicaStage.InStream, isCurrent);
+        _replicas.Move(replica, LinkStage.InStream, isCurrent);
         _replicas.Rewind(replica, applied);
 
         // What it says now replaces what it said before: an answer it has forgotten no longer counts.
@@ -45,7 +45,7 @@ internal sealed partial class VolumeWrites
     /// <param name="applied">Its A; what it has answered it has too, and now it is current there.</param>
     public void BecomeCurrent(int replica, ulong applied)
     {
-        _replicas.Move(replica, ReplicaStage.InStream, isCurrent: true);
+        _replicas.Move(replica, LinkStage.InStream, isCurrent: true);
         Absences.End(replica);
         for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)
         {
@@ -82,7 +82,7 @@ internal sealed partial class VolumeWrites
     /// Whether the window is to keep what it misses, as long as there is room: one that was current and is
     /// back soon then follows at once.
     /// </param>
-    public void Leave(int replica, ReplicaStage stage, bool mayReturn = false)
+    public void Leave(int replica, LinkStage stage, bool mayReturn = false)
     {
         _kept = _kept.Set(replica, mayReturn && (_replicas.Counting | _kept).Has(replica));
         Absences.Begin(replica);

@@ -66,7 +66,7 @@ internal sealed partial class VolumeWrites
     {
         foreach (int place in HasRoom ? OutOfRoom : default)
         {
-            Leave(place, ReplicaStage.Behind);
+            Leave(place, LinkStage.Behind);
             _effects.LeaveStream(place, LeaveReason.OutOfRoom);
         }
     }

@@ -284,7 +284,7 @@ internal sealed partial class VolumeWrites
             if (isSlow && !_lags[place].KeepsPace(Window, _options.SilenceLimit, _clock.Now))
             {
                 Absences.Begin(place);
-                _replicas.Move(place, ReplicaStage.Behind, isCurrent: false);
+                _replicas.Move(place, LinkStage.Behind, isCurrent: false);
                 _effects.LeaveStream(place, LeaveReason.TooSlow);
             }
         }

@@ -197,11 +197,11 @@ internal static class Samples
         [
             new ReplicaView
             {
-                Id = 1, Node = "a", Decides = true, Stage = LocalReplicaStage.InSync, MissingRegions = 0,
+                Id = 1, Node = "a", Decides = true, Stage = ReplicaStage.InSync, MissingRegions = 0,
             },
             new ReplicaView
             {
-                Id = 2, Node = "b", Decides = true, Stage = LocalReplicaStage.Resyncing, MissingRegions = 3,
+                Id = 2, Node = "b", Decides = true, Stage = ReplicaStage.Resyncing, MissingRegions = 3,
                 CopiedBytesPerSecond = 1 << 20, SecondsLeft = 3, Problem = "[it] was away",
             },
         ],

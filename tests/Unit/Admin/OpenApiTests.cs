@@ -130,7 +130,7 @@ public sealed class OpenApiTests
         Same<JobStage>();
 
         Stages<PrimaryStage>("AttachmentView");
-        Stages<LocalReplicaStage>("ReplicaView");
+        Stages<ReplicaStage>("ReplicaView");
 
         static void Stages<T>(string view) where T : struct, Enum => Assert.Equal(
             [.. ValueWords.Of<T>(), "unknown"],

@@ -82,7 +82,7 @@ internal static class ChecksumCostBench
             TimeProvider.System);
 
         private readonly PayloadPool _pool;
-        private readonly ReplicatedTarget _target;
+        private readonly MirrorTarget _target;
         private readonly IoBuffer[] _buffers = new IoBuffer[MaxDepth];
         private readonly Stack<int> _free = new();
 
@@ -101,8 +101,8 @@ internal static class ChecksumCostBench
                 LiveDirectory = Path.Combine(directory, "live"),
                 Writer = new Writer(new NodeId(1), 7),
             });
-            _target = ReplicatedTarget.Create(files, _loop, _pool);
-            _loop.Until(() => _target.Status().All(status => status.Stage == LocalReplicaStage.InSync));
+            _target = MirrorTarget.Create(files, _loop, _pool);
+            _loop.Until(() => _target.Status().All(status => status.Stage == ReplicaStage.InSync));
             var random = new Random(2);
             for (int slot = 0; slot < MaxDepth; slot++)
             {

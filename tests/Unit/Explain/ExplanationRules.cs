@@ -131,7 +131,7 @@ internal static partial class ExplanationRules
                 View = facts.View with
                 {
                     Replicas = [.. facts.View.Replicas.Select(replica => replica.Id != lost.Id ? replica
-                        : replica with { Stage = LocalReplicaStage.Closed })],
+                        : replica with { Stage = ReplicaStage.Closed })],
                 },
             });
             Assert.True(next.Outcome >= LossOutcome.StandsStill || after.CanServe, $"without {lost}");
@@ -152,13 +152,13 @@ internal static partial class ExplanationRules
             ? [facts.Record.Configuration.Group, next] : [facts.Record.Configuration.Group];
 
     private static bool IsInSync(VolumeFacts facts, uint id) =>
-        facts.View.Replicas.Any(replica => replica.Id == id && replica.Stage == LocalReplicaStage.InSync);
+        facts.View.Replicas.Any(replica => replica.Id == id && replica.Stage == ReplicaStage.InSync);
 
     private static bool MayAnswer(VolumeFacts facts, uint id)
     {
         ReplicaView? view = facts.View.Replicas.FirstOrDefault(replica => replica.Id == id);
         uint? at = facts.Record.Replicas.FirstOrDefault(replica => replica.Id == id)?.Node;
-        return view?.Stage != LocalReplicaStage.Closed && facts.Nodes.Any(node => node.IsReachable &&
+        return view?.Stage != ReplicaStage.Closed && facts.Nodes.Any(node => node.IsReachable &&
             node.Standing != NodeStanding.Removed && (view is null ? node.Id == at : node.Name == view.Node));
     }
 

@@ -13,10 +13,10 @@ namespace Ublk.Tests.Unit.Explain;
 /// <param name="choices">What is chosen, in turn; 0 when they are used up.</param>
 internal sealed class RandomFacts(int[] choices)
 {
-    private static readonly LocalReplicaStage?[] s_stages =
+    private static readonly ReplicaStage?[] s_stages =
     [
-        LocalReplicaStage.InSync, LocalReplicaStage.Closed, null, LocalReplicaStage.Resyncing,
-        LocalReplicaStage.Behind, LocalReplicaStage.Open,
+        ReplicaStage.InSync, ReplicaStage.Closed, null, ReplicaStage.Resyncing,
+        ReplicaStage.Behind, ReplicaStage.Open,
     ];
 
     private int _next;

@@ -33,7 +33,7 @@ internal static class ReplicaScenarios
         new("store-damaged-image-known", "degraded", Healthy
             .Replica(2, replica => replica with
             {
-                Stage = LocalReplicaStage.Closed, Problem = "a hole in the ring",
+                Stage = ReplicaStage.Closed, Problem = "a hole in the ring",
             })
             .Said(2, said => said with { Fault = ReplicaFault.StoreDamaged, Image = "/data/db 2.img" })),
         new("wrong-replica", "degraded", Healthy.Closed(2, ReplicaFault.WrongReplica, "it is replica 3")),
@@ -81,7 +81,7 @@ internal static class ReplicaScenarios
         new("lagging-copy-stands-still", "degraded", Healthy.Lagging(2, 131, bytesPerSecond: 0)),
         new("behind", "degraded", Healthy.Replica(3, replica => replica with
         {
-            Stage = LocalReplicaStage.Behind, MissingRegions = 40,
+            Stage = ReplicaStage.Behind, MissingRegions = 40,
         })),
         new("quorum-lost-suspend", "suspended", Healthy.Away("beta").Away("gamma")),
         new("quorum-lost-error", "suspended", Healthy.Away("beta").Away("gamma")
@@ -122,5 +122,5 @@ internal static class ReplicaScenarios
     ];
 
     private static Func<ReplicaView, ReplicaView> Resyncing(long left) =>
-        replica => replica with { Stage = LocalReplicaStage.Resyncing, MissingRegions = left };
+        replica => replica with { Stage = ReplicaStage.Resyncing, MissingRegions = left };
 }

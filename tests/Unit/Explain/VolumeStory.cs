@@ -95,14 +95,14 @@ internal sealed record VolumeStory(VolumeFacts Facts)
 
     /// <summary>A replica is closed on a node that answers.</summary>
     public VolumeStory Closed(uint id, ReplicaFault fault, string problem) =>
-        Replica(id, replica => replica with { Stage = LocalReplicaStage.Closed, Problem = problem })
+        Replica(id, replica => replica with { Stage = ReplicaStage.Closed, Problem = problem })
             .Said(id, said => said with { Fault = fault });
 
     /// <summary>A replica is brought what it misses, and counts elsewhere.</summary>
     public VolumeStory Lagging(uint id, long regions, long bytesPerSecond = 40 << 20) =>
         Replica(id, replica => replica with
         {
-            Stage = LocalReplicaStage.Resyncing, MissingRegions = regions,
+            Stage = ReplicaStage.Resyncing, MissingRegions = regions,
             CopiedBytesPerSecond = bytesPerSecond,
             SecondsLeft = bytesPerSecond > 0 ? (regions << 20) / bytesPerSecond : null,
         }).Said(id, said => said with { CountsWhereWhole = true });
@@ -115,7 +115,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
     }).View(view => view with
     {
         Replicas = [.. view.Replicas.Select(replica => replica.Node == name
-            ? replica with { Stage = LocalReplicaStage.Closed, Problem = "connection refused" } : replica)],
+            ? replica with { Stage = ReplicaStage.Closed, Problem = "connection refused" } : replica)],
     });
 
     /// <summary>Nobody leads the cluster's metadata.</summary>
@@ -127,8 +127,8 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         .View(view => view with
         {
             Attachment = null,
-            Replicas = [.. view.Replicas.Select(replica => replica.Stage == LocalReplicaStage.InSync
-                ? replica with { Stage = LocalReplicaStage.Open } : replica)],
+            Replicas = [.. view.Replicas.Select(replica => replica.Stage == ReplicaStage.InSync
+                ? replica with { Stage = ReplicaStage.Open } : replica)],
         });
 
     /// <summary>Attached to alpha, which does not answer beta, and beta is asked.</summary>
@@ -139,7 +139,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
             Attachment = view.Attachment! with { Stage = null, Device = null },
             Replicas = [.. view.Replicas.Select(replica => replica with
             {
-                Stage = replica.Stage == LocalReplicaStage.Closed ? replica.Stage : null,
+                Stage = replica.Stage == ReplicaStage.Closed ? replica.Stage : null,
             })],
         });
 
@@ -151,8 +151,8 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         })).View(view => view with
         {
             Attachment = view.Attachment! with { Stage = stage, Device = null },
-            Replicas = [.. view.Replicas.Select(replica => replica.Stage == LocalReplicaStage.InSync
-                ? replica with { Stage = LocalReplicaStage.Behind } : replica)],
+            Replicas = [.. view.Replicas.Select(replica => replica.Stage == ReplicaStage.InSync
+                ? replica with { Stage = ReplicaStage.Behind } : replica)],
         });
 
     /// <summary>One more node, without a replica.</summary>
@@ -171,7 +171,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         Replicas = [.. view.Replicas, Seen(id, node) with
         {
             Decides = false, MissingRegions = left,
-            Stage = left > 0 ? LocalReplicaStage.Resyncing : LocalReplicaStage.InSync,
+            Stage = left > 0 ? ReplicaStage.Resyncing : ReplicaStage.InSync,
         }],
     });
 
@@ -193,7 +193,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
 
     private static ReplicaView Seen(uint id, string node) => new()
     {
-        Id = id, Node = node, Decides = true, Stage = LocalReplicaStage.InSync, MissingRegions = 0,
+        Id = id, Node = node, Decides = true, Stage = ReplicaStage.InSync, MissingRegions = 0,
     };
 
     private static NodeView Machine(string name, uint id) => new()

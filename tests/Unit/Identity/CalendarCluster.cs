@@ -131,7 +131,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
 internal sealed class CalendarNode(string name, string ip, string root, TurnedClock clock)
 {
     private NodeDirectory? _directory;
-    private NodeHost? _host;
+    private NodeLifecycle? _host;
     private ClusterOperations? _operations;
 
     public string Name => name;
@@ -146,7 +146,7 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
 
     public bool IsAtWork => _host?.Runtime is not null;
 
-    public NodeRuntime Runtime => _host!.Required;
+    public RunningNode Runtime => _host!.Required;
 
     /// <summary>What an operator can do there.</summary>
     public ClusterOperations Operations => _operations ?? throw new InvalidOperationException("it is off");
@@ -156,7 +156,7 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
     {
         _directory = NodeDirectory.Open(Data);
         var events = new RecentEvents(clock);
-        _host = new NodeHost(_directory, Settings(), new NodeSurroundings(
+        _host = new NodeLifecycle(_directory, Settings(), new NodeSurroundings(
             NullLoggerFactory.Instance, events, clock, _ => { }));
         _operations = new ClusterOperations(_host, events, clock);
         await _host.StartAsync();

@@ -175,15 +175,15 @@ internal sealed class RealVolume : IDisposable
 
     private VolumeFacts Look()
     {
-        ClusterPicture picture = Picture();
-        return picture.FactsOf(Record, picture.ViewOf(Record));
+        ClusterSnapshot snapshot = Picture();
+        return snapshot.FactsOf(Record, snapshot.ViewOf(Record));
     }
 
-    private ClusterPicture Picture()
+    private ClusterSnapshot Picture()
     {
         ClusterState state = State.State;
         string[] voters = [.. state.Nodes.Take(3).Select(node => node.Address)];
-        return new ClusterPicture(
+        return new ClusterSnapshot(
             new ClusterKnowledge(state, voters, HasLeader ? voters[0] : null, "a", Now),
             new NodeAnswers(
                 state.Nodes.Where(node => !Silent.Contains(node.Id))
@@ -204,7 +204,7 @@ internal sealed class RealVolume : IDisposable
             Replicas = served is null ? []
                 : [NodeReplicas.ReportOf(new ReplicaName(Record.Id, replica!.Id), served)],
             Attachments = node == 1 && Peers.Volume is { } volume && Record.Attachment?.Node == node
-                ? [VolumeAttachment.ReportOf(Name, volume)] : [],
+                ? [ServedVolume.ReportOf(Name, volume)] : [],
         };
         return JsonSerializer.Deserialize(
             Says(node, JsonSerializer.Serialize(report, PeerJson.Default.NodeReport)),

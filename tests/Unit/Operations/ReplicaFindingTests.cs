@@ -14,7 +14,7 @@ public sealed class ReplicaFindingTests
         using RealVolume volume = new RealVolume().Attached();
         PeerNode away = volume.Peers.Nodes[2];
         away.Stop();
-        AttachedVolumeTests.Work(volume.Peers, 300);
+        ClusterVolumeTests.Work(volume.Peers, 300);
         volume.UntilTold(FindingCode.ReplicaClosed);
         away.Restart();
         volume.UntilTold(FindingCode.ReplicaBehind, FindingCode.ReplicaResyncing);
@@ -31,7 +31,7 @@ public sealed class ReplicaFindingTests
         volume.Peers.UntilInSync();
         PeerNode away = volume.Peers.Nodes[2];
         away.Stop();
-        AttachedVolumeTests.Work(volume.Peers, 400);
+        ClusterVolumeTests.Work(volume.Peers, 400);
         away.Restart();
         volume.Peers.Until(() => volume.View().Replicas[2] is { MissingRegions: > 40 } &&
             volume.View().NextLoss == "goes-on-slower");
@@ -123,7 +123,7 @@ public sealed class ReplicaFindingTests
     // Nodes lose their power after writes that nobody has flushed, and so does the writer.
     private static void CutPower(RealVolume volume, params int[] places)
     {
-        AttachedVolumeTests.Work(volume.Peers, 100);
+        ClusterVolumeTests.Work(volume.Peers, 100);
         volume.Peers.Until(() => volume.Peers.TryWrite() && Array.TrueForAll(places, place =>
             volume.Peers.Nodes[place].Served.Replica.Driver!.Machine.State.Intents.Count > 0));
         volume.Peers.Settle();

@@ -85,12 +85,12 @@ public sealed class StageTests
             Report.Replace("WRITER", writer, StringComparison.Ordinal)
                 .Replace("REPLICA", replica, StringComparison.Ordinal),
             PeerJson.Default.NodeReport)!;
-        ClusterPicture picture = PictureOf(report);
-        VolumeView view = picture.ViewOf(picture.State.Volumes[0]);
-        return (view, VolumeExplainer.Explain(picture.FactsOf(picture.State.Volumes[0], view)));
+        ClusterSnapshot snapshot = SnapshotOf(report);
+        VolumeView view = snapshot.ViewOf(snapshot.State.Volumes[0]);
+        return (view, VolumeExplainer.Explain(snapshot.FactsOf(snapshot.State.Volumes[0], view)));
     }
 
-    private static ClusterPicture PictureOf(NodeReport alpha)
+    private static ClusterSnapshot SnapshotOf(NodeReport alpha)
     {
         VolumeFacts facts = VolumeStory.Healthy.Facts;
         var state = new ClusterState
@@ -105,7 +105,7 @@ public sealed class StageTests
             ],
         };
         string[] voters = [.. state.Nodes.Select(node => node.Address)];
-        return new ClusterPicture(
+        return new ClusterSnapshot(
             new ClusterKnowledge(state, voters, voters[1], "alpha", facts.Now),
             new NodeAnswers(
                 state.Nodes.ToDictionary(node => node.Id, node => node.Id == 1 ? alpha : alpha with

@@ -24,7 +24,7 @@ public sealed class WriterFindingTests
     public void ItBegins()
     {
         using RealVolume volume = new RealVolume().Attached();
-        AttachedVolumeTests.Work(volume.Peers, 300);
+        ClusterVolumeTests.Work(volume.Peers, 300);
         volume.Peers.Run(volume.Peers.Volume.StopAsync());
         volume.Begin();
         HashSet<string> codes = volume.CodesUntil(() => volume.Peers.Volume.Served.IsCompleted);
@@ -69,7 +69,7 @@ public sealed class WriterFindingTests
     {
         using RealVolume volume = new RealVolume().Attached();
         using var pool = new PayloadPool(16 << 20, volume.Peers.Loop.Buffers);
-        AttachedVolume other = volume.Peers.Create(
+        ClusterVolumeTarget other = volume.Peers.Create(
             pool,
             [
                 new VolumePlace(volume.Peers.Nodes[0].Place.Member, null, null),
@@ -107,7 +107,7 @@ public sealed class WriterFindingTests
     public void WhoDecidesIsChanged()
     {
         using RealVolume volume = new RealVolume().Attached();
-        AttachedVolumeTests.Work(volume.Peers, 300);
+        ClusterVolumeTests.Work(volume.Peers, 300);
         PeerNode fresh = volume.Peers.AddNode(new LoopbackNet());
         volume.State.Done(new AddReplica(
             "v", volume.Record.Version, new ReplicaSpecification(4, ClusterWorld.Id(9))));

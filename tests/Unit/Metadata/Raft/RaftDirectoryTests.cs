@@ -101,11 +101,11 @@ public sealed class RaftDirectoryTests
     [InlineData("", false)]
     public void AddressesHaveOneText(string text, bool isOne)
     {
-        Assert.Equal(isOne, RaftEndPoint.TryParse(text, out EndPoint? endPoint));
+        Assert.Equal(isOne, HostPort.TryParse(text, out EndPoint? endPoint));
         if (endPoint is not null)
         {
-            Assert.Equal(text.ToLowerInvariant(), RaftEndPoint.Format(endPoint));
-            Assert.Equal(endPoint, RaftEndPoint.Normalize(endPoint));
+            Assert.Equal(text.ToLowerInvariant(), HostPort.Format(endPoint));
+            Assert.Equal(endPoint, HostPort.Normalize(endPoint));
         }
     }
 

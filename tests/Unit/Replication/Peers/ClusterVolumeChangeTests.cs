@@ -7,7 +7,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Volumes over sockets that change, and are compared, while their host works.</summary>
-public sealed class AttachedVolumeChangeTests
+public sealed class ClusterVolumeChangeTests
 {
     private static readonly QuorumRule s_twoOfThree = new(3, 2);
 
@@ -22,7 +22,7 @@ public sealed class AttachedVolumeChangeTests
         Work(world);
         PeerNode leaving = world.Nodes[2], coming = world.AddNode(new LoopbackNet());
         world.Run(world.Volume.AddAsync(3, coming.Place));
-        Until(world, 3, LocalReplicaStage.InSync);
+        Until(world, 3, ReplicaStage.InSync);
 
         var old = new ReplicaGroup(ReplicaMask.First(3), s_twoOfThree);
         var next = new ReplicaGroup(ReplicaMask.First(4).Without(2), s_twoOfThree);
@@ -46,7 +46,7 @@ public sealed class AttachedVolumeChangeTests
         leaving.Stop();
         world.Attach(configuration: new VolumeConfiguration(3, next));
         Work(world);
-        world.Until(() => world.Volume.Status().Count(s => s.Stage == LocalReplicaStage.InSync) == 3);
+        world.Until(() => world.Volume.Status().Count(s => s.Stage == ReplicaStage.InSync) == 3);
         world.CheckAll();
         world.Stop();
         world.AssertIdentical(world.Nodes[0], world.Nodes[1], coming);
@@ -70,11 +70,11 @@ public sealed class AttachedVolumeChangeTests
         world.CheckAll();
         PeerNode coming = world.AddNode(new LoopbackNet());
         world.Run(world.Volume.AddAsync(0, coming.Place));
-        Until(world, 0, LocalReplicaStage.InSync);
+        Until(world, 0, ReplicaStage.InSync);
         Change(world, 4, fewer, all);
         Work(world);
         world.CheckAll();
-        world.Until(() => world.Volume.Status().Count(s => s.Stage == LocalReplicaStage.InSync) == 3);
+        world.Until(() => world.Volume.Status().Count(s => s.Stage == ReplicaStage.InSync) == 3);
         world.Stop();
         world.AssertIdentical(coming, world.Nodes[1], world.Nodes[2]);
     }
@@ -92,11 +92,11 @@ public sealed class AttachedVolumeChangeTests
         world.Run(world.Volume.RemoveAsync(1));
         PeerNode coming = world.AddNode(new LoopbackNet());
         world.Run(world.Volume.AddAsync(1, coming.Place));
-        Until(world, 1, LocalReplicaStage.InSync);
+        Until(world, 1, ReplicaStage.InSync);
         Change(world, 4, fewer, all);
         Work(world);
         world.CheckAll();
-        world.Until(() => world.Volume.Status().Count(s => s.Stage == LocalReplicaStage.InSync) == 3);
+        world.Until(() => world.Volume.Status().Count(s => s.Stage == ReplicaStage.InSync) == 3);
         world.Stop();
         world.AssertIdentical(world.Nodes[0], coming, world.Nodes[2]);
     }
@@ -178,7 +178,7 @@ public sealed class AttachedVolumeChangeTests
         world.UntilInSync();
         world.Nodes[1].Stop();
         world.Nodes[2].Stop();
-        world.Until(() => world.Volume.Status().Count(s => s.Stage == LocalReplicaStage.Closed) == 2);
+        world.Until(() => world.Volume.Status().Count(s => s.Stage == ReplicaStage.Closed) == 2);
         var all = new ReplicaGroup(ReplicaMask.First(3), s_twoOfThree);
         Task growth = world.Volume.ReconfigureAsync(new VolumeConfiguration(2, all), 2 * world.SizeBytes);
         world.Run(Throws(() => growth, () => world.Volume.StopAsync()));
@@ -196,9 +196,9 @@ public sealed class AttachedVolumeChangeTests
         world.Run(world.Volume.ReconfigureAsync(new VolumeConfiguration(number + 1, next), world.SizeBytes));
     }
 
-    private static void Work(PeerVolume world) => AttachedVolumeTests.Work(world, 400);
+    private static void Work(PeerVolume world) => ClusterVolumeTests.Work(world, 400);
 
-    private static void Until(PeerVolume world, int place, LocalReplicaStage stage) => world.Until(
+    private static void Until(PeerVolume world, int place, ReplicaStage stage) => world.Until(
         () => world.Volume.Status().Any(status => status.Place == place && status.Stage == stage));
 
     private static void Rot(string path, long atBytes)

@@ -6,7 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Volumes over sockets, whose connections last.</summary>
-public sealed class AttachedVolumeTests
+public sealed class ClusterVolumeTests
 {
     [Theory]
     [InlineData(true, 2, false)]
@@ -81,7 +81,7 @@ public sealed class AttachedVolumeTests
         world.UntilInSync();
         Work(world, 300);
         world.Nodes[2].Stop();
-        world.Until(() => world.Volume.Status()[2].Stage == LocalReplicaStage.Closed);
+        world.Until(() => world.Volume.Status()[2].Stage == ReplicaStage.Closed);
         Work(world, 300);
         world.CheckAll();
 
@@ -142,9 +142,9 @@ public sealed class AttachedVolumeTests
         // The first attempt may be under way.
         world.Until(() => world.Volume.Status()[2].Problem is not null);
         VolumePlaceStatus status = world.Volume.Status()[2];
-        Assert.Equal(LocalReplicaStage.Closed, status.Stage);
+        Assert.Equal(ReplicaStage.Closed, status.Stage);
         Assert.Contains("revoked", status.Problem!, StringComparison.Ordinal);
-        Assert.Equal(LocalReplicaStage.InSync, world.Volume.Status()[1].Stage);
+        Assert.Equal(ReplicaStage.InSync, world.Volume.Status()[1].Stage);
     }
 
     internal static void Work(PeerVolume world, int writes)

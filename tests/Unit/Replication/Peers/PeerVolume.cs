@@ -68,7 +68,7 @@ internal sealed class PeerVolume : IDisposable
     /// <summary>Issues certificates to the nodes; null without TLS.</summary>
     public TestAuthority? Authority { get; }
 
-    public AttachedVolume Volume { get; private set; } = null!;
+    public ClusterVolumeTarget Volume { get; private set; } = null!;
 
     /// <summary>How long a writer that is stopped tries to finish what it was asked.</summary>
     public TimeSpan StopLimit { get; set; } = TimeSpan.FromSeconds(20);
@@ -129,9 +129,9 @@ internal sealed class PeerVolume : IDisposable
     /// <param name="pool">Its memory.</param>
     /// <param name="places">How it reaches the replicas.</param>
     /// <param name="configuration">Who decides; null for a majority of all.</param>
-    public AttachedVolume Create(
+    public ClusterVolumeTarget Create(
         PayloadPool pool, IReadOnlyList<VolumePlace> places, VolumeConfiguration? configuration = null) =>
-        AttachedVolume.Create(new AttachedVolumeOptions
+        ClusterVolumeTarget.Create(new ClusterVolumeOptions
         {
             Volume = PeerNode.Volume,
             Writer = new Writer(new NodeId(1), 100 + LastEpoch),
@@ -160,7 +160,7 @@ internal sealed class PeerVolume : IDisposable
     }
 
     public void UntilInSync() => Until(
-        () => Volume.Status().All(place => place.Stage == LocalReplicaStage.InSync));
+        () => Volume.Status().All(place => place.Stage == ReplicaStage.InSync));
 
     /// <summary>Begins a write of some free blocks, of fresh stamps; false when there is no room.</summary>
     public bool TryWrite(int maxBlocks = 16)

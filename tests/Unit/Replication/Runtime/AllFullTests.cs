@@ -26,7 +26,7 @@ public sealed class AllFullTests
             _ = Programs.Run("dd", out _, "if=/dev/zero", $"of={filler}", "bs=4096");
             ulong waits = volume.BeginWrite(2 * Region, Region / 2, random);
             volume.Loop.Until(
-                () => volume.Target.Status().All(one => one.Stage != LocalReplicaStage.InSync));
+                () => volume.Target.Status().All(one => one.Stage != ReplicaStage.InSync));
             volume.Check(0, Region / 2);
             File.Delete(filler);
             volume.UntilInSync();

@@ -80,7 +80,7 @@ public sealed class ChecksumTests
         Damage(volume, place: 0, 5 * Block + 17);
         volume.Check(5 * Block + start, length);
         volume.CheckAll();
-        Assert.All(volume.Target.Status(), replica => Assert.Equal(LocalReplicaStage.InSync, replica.Stage));
+        Assert.All(volume.Target.Status(), replica => Assert.Equal(ReplicaStage.InSync, replica.Stage));
     }
 
     // Neither of them has all of it.

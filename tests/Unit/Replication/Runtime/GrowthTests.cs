@@ -165,7 +165,7 @@ public sealed class GrowthTests
         VolumeGrowthException refusal = volume.Refused(24 * MiB);
         Assert.Equal(VolumeGrowthError.NoSpace, refusal.Error);
         Assert.Contains(page, refusal.Message, StringComparison.Ordinal);
-        Assert.All(volume.Target.Status(), replica => Assert.Equal(LocalReplicaStage.InSync, replica.Stage));
+        Assert.All(volume.Target.Status(), replica => Assert.Equal(ReplicaStage.InSync, replica.Stage));
         File.CreateSymbolicLink(page, target);
         volume.Grow(24 * MiB);
         volume.Work(random, 30);

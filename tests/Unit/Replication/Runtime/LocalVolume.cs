@@ -51,7 +51,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
 
     public byte[] Model { get; private set; }
 
-    public ReplicatedTarget Target { get; private set; } = null!;
+    public MirrorTarget Target { get; private set; } = null!;
 
     public int WriteQuorum { get; set; }
 
@@ -94,7 +94,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
     {
         LocalVolumeFiles files = LocalVolumeFiles.Open(Options);
         prepare?.Invoke(files);
-        Target = ReplicatedTarget.Create(files, Loop, Pool);
+        Target = MirrorTarget.Create(files, Loop, Pool);
         Loop.Until(() => Target.Served.IsCompleted);
         Assert.Equal(PrimaryStage.Serving, Target.Stage);
         return this;
@@ -212,7 +212,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
 
     public void OnBlockCompleted(ulong token, BlockStatus status) => _ended.Add(token, status);
 
-    public void UntilStage(int place, LocalReplicaStage stage) =>
+    public void UntilStage(int place, ReplicaStage stage) =>
         Loop.Until(() => Target.Status()[place].Stage == stage);
 
     public void UntilInSync()
@@ -220,7 +220,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
         try
         {
             Loop.Until(
-                () => Target.Status().All(replica => replica.Stage == LocalReplicaStage.InSync));
+                () => Target.Status().All(replica => replica.Stage == ReplicaStage.InSync));
         }
         catch (Xunit.Sdk.XunitException)
         {

@@ -11,7 +11,7 @@ namespace Ublk.Tests.Unit.Replication.Runtime;
 /// answer, allocates nothing; neither do reads and flushes. So too where two of the replicas are behind
 /// sockets.
 /// </summary>
-public sealed class ReplicatedTargetAllocationTests
+public sealed class MirrorTargetAllocationTests
 {
     private const int Rounds = 400;
 

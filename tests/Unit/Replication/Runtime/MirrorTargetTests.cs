@@ -8,7 +8,7 @@ namespace Ublk.Tests.Unit.Replication.Runtime;
 
 /// <summary>Volumes over real files through the real ring: what is written is read, and lies in all images.
 /// </summary>
-public sealed class ReplicatedTargetTests
+public sealed class MirrorTargetTests
 {
     [Theory]
     [InlineData(1)]
@@ -105,7 +105,7 @@ public sealed class ReplicatedTargetTests
         volume.Work(random, 50);
         volume.UntilInSync();
         volume.Close(place);
-        Assert.Equal(LocalReplicaStage.Closed, volume.Target.Status()[place].Stage);
+        Assert.Equal(ReplicaStage.Closed, volume.Target.Status()[place].Stage);
         volume.Work(random, 100);
         volume.CheckAll();
         volume.Target.ReopenReplica(place);
