@@ -5,7 +5,7 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <content>
-/// Changes while the volume is attached: where its replicas are, who decides, how large it is; and scrubs.
+/// Changes while the volume is attached: where its replicas are, who decides, how large it is.
 /// The cluster metadata has recorded a change before it is told here; where an attempt fails meanwhile, the
 /// next one begins with it.
 /// </content>
@@ -13,22 +13,20 @@ public sealed partial class ClusterVolumeTarget
 {
     private static readonly VolumePlace s_nobody = new(null, null, null);
 
-    private readonly PendingScrub _scrubs = new();
     private VolumeConfiguration _configuration;
     private long _wantedBytes;
-    private long _sizeBytes;
     private TaskCompletionSource? _change;
     private Task _leaving = Task.CompletedTask;
 
     /// <summary>Number of the configuration in force; 0 before the volume is served.</summary>
     public ulong ConfigurationNumber =>
-        Stage == PrimaryStage.Serving ? _writer.Primary.Configuration.Number : 0;
+        Stage == PrimaryStage.Serving ? Primary.Configuration.Number : 0;
 
     /// <summary>
     /// Whether a joint configuration that is in force may be followed by one of its new set: the metadata
     /// must not record that before.
     /// </summary>
-    public bool IsSettled => _writer.HasBegun && _writer.Primary.IsSettled;
+    public bool IsSettled => Writer.HasBegun && Primary.IsSettled;
 
     /// <summary>
     /// A replica gets a place: it learns what the volume holds, and decides nothing before a configuration
@@ -40,7 +38,7 @@ public sealed partial class ClusterVolumeTarget
     /// next attachment on.
     /// </param>
     /// <exception cref="InvalidOperationException">Somebody has the place.</exception>
-    public Task AddAsync(int place, VolumePlace replica) => _loop.InvokeAsync(() =>
+    public Task AddAsync(int place, VolumePlace replica) => Loop.InvokeAsync(() =>
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(place, _places.Length);
         if (_places[place].Member is not null || replica is not { Member: { } member, Peer: not null })
@@ -48,18 +46,18 @@ public sealed partial class ClusterVolumeTarget
             throw new InvalidOperationException($"place {place} has a replica, or nobody is to have it");
         }
 
-        _turn.Begin();
+        Turn.Begin();
         _places[place] = replica with { Local = null };
         _problems[place] = null;
         _damages[place] = null;
-        _links[place] = LinkTo(_places[place]);
-        if (_writer.HasBegun)
+        Links[place] = LinkTo(_places[place]);
+        if (Writer.HasBegun)
         {
-            _writer.Primary.Add(place, member);
+            Primary.Add(place, member);
         }
 
-        (_links[place] as PeerLink)?.Start(place, _writer);
-        _turn.End();
+        (Links[place] as PeerLink)?.Start(place, Writer);
+        Turn.End();
         return true;
     });
 
@@ -71,7 +69,7 @@ public sealed partial class ClusterVolumeTarget
     /// <exception cref="InvalidOperationException">It decides.</exception>
     public async Task RemoveAsync(int place)
     {
-        Task gone = await _loop.InvokeAsync(() => Remove(place)).ConfigureAwait(false);
+        Task gone = await Loop.InvokeAsync(() => Remove(place)).ConfigureAwait(false);
         await gone.ConfigureAwait(false);
     }
 
@@ -86,75 +84,31 @@ public sealed partial class ClusterVolumeTarget
     /// </exception>
     public async Task ReconfigureAsync(VolumeConfiguration next, long sizeBytes)
     {
-        Task change = await _loop.InvokeAsync(() => Reconfigure(next, sizeBytes)).ConfigureAwait(false);
+        Task change = await Loop.InvokeAsync(() => Reconfigure(next, sizeBytes)).ConfigureAwait(false);
         await change.ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Compares all replicas that are in sync, while requests go on, and repairs what differs from what most
-    /// of them have. Callable from any thread.
-    /// </summary>
-    /// <param name="options">How fast.</param>
-    /// <param name="onDifference">Hears of each difference, on the loop's thread.</param>
-    /// <returns>Ends with the scrub; broken off when the volume is not served any more.</returns>
-    /// <exception cref="InvalidOperationException">One is under way, or the volume is not served.</exception>
-    public async Task<ScrubReport> ScrubAsync(ScrubOptions options, Action<ScrubDifference> onDifference)
+    private protected override void CompleteChange()
     {
-        Task<ScrubReport> scrub = await _loop.InvokeAsync(() =>
-        {
-            if (!_writer.HasBegun)
-            {
-                throw new InvalidOperationException("the volume is not served now");
-            }
-
-            _turn.Begin();
-            try
-            {
-                return _scrubs.Begin(_writer.Primary, options, onDifference, _loop.NowNs);
-            }
-            finally
-            {
-                _turn.End();
-            }
-        }).ConfigureAwait(false);
-        return await scrub.ConfigureAwait(false);
-    }
-
-    void IWriterHome.OnConfigured()
-    {
-        TakeConfiguration();
         _ = _change?.TrySetResult();
         _change = null;
     }
 
-    void IWriterHome.OnDifference(in ScrubDifference difference) => _scrubs.OnDifference(difference);
-
-    void IWriterHome.OnScrubbed(ScrubReport report)
-    {
-        if (report is { IsBrokenOff: false, BlocksNotRepaired: 0, RegionsNotCompared: 0 })
-        {
-            Array.Clear(_damages);
-            OnChanged?.Invoke();
-        }
-
-        _scrubs.OnEnded(report);
-    }
-
     private Task Reconfigure(VolumeConfiguration next, long sizeBytes)
     {
-        if (_change is not null || Stage != PrimaryStage.Serving || _writer.Primary.IsReconfiguring)
+        if (_change is not null || Stage != PrimaryStage.Serving || Primary.IsReconfiguring)
         {
             throw new InvalidOperationException(Stage == PrimaryStage.Serving
                 ? "another change of the volume is under way" : "the volume is not served now");
         }
 
         var change = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _turn.Begin();
+        Turn.Begin();
         try
         {
             // It may be in force before the call returns.
             _change = change;
-            _writer.Primary.Reconfigure(next, sizeBytes, _loop.NowNs);
+            Primary.Reconfigure(next, sizeBytes, Now);
             _configuration = next;
             _wantedBytes = sizeBytes;
         }
@@ -165,7 +119,7 @@ public sealed partial class ClusterVolumeTarget
         }
         finally
         {
-            _turn.End();
+            Turn.End();
         }
 
         return change.Task;
@@ -183,27 +137,24 @@ public sealed partial class ClusterVolumeTarget
             throw new InvalidOperationException($"the replica in place {place} decides");
         }
 
-        _turn.Begin();
-        IReplicaLink link = _links[place];
+        Turn.Begin();
+        IReplicaLink link = Links[place];
         link.Close(CloseReason.WrongConfiguration, "it is no replica of the volume any more");
-        _turn.End(); // The writer has heard of it.
-        if (place == _localPlace)
+        Turn.End(); // The writer has heard of it.
+        if (_places[place].Local is not null)
         {
-            _localPlace = -1;
-            _writer.LeaveLocal();
+            Writer.LeaveLocal();
             _local!.IsOfHost = false;
         }
 
         _places[place] = s_nobody;
-        _links[place] = NoLink.Instance;
+        Links[place] = NoLink.Instance;
         Task gone = link is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;
         _leaving = Task.WhenAll(_leaving, gone);
         return gone;
     }
 
-    private void TakeConfiguration() => Volatile.Write(ref _sizeBytes, _writer.Primary.SizeBytes);
-
-    private void GiveUpChange()
+    private protected override void AbandonChange()
     {
         _ = _change?.TrySetException(new InvalidOperationException("the volume is served no more"));
         _ = _change?.Task.Exception; // Not everybody waits for one.

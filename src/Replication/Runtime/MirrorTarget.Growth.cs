@@ -9,26 +9,28 @@ namespace Ublk.Replication.Runtime;
 /// next configuration is told, and counts when enough have it. Also where a replica comes back that knows of
 /// a growth which was cut short: sizes never fall, so the others follow it.
 /// </content>
-internal sealed partial class VolumeDriver
+public sealed partial class MirrorTarget
 {
     /// <summary>Pause after a growth that an operator did not ask for and that could not be.</summary>
     private const long GrowthPauseNs = 5_000_000_000;
 
     private Growth? _growth;
     private long _nextGrowthAt;
-    private long _sizeBytes;
 
-    /// <summary>Size in bytes that counts; on any thread.</summary>
-    public long SizeBytes => Volatile.Read(ref _sizeBytes);
-
-    /// <summary>Makes the volume larger.</summary>
+    /// <summary>Grows the volume while requests go on. The new part reads as zeros. Any thread.</summary>
     /// <param name="sizeBytes">New size; the size it has changes nothing.</param>
     /// <returns>
     /// Ends when the size is in force, or fails with <see cref="VolumeGrowthException"/>. Once all replicas
     /// have room it waits, as requests do, for as long as fewer than a write quorum are there.
     /// </returns>
     /// <exception cref="VolumeGrowthException">It cannot be.</exception>
-    public Task Grow(long sizeBytes)
+    public async Task GrowAsync(long sizeBytes)
+    {
+        Task growth = await Loop.InvokeAsync(() => Grow(sizeBytes)).ConfigureAwait(false);
+        await growth.ConfigureAwait(false);
+    }
+
+    private Task Grow(long sizeBytes)
     {
         if (sizeBytes == SizeBytes && _growth is null)
         {
@@ -40,17 +42,26 @@ internal sealed partial class VolumeDriver
             throw refusal;
         }
 
-        _turn.Begin();
+        Turn.Begin();
         ulong number = Math.Max(_found.Agreement.Number, Primary.NewestConfiguration.Value) + 1;
         var growth = new Growth(number, sizeBytes, isAsked: true);
         MakeRoom(growth);
-        _turn.End();
+        Turn.End();
         return growth.Done.Task;
     }
 
-    void IWriterHome.OnConfigured()
+    // A growth that still makes room outlives a failed attempt: it must give that room back itself.
+    private protected override void AbandonChange()
     {
-        Volatile.Write(ref _sizeBytes, Primary.SizeBytes);
+        if (Stage != PrimaryStage.Failed || IsStopping || _growth is { IsTold: true })
+        {
+            EndGrowth(new VolumeGrowthException(
+                VolumeGrowthError.NotServed, "the volume stopped being served while it grew"));
+        }
+    }
+
+    private protected override void CompleteChange()
+    {
         if (_growth is { IsTold: true } growth)
         {
             _growth = null;
@@ -70,7 +81,7 @@ internal sealed partial class VolumeDriver
                     $"and at most {StoreFormat.MaxVolumeBytes} bytes");
         }
 
-        if (_isStopping || Primary.Stage != PrimaryStage.Serving)
+        if (IsStopping || Primary.Stage != PrimaryStage.Serving)
         {
             return new VolumeGrowthException(VolumeGrowthError.NotServed, "the volume is not served now");
         }
@@ -122,12 +133,7 @@ internal sealed partial class VolumeDriver
 
     private void FollowAgreement(long now)
     {
-        if (_growth is not null && Primary.Stage == PrimaryStage.Ended)
-        {
-            EndGrowth(new VolumeGrowthException(VolumeGrowthError.NotServed, "the volume was given up"));
-        }
-
-        if (_growth is not null || now < _nextGrowthAt || _isStopping || Primary.IsReconfiguring ||
+        if (_growth is not null || now < _nextGrowthAt || IsStopping || Primary.IsReconfiguring ||
             Primary.Stage != PrimaryStage.Serving || !Primary.IsNamed)
         {
             return;

@@ -34,7 +34,7 @@ public sealed class MirrorTargetTests
         for (int life = 1; life <= 3; life++)
         {
             volume.Start();
-            Assert.True(volume.Target.Epoch >= (ulong)life);
+            Assert.True(volume.Target.Epoch.Value >= (ulong)life);
             volume.CheckAll();
             volume.Work(random, 50);
             volume.Stop();
@@ -71,7 +71,7 @@ public sealed class MirrorTargetTests
         var random = new Random(6);
         for (int round = 0; round < 5; round++)
         {
-            ulong epoch = volume.Target.Epoch;
+            ulong epoch = volume.Target.Epoch.Value;
             var tokens = new List<ulong>();
             for (int block = 0; block < 60; block++)
             {
@@ -80,13 +80,13 @@ public sealed class MirrorTargetTests
                     offset, LocalVolume.BlockBytes, random, isDurable: block % 5 == 0));
                 if (block == 30)
                 {
-                    volume.Target.Driver.Primary.Volume!.GiveUp(volume.Loop.NowNs);
+                    volume.Target.Primary.Volume!.GiveUp(volume.Loop.NowNs);
                 }
             }
 
             Assert.All(tokens, token => Assert.Equal(BlockStatus.Ok, volume.Await(token)));
             volume.Check(0, 64 << 10);
-            Assert.True(volume.Target.Epoch > epoch);
+            Assert.True(volume.Target.Epoch.Value > epoch);
         }
 
         volume.UntilInSync();
@@ -174,7 +174,7 @@ public sealed class MirrorTargetTests
         volume.Work(random, 20);
         volume.Stop();
         volume.Start(files => files.FirstEpoch = new Epoch(7));
-        Assert.Equal(41ul, volume.Target.Epoch);
+        Assert.Equal(41ul, volume.Target.Epoch.Value);
         volume.CheckAll();
         volume.UntilInSync();
         volume.Stop();
