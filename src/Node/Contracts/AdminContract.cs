@@ -5,27 +5,27 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Contracts;
 
-// A member with a default has 'set': the generated reader sets members with 'init' always, to nothing where
-// the JSON has none.
+// A member with a default uses 'set': the generated reader always assigns 'init' members, and would overwrite
+// the default if the JSON omits the member.
 
-/// <summary>Makes a cluster, or joins one.</summary>
+/// <summary>A request to create or join a cluster.</summary>
 internal sealed record NodeRequest
 {
-    /// <summary>What people call the node; null for the host's name.</summary>
+    /// <summary>Name of the node; null for the host name.</summary>
     public string? Name { get; init; }
 
     /// <summary>Where other nodes reach it: HOST or HOST:PORT.</summary>
     public required string Address { get; init; }
 
-    /// <summary>What fails together with it; empty for its own.</summary>
+    /// <summary>Its failure domain; empty if it shares none with other nodes.</summary>
     public string Domain { get; set; } = "";
 
-    /// <summary>The join token; null makes a cluster.</summary>
+    /// <summary>The join token; null creates a cluster.</summary>
     public string? Token { get; init; }
 }
 
-/// <summary>A leave to join that is to be made.</summary>
-/// <param name="TtlSeconds">How long it is good for, 1 s to 30 days.</param>
+/// <summary>A request to create a join token.</summary>
+/// <param name="TtlSeconds">How long it is valid, 1 s to 30 days.</param>
 /// <param name="Uses">How many nodes it admits, 1 to 1000.</param>
 internal sealed record TokenRequest(long TtlSeconds = TokenRequest.UsualTtlSeconds, int Uses = 1)
 {
@@ -33,22 +33,22 @@ internal sealed record TokenRequest(long TtlSeconds = TokenRequest.UsualTtlSecon
     public const long UsualTtlSeconds = 3600;
 }
 
-/// <summary>A leave to join.</summary>
+/// <summary>A join token.</summary>
 /// <param name="Id">Its name.</param>
-/// <param name="ExpiresAt">From when on it is void.</param>
-/// <param name="UsesLeft">Nodes that it still admits.</param>
-/// <param name="Token">What the new node is to be given; null but when it was made just now.</param>
+/// <param name="ExpiresAt">When it expires.</param>
+/// <param name="UsesLeft">How many more nodes can join with it.</param>
+/// <param name="Token">The secret text for the new node; null except in the reply that creates it.</param>
 internal sealed record TokenView(string Id, DateTimeOffset ExpiresAt, int UsesLeft, string? Token = null);
 
-/// <summary>A replica that is to be made anew where more room is.</summary>
+/// <summary>A planned move of a replica to a node with more free space.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Replica">The replica that goes.</param>
+/// <param name="Replica">The replica to replace.</param>
 /// <param name="From">Its node.</param>
-/// <param name="To">The node of the one that takes its place.</param>
+/// <param name="To">The node of the new replica.</param>
 /// <param name="SizeBytes">Size of the volume.</param>
 internal sealed record ReplicaMoveView(string Volume, uint Replica, string From, string To, long SizeBytes);
 
-/// <summary>A volume that is to be made.</summary>
+/// <summary>A request to create a volume.</summary>
 internal sealed record VolumeRequest
 {
     public required string Name { get; init; }
@@ -56,14 +56,14 @@ internal sealed record VolumeRequest
     public required long SizeBytes { get; init; }
 
     /// <summary>
-    /// Number of replicas; 0 for as many as nodes are named, or else 3, or as many as there are nodes.
+    /// Number of replicas; 0 for one on each named node, or else 3 (fewer if fewer nodes are active).
     /// </summary>
     public int Replicas { get; init; }
 
-    /// <summary>W; 0 for a majority.</summary>
+    /// <summary>The write quorum W; 0 for a majority.</summary>
     public int WriteQuorum { get; init; }
 
-    /// <summary>Logical block, 512 or 4096.</summary>
+    /// <summary>Logical block size in bytes, 512 or 4096.</summary>
     public int BlockBytes { get; set; } = 4096;
 
     /// <summary>Whether replicas keep checksums.</summary>
@@ -75,65 +75,62 @@ internal sealed record VolumeRequest
 
     public FailoverPolicy Failover { get; init; }
 
-    /// <summary>Whether no two replicas may be in one failure domain.</summary>
+    /// <summary>Whether each replica must be in a different failure domain.</summary>
     public bool RequiresDomains { get; init; }
 
-    /// <summary>Names of the nodes that are to have the replicas; empty lets the cluster choose.</summary>
+    /// <summary>Names of the nodes for the replicas; empty lets the cluster choose.</summary>
     public IReadOnlyList<string> Nodes { get; set; } = [];
 }
 
-/// <summary>A volume is to be attached.</summary>
+/// <summary>A request to attach a volume.</summary>
 internal sealed record AttachRequest
 {
-    /// <summary>Name of the node; null for the one that is asked.</summary>
+    /// <summary>Name of the node; null for the node that receives the request.</summary>
     public string? Node { get; init; }
 
-    /// <summary>Whether it is to be a ublk device there.</summary>
+    /// <summary>Whether to create a ublk device on that node.</summary>
     public bool Ublk { get; init; }
 
     /// <summary>
-    /// Where NBD clients are to find it there: a path or HOST:PORT; empty for the usual socket; null for
-    /// nowhere.
+    /// The NBD address: a path or HOST:PORT; empty for the default socket; null for no NBD.
     /// </summary>
     public string? Nbd { get; init; }
 
-    /// <summary>For NBD over TLS: the server's certificate, a PEM file on the node that has it.</summary>
+    /// <summary>For NBD over TLS: the server's certificate, a PEM file on the attached node.</summary>
     public string? TlsCert { get; init; }
 
-    /// <summary>The file with its key.</summary>
+    /// <summary>The file with the server's private key.</summary>
     public string? TlsKey { get; init; }
 
-    /// <summary>The file with the certificates of those whose clients may connect.</summary>
+    /// <summary>The file with the CA certificates that clients are verified against.</summary>
     public string? TlsCa { get; init; }
 
-    /// <summary>Whether it may be attached elsewhere now, by a node that is gone.</summary>
+    /// <summary>Whether to take the volume over if it is still attached to a failed node.</summary>
     public bool TakesOver { get; init; }
 }
 
-/// <summary>A volume is to be detached.</summary>
-/// <param name="IsForced">
-/// Also where its device is in use, or the node that has it does not answer.
-/// </param>
+/// <summary>A request to detach a volume.</summary>
+/// <param name="IsForced">Detach even if the device is in use or the attached node is unreachable.</param>
 internal sealed record DetachRequest(bool IsForced = false);
 
-/// <summary>A volume is to move to another node.</summary>
+/// <summary>A request to move a volume's attachment to another node.</summary>
 /// <param name="Node">Name of the node.</param>
 internal sealed record MoveRequest(string Node);
 
-/// <summary>A volume is to be larger.</summary>
+/// <summary>A request to grow a volume.</summary>
 /// <param name="SizeBytes">The new size.</param>
 internal sealed record ResizeRequest(long SizeBytes);
 
-/// <summary>A volume is to get a replica, or one in the place of another.</summary>
+/// <summary>A request to add, remove or replace a replica.</summary>
 /// <param name="Node">Name of the node; null lets the cluster choose.</param>
-/// <param name="WriteQuorum">W from then on; 0 for a majority, or with a replacement for what it was.</param>
+/// <param name="WriteQuorum">The new write quorum; 0 for a majority, or unchanged for a replacement.</param>
 internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0);
 
-/// <summary>What is to be known of a node.</summary>
-/// <param name="Domain">What fails together with it, such as a rack; empty where nothing else does.</param>
+/// <summary>A request to change a node's settings.</summary>
+/// <param name="Domain">Its failure domain, such as a rack; empty if it shares none.</param>
 internal sealed record NodeChange(string Domain);
 
-/// <summary>Options of a volume; what is null stays.</summary>
+/// <summary>Settings of a volume; null leaves a setting unchanged.</summary>
 internal sealed record VolumeSettings
 {
     public Acknowledgement? Acknowledges { get; init; }
@@ -161,49 +158,48 @@ internal sealed record NodeView
     /// <summary>Whether it answers.</summary>
     public required bool IsReachable { get; init; }
 
-    /// <summary>Why not; null when it does.</summary>
+    /// <summary>Why it is unreachable; null if it answers.</summary>
     public string? Problem { get; init; }
 
     /// <summary>Whether it keeps the cluster's metadata.</summary>
     public required bool IsVoter { get; init; }
 
-    /// <summary>Whether it leads them.</summary>
+    /// <summary>Whether it is the metadata leader.</summary>
     public required bool IsLeader { get; init; }
 
     /// <summary>Version of its program; null while it does not answer.</summary>
     public string? Version { get; init; }
 
-    /// <summary>Bytes left in its data directory; 0 while it does not answer.</summary>
+    /// <summary>Free bytes in its data directory; 0 while it does not answer.</summary>
     public long FreeBytes { get; init; }
 
     /// <summary>Size of the filesystem of its data directory; 0 while it does not answer.</summary>
     public long TotalBytes { get; init; }
 
-    /// <summary>Bytes of it that are used, by whatever; null while it does not answer.</summary>
+    /// <summary>Bytes used on that filesystem by all files; null while it does not answer.</summary>
     public long? UsedBytes { get; init; }
 
     /// <summary>
-    /// Bytes that its replicas may still come to take; null while it does not answer, or from an older
-    /// program.
+    /// Bytes that its replicas may still allocate; null while it does not answer, or from an older release.
     /// </summary>
     public long? PromisedBytes { get; init; }
 
-    /// <summary>Replicas that it has, by the cluster's metadata.</summary>
+    /// <summary>Number of replicas on it, according to the metadata.</summary>
     public required int Replicas { get; init; }
 
-    /// <summary>Volumes that are attached there, by the cluster's metadata.</summary>
+    /// <summary>Number of volumes attached to it, according to the metadata.</summary>
     public required int Attachments { get; init; }
 
     /// <summary>When its certificate expires; null while it does not answer.</summary>
     public DateTimeOffset? CertificateExpiresAt { get; init; }
 
-    /// <summary>Why its certificate has not been renewed for long; null while nothing is wrong.</summary>
+    /// <summary>Why renewal of its certificate keeps failing; null if there is no problem.</summary>
     public string? CertificateProblem { get; init; }
 
-    /// <summary>Files of replicas there that no volume of the cluster has.</summary>
+    /// <summary>Replica files on it that belong to no volume of the cluster.</summary>
     public IReadOnlyList<string> Orphans { get; set; } = [];
 
-    /// <summary>What its disk was found to do when it joined; null while it does not answer.</summary>
+    /// <summary>Results of the disk check when it joined; null while it does not answer.</summary>
     public string? Disk { get; init; }
 }
 
@@ -215,33 +211,30 @@ internal sealed record ReplicaView
     /// <summary>Name of its node.</summary>
     public required string Node { get; init; }
 
-    /// <summary>Whether it decides, or learns.</summary>
+    /// <summary>Whether it counts toward the quorum; false for a learner.</summary>
     public required bool Decides { get; init; }
 
     /// <summary>
-    /// closed, behind, resyncing, or in-sync, as who has the volume attached sees it; open while it is
-    /// attached nowhere and the replica is well; unknown where nobody answers.
+    /// closed, behind, resyncing or in-sync, as the writer sees it; open if the volume is detached and the
+    /// replica is usable; unknown if no node reports its stage.
     /// </summary>
     [JsonConverter(typeof(StageConverter<ReplicaStage>))]
     [JsonIgnore(Condition = JsonIgnoreCondition.Never)]
     public required ReplicaStage? Stage { get; init; }
 
-    /// <summary>Regions of 1 MiB that it misses; null where it is not known.</summary>
+    /// <summary>Number of 1 MiB regions that it is missing; null if unknown.</summary>
     public long? MissingRegions { get; init; }
 
-    /// <summary>
-    /// Bytes of them that are brought to it each second, lately; null where nothing is copied, or it is not
-    /// known yet.
-    /// </summary>
+    /// <summary>Recent resync rate in bytes per second; null if not resyncing or not yet known.</summary>
     public long? CopiedBytesPerSecond { get; init; }
 
-    /// <summary>Seconds until it misses nothing, at that rate; null where that is not known.</summary>
+    /// <summary>Seconds until the resync finishes at that rate; null if unknown.</summary>
     public long? SecondsLeft { get; init; }
 
-    /// <summary>Why it is not in sync; null when it is, or nothing is known.</summary>
+    /// <summary>Why it is not in sync; null if it is in sync or the reason is unknown.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>What its disk did to its bytes; null for nothing.</summary>
+    /// <summary>Corruption found on its disk; null if there is none.</summary>
     public string? Damage { get; init; }
 }
 
@@ -253,7 +246,7 @@ internal sealed record AttachmentView
 
     public required ulong Epoch { get; init; }
 
-    /// <summary>How far its writer is; unknown where the node does not answer.</summary>
+    /// <summary>The stage of its writer; unknown if the node does not answer.</summary>
     [JsonConverter(typeof(StageConverter<PrimaryStage>))]
     [JsonIgnore(Condition = JsonIgnoreCondition.Never)]
     public required PrimaryStage? Stage { get; init; }
@@ -261,7 +254,7 @@ internal sealed record AttachmentView
     /// <summary>Path of the device; null for none.</summary>
     public string? Device { get; init; }
 
-    /// <summary>How NBD clients reach it; null for not at all.</summary>
+    /// <summary>The address for NBD clients; null for none.</summary>
     public string? Nbd { get; init; }
 
     /// <summary>Why it is not served; null when it is.</summary>
@@ -289,39 +282,39 @@ internal sealed record VolumeView
 
     public required VolumeStanding Standing { get; init; }
 
-    /// <summary>W.</summary>
+    /// <summary>The write quorum W.</summary>
     public required int WriteQuorum { get; init; }
 
     /// <summary>Number of the newest configuration.</summary>
     public required ulong Configuration { get; init; }
 
-    /// <summary>Whether a change of who decides is under way.</summary>
+    /// <summary>Whether a configuration change, such as of membership, is in progress.</summary>
     public required bool IsChanging { get; init; }
 
     /// <summary>
-    /// healthy, degraded, suspended, detached, creating, deleting or unknown: the worst that is so.
+    /// healthy, degraded, suspended, detached, creating, deleting or unknown: the most severe that applies.
     /// </summary>
     public required string Health { get; init; }
 
     /// <summary>
-    /// What the loss of one replica more would do: goes-on, goes-on-slower, stands-still or loses-data; null
-    /// while it is not served.
+    /// The effect of losing one more replica: goes-on, goes-on-slower, stands-still or loses-data; null while
+    /// the volume is not served.
     /// </summary>
     public string? NextLoss { get; init; }
 
     /// <summary>
-    /// What replicas miss, how long that lasts, and what a loss would do meanwhile, for people; null where
-    /// all are in sync, or it is not served.
+    /// Human-readable summary of missing data, the time to resync, and the risk until then; null if all
+    /// replicas are in sync or the volume is not served.
     /// </summary>
     public string? Outlook { get; init; }
 
     public required IReadOnlyList<ReplicaView> Replicas { get; init; }
 
-    /// <summary>Null while it is attached nowhere.</summary>
+    /// <summary>Null while the volume is detached.</summary>
     public AttachmentView? Attachment { get; init; }
 }
 
-/// <summary>How far long work is.</summary>
+/// <summary>The stage of a job.</summary>
 internal enum JobStage
 {
     Running,
@@ -329,64 +322,63 @@ internal enum JobStage
     Failed,
 }
 
-/// <summary>Long work that the node does which was asked: a resync, a scrub, a move of a replica.</summary>
+/// <summary>A long-running job on the queried node: a resync, a scrub or a replica move.</summary>
 internal sealed record JobView
 {
     public required ulong Id { get; init; }
 
-    /// <summary>What it is about, for people.</summary>
+    /// <summary>Human-readable title.</summary>
     public required string Title { get; init; }
 
     public required JobStage Stage { get; init; }
 
-    /// <summary>What it does now, or how it ended, for people.</summary>
+    /// <summary>The current step or the result, human-readable.</summary>
     public required string Step { get; init; }
 
-    /// <summary>How far it is, 0 to 1; null where that is not known.</summary>
+    /// <summary>Progress from 0 to 1; null if unknown.</summary>
     public double? Progress { get; init; }
 
     /// <summary>Exit code of a command that waited for it; 0 while it runs.</summary>
     public required int ExitCode { get; init; }
 
-    /// <summary>Rises with every change.</summary>
+    /// <summary>Increases with every change.</summary>
     public required ulong Version { get; init; }
 
     public required DateTimeOffset BeganAt { get; init; }
 }
 
-/// <summary>One thing that is so, and what to do about it.</summary>
-/// <param name="Code">Names the kind of it, kebab-case.</param>
+/// <summary>One condition of a volume, and what to do about it.</summary>
+/// <param name="Code">Identifies the kind, in kebab-case.</param>
 /// <param name="Severity">ok, note, warning or critical.</param>
-/// <param name="Text">What is so, and why.</param>
-/// <param name="Command">The safe command that mends it, or shows more; null where nothing is to be done.
-/// </param>
+/// <param name="Text">The condition and its cause.</param>
+/// <param name="Command">A safe command that fixes it or shows more; null if no action is needed.</param>
 internal sealed record Finding(string Code, string Severity, string Text, string? Command = null);
 
-/// <summary>What a volume is like, and why.</summary>
+/// <summary>A volume's state, and the reasons for it.</summary>
 /// <param name="Volume">The volume.</param>
-/// <param name="Findings">The worst first; at least one.</param>
+/// <param name="Findings">At least one finding, most severe first.</param>
 internal sealed record Explanation(VolumeView Volume, IReadOnlyList<Finding> Findings);
 
 /// <summary>Something that happened in the cluster, or that this node did.</summary>
-/// <param name="Id">Rises by one, within one life of the daemon.</param>
-/// <param name="At">When.</param>
-/// <param name="Kind">Names the kind of it, kebab-case.</param>
+/// <param name="Id">Increases by one; starts again when the daemon restarts.</param>
+/// <param name="At">When it happened.</param>
+/// <param name="Kind">Identifies the kind, in kebab-case.</param>
 /// <param name="Subject">The volume or node it is about.</param>
-/// <param name="Text">For people.</param>
+/// <param name="Text">Human-readable description.</param>
 internal sealed record EventView(ulong Id, DateTimeOffset At, string Kind, string Subject, string Text);
 
-/// <summary>An error as RFC 9457 has it, with the exit code of a command that meets it.</summary>
+/// <summary>An RFC 9457 problem document, with the matching exit code of the command line.</summary>
 internal sealed record Problem
 {
-    /// <summary>Names the kind: about:blank.</summary>
+    /// <summary>The problem type: about:blank.</summary>
     public string Type { get; set; } = "about:blank";
 
     public required string Title { get; init; }
 
-    /// <summary>Status code of HTTP.</summary>
+    /// <summary>HTTP status code.</summary>
     public required int Status { get; init; }
 
-    /// <summary>What is wrong, where, and what mends it.</summary>
+    /// <summary>What is wrong, where, and how to fix it.</summary>
     public required string Detail { get; init; }
 
     public required int ExitCode { get; init; }

@@ -6,14 +6,14 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Contracts;
 
-/// <summary>Values as small words with hyphens; numbers are refused.</summary>
-/// <typeparam name="T">What they are values of.</typeparam>
+/// <summary>Converts enum values to and from kebab-case words; rejects numbers.</summary>
+/// <typeparam name="T">The enum type.</typeparam>
 internal sealed class WordConverter<T>()
     : JsonStringEnumConverter<T>(JsonNamingPolicy.KebabCaseLower, allowIntegerValues: false)
     where T : struct, Enum;
 
 /// <summary>
-/// The admin API's JSON. As it is it reads requests: what is unknown or missing is an error.
+/// The admin API's JSON. The default context reads requests: unknown or missing members are errors.
 /// </summary>
 [JsonSourceGenerationOptions(WriteIndented = true, PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
@@ -50,22 +50,23 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(IReadOnlyList<VolumeView>))]
 internal sealed partial class AdminJson : JsonSerializerContext
 {
-    /// <summary>Writes answers as people and shells expect them: it is no HTML, and '+' is a plus.</summary>
+    /// <summary>Writes replies for people and shells, without HTML escaping: '+' stays '+'.</summary>
     public static AdminJson Shown => field ??= new AdminJson(new JsonSerializerOptions(Default.Options)
     {
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     });
 
-    /// <summary>The same type, to be written.</summary>
-    /// <param name="type">As it is read.</param>
+    /// <summary>The same type with the options for writing.</summary>
+    /// <param name="type">The type with the options for reading.</param>
     /// <typeparam name="T">The type.</typeparam>
     public static JsonTypeInfo<T> ToShow<T>(JsonTypeInfo<T> type) =>
         (JsonTypeInfo<T>)Shown.GetTypeInfo(type.Type)!;
 
     /// <summary>
-    /// Reads answers: what is nothing is not in them, and a newer daemon tells more. Writes on one line.
+    /// Reads replies, which omit null members and may have extra ones from a newer daemon. Writes on one
+    /// line.
     /// </summary>
-    // Made when it is asked for: the generated default must be there first.
+    // Created lazily: the generated default must be initialized first.
     public static AdminJson Line => field ??= new AdminJson(new JsonSerializerOptions(Default.Options)
     {
         WriteIndented = false,

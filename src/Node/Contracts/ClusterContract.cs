@@ -1,13 +1,13 @@
 namespace Ublk.Node.Contracts;
 
-/// <summary>What is to hold for all nodes.</summary>
-/// <param name="Overcommit">How many times what is free may be promised to volumes, 1 to 100.</param>
+/// <summary>A request to change cluster-wide settings.</summary>
+/// <param name="Overcommit">The multiple of free space that may be promised to volumes, 1 to 100.</param>
 internal sealed record ClusterChange(double Overcommit);
 
 /// <summary>The cluster at a glance.</summary>
 internal sealed record ClusterView
 {
-    /// <summary>32 hexadecimal digits; null for a node that belongs to none.</summary>
+    /// <summary>The cluster ID, 32 hexadecimal digits; null if the node belongs to no cluster.</summary>
     public string? Cluster { get; init; }
 
     /// <summary>Name of the node that was asked; null for one that belongs to no cluster.</summary>
@@ -19,10 +19,10 @@ internal sealed record ClusterView
     /// <summary>Revision of the metadata that this node has.</summary>
     public ulong Revision { get; init; }
 
-    /// <summary>Name of the node that leads the metadata; null while nobody does.</summary>
+    /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader { get; init; }
 
-    /// <summary>How many times what is free may be promised to volumes; 1 for once.</summary>
+    /// <summary>The multiple of free space that may be promised to volumes; 1 for no overcommit.</summary>
     public double Overcommit { get; set; } = 1;
 
     public required IReadOnlyList<NodeView> Nodes { get; init; }

@@ -1,36 +1,36 @@
 namespace Ublk.Node.Contracts;
 
-/// <summary>What a node says of itself, some times a second, to those who keep the metadata.</summary>
+/// <summary>The status that a node sends to the metadata voters several times a second.</summary>
 internal sealed record Heartbeat
 {
     /// <summary>Its number.</summary>
     public required uint Node { get; init; }
 
-    /// <summary>The life of its daemon.</summary>
+    /// <summary>Identifies this run of its daemon.</summary>
     public required ulong Nonce { get; init; }
 
-    /// <summary>Whether volumes can be ublk devices there.</summary>
+    /// <summary>Whether the node can create ublk devices.</summary>
     public required bool HasDevices { get; init; }
 
     /// <summary>
-    /// Whether its daemon is between two lives, with its devices waiting: it is being stopped in order, or
-    /// was started and does not serve yet.
+    /// Whether its daemon is restarting while its devices wait: it is shutting down cleanly, or has started
+    /// and does not serve yet.
     /// </summary>
     public required bool IsPausing { get; init; }
 
-    /// <summary>Whom it has heard itself, where it is one of those who are told.</summary>
+    /// <summary>The nodes it has received heartbeats from, if it is a voter.</summary>
     public required IReadOnlyList<HeardNode> Heard { get; init; }
 
-    /// <summary>The volumes that it has.</summary>
+    /// <summary>The volumes attached to it.</summary>
     public required IReadOnlyList<HeldVolume> Volumes { get; init; }
 }
 
-/// <summary>A node that was heard.</summary>
+/// <summary>A node whose heartbeat was received.</summary>
 /// <param name="Node">Its number.</param>
 /// <param name="AgeMs">Milliseconds since then.</param>
 internal readonly record struct HeardNode(uint Node, long AgeMs);
 
-/// <summary>A volume as the node says that has it.</summary>
+/// <summary>A volume as reported by the node it is attached to.</summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="IsServed">Whether it is served.</param>
 /// <param name="InSync">Places of the replicas that are in sync.</param>

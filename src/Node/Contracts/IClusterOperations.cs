@@ -4,41 +4,41 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Contracts;
 
 /// <summary>
-/// What an operator can do, on any node of the cluster. Any thread. Whatever cannot be is a
-/// <see cref="CommandException"/> that says what is wrong and what mends it, and changes nothing; where
-/// the metadata do not answer, a <see cref="MetadataException"/>.
+/// The operations available to an operator on any node. Thread-safe. A refused operation changes nothing and
+/// throws a <see cref="CommandException"/> with the problem and its remedy. If the metadata is unavailable,
+/// it throws a <see cref="MetadataException"/>.
 /// </summary>
 internal interface IClusterOperations
 {
-    /// <summary>The cluster at a glance; also on a node that belongs to none.</summary>
+    /// <summary>A summary of the cluster; also works on a node that belongs to no cluster.</summary>
     Task<ClusterView> StatusAsync(CancellationToken cancellationToken);
 
-    /// <summary>Something else holds for all nodes.</summary>
+    /// <summary>Changes cluster-wide settings.</summary>
     Task<ClusterView> ChangeClusterAsync(ClusterChange change, CancellationToken cancellationToken);
 
-    /// <summary>Makes a cluster of this node, or has it join one.</summary>
+    /// <summary>Creates a cluster on this node, or joins one.</summary>
     Task<NodeView> BeginNodeAsync(NodeRequest request, CancellationToken cancellationToken);
 
     Task<IReadOnlyList<NodeView>> NodesAsync(CancellationToken cancellationToken);
 
     Task<NodeView> NodeAsync(string node, CancellationToken cancellationToken);
 
-    /// <summary>Something else is known of a node.</summary>
+    /// <summary>Changes a node's settings.</summary>
     Task<NodeView> ChangeNodeAsync(string node, NodeChange change, CancellationToken cancellationToken);
 
-    /// <summary>New replicas and attachments go elsewhere, or may come again.</summary>
+    /// <summary>Stops or resumes placing new replicas and attachments on a node.</summary>
     Task<NodeView> CordonAsync(string node, bool isCordoned, CancellationToken cancellationToken);
 
-    /// <summary>Moves away what a node has, its volumes and its replicas.</summary>
+    /// <summary>Moves all attachments and replicas off a node.</summary>
     Task<JobView> DrainAsync(string node, CancellationToken cancellationToken);
 
     /// <summary>What <see cref="BalanceAsync"/> would do.</summary>
     Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken);
 
-    /// <summary>Has replicas move to nodes with more room, one after the other.</summary>
+    /// <summary>Moves replicas to nodes with more free space, one at a time.</summary>
     Task<JobView> BalanceAsync(CancellationToken cancellationToken);
 
-    /// <summary>A node that has nothing left is a stranger from now on.</summary>
+    /// <summary>Removes an empty node from the cluster.</summary>
     Task<NodeView> RemoveNodeAsync(string node, CancellationToken cancellationToken);
 
     /// <summary>A node gets a new key and certificate, and the old ones are refused.</summary>
@@ -60,12 +60,12 @@ internal interface IClusterOperations
 
     Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken);
 
-    /// <summary>Answers when the volume is served.</summary>
+    /// <summary>Attaches a volume, and completes when it is served.</summary>
     Task<VolumeView> AttachAsync(string volume, AttachRequest request, CancellationToken cancellationToken);
 
     Task<VolumeView> DetachAsync(string volume, DetachRequest request, CancellationToken cancellationToken);
 
-    /// <summary>Planned: given back there, attached here, with the same frontends.</summary>
+    /// <summary>Detaches a volume and attaches it to another node, with the same frontends.</summary>
     Task<VolumeView> MoveAsync(string volume, MoveRequest request, CancellationToken cancellationToken);
 
     Task<VolumeView> ResizeAsync(string volume, ResizeRequest request, CancellationToken cancellationToken);
@@ -83,16 +83,14 @@ internal interface IClusterOperations
     Task<JobView> ReplaceReplicaAsync(
         string volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken);
 
-    /// <summary>Work of this daemon, as soon as it is newer than a version, or after some seconds.</summary>
+    /// <summary>Returns a job once it is newer than the given version, or after some seconds.</summary>
     /// <param name="job">Its number.</param>
     /// <param name="version">The version that the caller knows; 0 for none.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     Task<JobView> JobAsync(ulong job, ulong version, CancellationToken cancellationToken);
 
-    /// <summary>
-    /// What happens, from now on or from an event on, as it happens; without an end.
-    /// </summary>
-    /// <param name="after">The last event that the caller knows; null for what comes.</param>
-    /// <param name="cancellationToken">Ends it.</param>
+    /// <summary>Streams events until cancelled, from now or after a given event.</summary>
+    /// <param name="after">The last event that the caller knows; null for new events only.</param>
+    /// <param name="cancellationToken">Ends the stream.</param>
     IAsyncEnumerable<EventView> EventsAsync(ulong? after, CancellationToken cancellationToken);
 }

@@ -5,7 +5,7 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Contracts;
 
-/// <summary>A replica of a volume, by the names that replicas know.</summary>
+/// <summary>Identifies a replica by volume ID and replica number.</summary>
 /// <param name="Volume">32 hexadecimal digits.</param>
 /// <param name="Replica">Its number within the volume.</param>
 internal readonly record struct ReplicaName(string Volume, uint Replica)
@@ -14,12 +14,12 @@ internal readonly record struct ReplicaName(string Volume, uint Replica)
     public override string ToString() => $"replica {Replica} of volume {Volume}";
 }
 
-/// <summary>A replica that a node is to make.</summary>
+/// <summary>A request to create a replica on a node.</summary>
 internal sealed record ReplicaOrder
 {
     public required ReplicaName Name { get; init; }
 
-    /// <summary>This life of it, 32 hexadecimal digits.</summary>
+    /// <summary>Its incarnation, 32 hexadecimal digits.</summary>
     public required string Incarnation { get; init; }
 
     public required long SizeBytes { get; init; }
@@ -29,36 +29,36 @@ internal sealed record ReplicaOrder
     public bool HasChecksums { get; init; }
 
     /// <summary>
-    /// Whether it is one of those that begin with the volume, all zeros; otherwise it knows nothing and is
-    /// brought everything.
+    /// Whether it is created with the volume, all zeros; otherwise it starts with no valid data and needs a
+    /// full resync.
     /// </summary>
     public bool IsFirst { get; init; }
 }
 
-/// <summary>Room that a replica is to have before its volume grows.</summary>
+/// <summary>A request to make space for a replica before its volume grows.</summary>
 /// <param name="Name">The replica.</param>
-/// <param name="SizeBytes">The size that is to be possible.</param>
+/// <param name="SizeBytes">The new size of the volume.</param>
 internal sealed record RoomOrder(ReplicaName Name, long SizeBytes);
 
-/// <summary>A volume that a node is to attach.</summary>
+/// <summary>A request to attach a volume to a node.</summary>
 internal sealed record AttachOrder
 {
     /// <summary>Its name.</summary>
     public required string Volume { get; init; }
 
-    /// <summary>Whether it is to be a ublk device.</summary>
+    /// <summary>Whether to create a ublk device.</summary>
     public bool IsDevice { get; init; }
 
-    /// <summary>Where NBD clients are to find it; empty for the usual socket; null for nowhere.</summary>
+    /// <summary>The NBD address; empty for the default socket; null for no NBD.</summary>
     public string? Nbd { get; init; }
 
-    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
-    /// <summary>Whether another node, or another life of this one, may have it.</summary>
+    /// <summary>Whether to take it over from another node, or from an earlier run of this daemon.</summary>
     public bool TakesOver { get; init; }
 
-    /// <summary>The order for the frontends that a volume has had.</summary>
+    /// <summary>Builds a request with the frontends of an earlier attachment.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="before">Its attachment.</param>
     public static AttachOrder As(string volume, AttachmentRecord before) => new()
@@ -67,24 +67,24 @@ internal sealed record AttachOrder
     };
 }
 
-/// <summary>A volume that a node is to detach.</summary>
+/// <summary>A request to detach a volume from a node.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="IsForced">Also where its device is in use: who uses it gets errors.</param>
+/// <param name="IsForced">Detach even if the device is in use; its users get I/O errors.</param>
 internal sealed record DetachOrder(string Volume, bool IsForced);
 
-/// <summary>A volume that a node is to scrub, which it has attached.</summary>
+/// <summary>A request to scrub a volume that is attached to the node.</summary>
 /// <param name="Volume">Its name.</param>
 internal sealed record ScrubOrder(string Volume);
 
-/// <summary>The node is to show another key: in two steps, so that nobody refuses it in between.</summary>
-/// <param name="Certificate">PEM of the certificate of the key that was made; null makes one.</param>
+/// <summary>A request to rotate a node's key, in two steps so that peers accept it throughout.</summary>
+/// <param name="Certificate">PEM certificate for the new key; null generates the key.</param>
 internal sealed record RenewOrder(string? Certificate);
 
-/// <summary>The request to have a new key of a node certified.</summary>
-/// <param name="Request">PEM; null when the key is shown from now on.</param>
+/// <summary>The certificate signing request for a node's new key.</summary>
+/// <param name="Request">PEM; null once the node uses the new key.</param>
 internal sealed record RenewAnswer(string? Request)
 {
-    /// <summary>SHA-256 of the key that is shown now; null from an older program.</summary>
+    /// <summary>SHA-256 of the key that the node presents now; null from an older release.</summary>
     public string? Shown { get; init; }
 }
 
@@ -98,74 +98,74 @@ internal sealed record ReplicaStatus
 
     public required bool IsOpen { get; init; }
 
-    /// <summary>Why not; null when it is.</summary>
+    /// <summary>Why it is not open; null if it is open.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>The kind of that.</summary>
+    /// <summary>The kind of problem.</summary>
     public ReplicaFault Fault { get; init; }
 
-    /// <summary>What its disk did to its bytes; null when nothing is known.</summary>
+    /// <summary>Corruption found on its disk; null if none is known.</summary>
     public string? Damage { get; init; }
 
-    /// <summary>Regions of 1 MiB that it misses; 0 while it is closed.</summary>
+    /// <summary>Number of 1 MiB regions that it is missing; 0 while it is closed.</summary>
     public long MissingRegions { get; init; }
 
     /// <summary>
-    /// Whether it lost in a power cut what it had acknowledged and not flushed, and is not in sync since.
+    /// Whether it lost acknowledged, unflushed writes in a power cut and has not been in sync since.
     /// </summary>
     public bool IsVoided { get; init; }
 
-    /// <summary>Bytes that its image takes on disk; null where that is not known.</summary>
+    /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
 }
 
 /// <summary>A place of an attached volume as its node sees it.</summary>
-/// <param name="Place">Which.</param>
-/// <param name="Stage">How far its replica is; null for what an older program does not know.</param>
+/// <param name="Place">Index of the place.</param>
+/// <param name="Stage">The stage of its replica; null if only a newer release knows that stage.</param>
 /// <param name="Problem">Why it is not in sync; null when nothing is known.</param>
-/// <param name="Damage">What its disk did to its bytes; null when nothing is known.</param>
+/// <param name="Damage">Corruption found on its disk; null if none is known.</param>
 internal sealed record PlaceReport(
     int Place, [property: JsonConverter(typeof(StageConverter<ReplicaStage>))] ReplicaStage? Stage,
     string? Problem, string? Damage)
 {
     /// <summary>
-    /// Whether the volume can go on with it although it misses something; false from an older program, which
-    /// cannot.
+    /// Whether the writer can use it for the regions that it is not missing; false from an older release,
+    /// which cannot.
     /// </summary>
     public bool CountsWhereWhole { get; init; }
 
-    /// <summary>Regions of 1 MiB that it misses; null where nothing is copied to it.</summary>
+    /// <summary>Number of 1 MiB regions that it is missing; null if it is not resyncing.</summary>
     public long? MissingRegions { get; init; }
 
-    /// <summary>Bytes that became whole there each second, lately; null where that is not known.</summary>
+    /// <summary>Recent resync rate in bytes per second; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
 }
 
-/// <summary>A scrub as the node that makes it sees it.</summary>
+/// <summary>A scrub as reported by the node that runs it.</summary>
 internal sealed record ScrubState
 {
     public required bool IsRunning { get; init; }
 
     public required DateTimeOffset BeganAt { get; init; }
 
-    /// <summary>How it ended, for people; null while it runs.</summary>
+    /// <summary>The human-readable result; null while it runs.</summary>
     public string? Result { get; init; }
 
-    /// <summary>Whether it ended with everything in order.</summary>
+    /// <summary>Whether it finished with no problems left.</summary>
     public bool IsClean { get; init; }
 
-    // What the last one found that has ended: what is wrong stays so while the next one runs.
+    // Results of the last finished scrub: its problems stay visible while the next one runs.
 
     /// <summary>Regions of 1 MiB that were not compared.</summary>
     public long RegionsNotCompared { get; init; }
 
-    /// <summary>Blocks of 4 KiB that differed and do no more.</summary>
+    /// <summary>Blocks of 4 KiB that differed and were repaired.</summary>
     public long BlocksRepaired { get; init; }
 
     /// <summary>Blocks of 4 KiB that still differ.</summary>
     public long BlocksNotRepaired { get; init; }
 
-    /// <summary>Whether it did not come to its end.</summary>
+    /// <summary>Whether it was interrupted.</summary>
     public bool IsBrokenOff { get; init; }
 }
 
@@ -177,7 +177,7 @@ internal sealed record AttachmentReport
 
     public required ulong Epoch { get; init; }
 
-    /// <summary>How far its writer is; null for what an older program does not know.</summary>
+    /// <summary>The stage of its writer; null if only a newer release knows that stage.</summary>
     [JsonConverter(typeof(StageConverter<PrimaryStage>))]
     public required PrimaryStage? Stage { get; init; }
 
@@ -200,19 +200,19 @@ internal sealed record AttachmentReport
 
     public ScrubState? Scrub { get; init; }
 
-    /// <summary>Whether it is taken up again after the daemon was started anew, and not served yet.</summary>
+    /// <summary>Whether it is being resumed after a daemon restart, and is not served yet.</summary>
     public bool IsResuming { get; init; }
 
     /// <summary>Whether reads wait for a lease although it is served.</summary>
     public bool LacksLease { get; init; }
 }
 
-/// <summary>A volume that a node had, and did not give back: it may have a device of it still.</summary>
-/// <param name="Id">What replicas call it.</param>
-/// <param name="Reason">How it was lost, for people.</param>
+/// <summary>A volume that a node lost without detaching it: its device may still exist.</summary>
+/// <param name="Id">The volume ID.</param>
+/// <param name="Reason">How it was lost, human-readable.</param>
 internal sealed record LostVolume(string Id, string Reason);
 
-/// <summary>What a node says of itself.</summary>
+/// <summary>A node's status report.</summary>
 internal sealed record NodeReport
 {
     public required uint Node { get; init; }
@@ -221,19 +221,19 @@ internal sealed record NodeReport
 
     public required long FreeBytes { get; init; }
 
-    /// <summary>Bytes that its replicas may still come to take; null from an older program.</summary>
+    /// <summary>Bytes that its replicas may still allocate; null from an older release.</summary>
     public long? PromisedBytes { get; init; }
 
     public required long TotalBytes { get; init; }
 
     public required DateTimeOffset CertificateExpiresAt { get; init; }
 
-    /// <summary>Why that has not been renewed for long; null while nothing is wrong.</summary>
+    /// <summary>Why certificate renewal keeps failing; null if there is no problem.</summary>
     public string? CertificateProblem { get; init; }
 
     public string? Disk { get; init; }
 
-    /// <summary>Paths of images of which the metadata know nothing.</summary>
+    /// <summary>Paths of images that the metadata does not list.</summary>
     public required IReadOnlyList<string> Orphans { get; init; }
 
     public required IReadOnlyList<ReplicaStatus> Replicas { get; init; }
@@ -244,18 +244,17 @@ internal sealed record NodeReport
     public IReadOnlyList<LostVolume>? Lost { get; init; }
 
     /// <summary>
-    /// What the controller does about volumes, where this node leads the metadata; null from an older
-    /// program.
+    /// The controller's notes on volumes, if this node is the metadata leader; null from an older release.
     /// </summary>
     public IReadOnlyList<ControlNote>? Control { get; init; }
 }
 
-/// <summary>A node wants to join; sent by who has no certificate yet.</summary>
+/// <summary>A request to join the cluster, from a node that has no certificate yet.</summary>
 /// <param name="Token">Name of the token.</param>
 /// <param name="Secret">Its secret.</param>
 /// <param name="Name">Name of the node.</param>
 /// <param name="Address">Where others reach it.</param>
-/// <param name="Domain">What fails together with it.</param>
+/// <param name="Domain">Its failure domain.</param>
 /// <param name="Request">Signing request for its key, PEM.</param>
 internal sealed record JoinOrder(
     string Token, string Secret, string Name, string Address, string Domain, string Request)
@@ -264,13 +263,13 @@ internal sealed record JoinOrder(
     public long NowMs { get; init; }
 }
 
-/// <summary>A node has joined.</summary>
+/// <summary>The reply to a successful join.</summary>
 /// <param name="Node">Its number.</param>
 /// <param name="Certificate">Its certificate, PEM.</param>
-/// <param name="View">What the cluster knows.</param>
+/// <param name="View">The cluster's metadata.</param>
 internal sealed record JoinAnswer(uint Node, string Certificate, MetadataView View);
 
-/// <summary>A key of a node is to be certified, which the metadata have as one of its keys.</summary>
+/// <summary>A request to certify a key that the metadata lists for the node.</summary>
 /// <param name="Node">The node.</param>
 /// <param name="Request">Signing request, PEM.</param>
 internal sealed record CertifyOrder(uint Node, string Request);
@@ -280,8 +279,8 @@ internal sealed record CertifyOrder(uint Node, string Request);
 internal sealed record CertifyAnswer(string Certificate)
 {
     /// <summary>
-    /// What the cluster knows, for a node whose certificate had ended; null for others, and from an older
-    /// program.
+    /// The cluster's metadata, for a node whose certificate had expired; null for other nodes, and from an
+    /// older release.
     /// </summary>
     public MetadataView? View { get; init; }
 }
@@ -294,8 +293,8 @@ internal sealed record VoterList(IReadOnlyList<string> Voters);
 /// <param name="Value">The revision.</param>
 internal sealed record Revision(ulong Value);
 
-/// <summary>Whoever was asked does not lead; who does, as far as is known.</summary>
-/// <param name="Leader">Address of the node that leads.</param>
+/// <summary>The reply of a node that is not the leader.</summary>
+/// <param name="Leader">Address of the leader, if known.</param>
 internal sealed record LeaderHint(string? Leader);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,

@@ -6,12 +6,12 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Contracts;
 
 /// <summary>
-/// The one place where what goes wrong becomes an answer of the API. A request that nobody could have made
-/// by a verb of this program is wrong use.
+/// The one place that maps errors to API replies. A request that no command of this program could have sent
+/// is a usage error.
 /// </summary>
 internal static class Problems
 {
-    /// <summary>The answer for what went wrong; null for what nobody expects.</summary>
+    /// <summary>The reply for an exception; null if the exception is unexpected.</summary>
     /// <param name="exception">What went wrong.</param>
     public static Problem? Of(Exception exception) => exception switch
     {
@@ -26,10 +26,10 @@ internal static class Problems
         _ => null,
     };
 
-    /// <summary>An answer.</summary>
-    /// <param name="status">Status code of HTTP.</param>
-    /// <param name="detail">What is wrong, where, and what mends it.</param>
-    /// <param name="code">Exit code of a command that meets it.</param>
+    /// <summary>Creates a problem document.</summary>
+    /// <param name="status">HTTP status code.</param>
+    /// <param name="detail">What is wrong, where, and how to fix it.</param>
+    /// <param name="code">The matching exit code of the command line.</param>
     public static Problem Of(int status, string detail, ExitCode code) => new()
     {
         Title = ReasonPhrases.GetReasonPhrase(status),

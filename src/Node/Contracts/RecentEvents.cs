@@ -2,10 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace Ublk.Node.Contracts;
 
-/// <summary>
-/// What has happened on this node since its daemon began, the newest part of it, and whatever comes. Any
-/// thread.
-/// </summary>
+/// <summary>Keeps this daemon's most recent events and streams new ones. Thread-safe.</summary>
 /// <param name="time">Clock.</param>
 internal sealed class RecentEvents(TimeProvider time)
 {
@@ -16,10 +13,10 @@ internal sealed class RecentEvents(TimeProvider time)
     private TaskCompletionSource _more = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ulong _last;
 
-    /// <summary>Something has happened.</summary>
-    /// <param name="kind">Names the kind of it, kebab-case.</param>
+    /// <summary>Records an event.</summary>
+    /// <param name="kind">Identifies the kind, in kebab-case.</param>
     /// <param name="subject">The volume or node it is about.</param>
-    /// <param name="text">For people.</param>
+    /// <param name="text">Human-readable description.</param>
     public void Add(string kind, string subject, string text)
     {
         lock (_lock)
@@ -35,9 +32,9 @@ internal sealed class RecentEvents(TimeProvider time)
         }
     }
 
-    /// <summary>What happens, without an end.</summary>
-    /// <param name="after">The last event that the caller knows; null for what comes.</param>
-    /// <param name="cancellationToken">Ends it.</param>
+    /// <summary>Streams events until cancelled.</summary>
+    /// <param name="after">The last event that the caller knows; null for new events only.</param>
+    /// <param name="cancellationToken">Ends the stream.</param>
     public async IAsyncEnumerable<EventView> ReadAsync(
         ulong? after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -53,7 +50,7 @@ internal sealed class RecentEvents(TimeProvider time)
             Task more;
             lock (_lock)
             {
-                known = Math.Min(known, _last); // Numbers of another life of the daemon.
+                known = Math.Min(known, _last); // The number may be from before a restart.
                 next = [.. _events.Where(one => one.Id > known)];
                 more = _more.Task;
             }

@@ -1,7 +1,7 @@
 namespace Ublk.Node.Contracts;
 
-/// <summary>A request that cannot be read as HTTP has it.</summary>
-/// <param name="status">Status code of HTTP.</param>
+/// <summary>A request that is invalid at the HTTP level.</summary>
+/// <param name="status">HTTP status code.</param>
 /// <param name="message">What is wrong.</param>
 internal sealed class RequestException(int status, string message) : Exception(message)
 {

@@ -6,15 +6,15 @@ using Ublk.Replication.State;
 namespace Ublk.Node.Contracts;
 
 /// <summary>
-/// What requests may ask for, as far as that can be told without the cluster's state. Commands ask before
-/// they send, and the API before it does anything; so both say the same. What is wrong is a
-/// <see cref="CommandException"/> of wrong use; else the answer is the request in its one form.
+/// Validates requests as far as possible without the cluster's state. Commands check before sending and the
+/// API checks before acting, so both give the same errors. An invalid request throws a usage
+/// <see cref="CommandException"/>; a valid one is returned in normalized form.
 /// </summary>
 internal static class RequestRules
 {
     private const int TokenIdLength = 16;
 
-    /// <summary>Longest time that a token is good for.</summary>
+    /// <summary>Maximum lifetime of a token.</summary>
     public static readonly TimeSpan MaxTtl = TimeSpan.FromDays(30);
 
     /// <summary>The name of a volume.</summary>
@@ -31,15 +31,15 @@ internal static class RequestRules
     /// <summary>The number of a replica.</summary>
     public static uint Replica(string? text) =>
         Number(text) is > 0 and <= uint.MaxValue and { } number ? (uint)number
-            : throw Wrong($"'{text}' is no number of a replica; see 'qublk volume show'");
+            : throw Wrong($"'{text}' is not a replica number; see 'qublk volume show'");
 
     /// <summary>The number of a job.</summary>
     public static ulong Job(string? text) =>
-        Number(text) ?? throw Wrong($"'{text}' is no number of a job; see 'qublk status'");
+        Number(text) ?? throw Wrong($"'{text}' is not a job number; see 'qublk status'");
 
-    /// <summary>The version of a job, or the number of an event, from which on to go.</summary>
+    /// <summary>The job version or event number to continue after.</summary>
     public static ulong After(string? text) =>
-        Number(text) ?? throw Wrong($"after: '{text}' is no number");
+        Number(text) ?? throw Wrong($"after: '{text}' is not a number");
 
     public static NodeRequest Checked(NodeRequest request)
     {
@@ -50,8 +50,8 @@ internal static class RequestRules
 
         Refuse("domain", ClusterRules.ProblemOfDomain(request.Domain));
         string address = NodePorts.Normalize(request.Address) ??
-            throw Wrong($"address: '{request.Address}' is no address: HOST or HOST:PORT, with a port of " +
-            $"1 to {NodePorts.Highest}");
+            throw Wrong($"address: '{request.Address}' is not an address: use HOST or HOST:PORT, with a " +
+            $"port from 1 to {NodePorts.Highest}");
         if (request.Token is { } token && !JoinToken.TryParse(token, out _, out string? problem))
         {
             throw Wrong($"token: {problem}");
@@ -114,13 +114,14 @@ internal static class RequestRules
 
         if (!request.Ublk && request.Nbd is null)
         {
-            throw Wrong("attached as what? a ublk device (ublk), for NBD clients (nbd), or both");
+            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), or both");
         }
 
         string?[] files = [request.TlsCert, request.TlsKey, request.TlsCa];
         if (files.Any(file => file is not null) && (request.Nbd is null || !files.All(ClusterRules.IsPath)))
         {
-            throw Wrong("tlsCert, tlsKey and tlsCa go together and with nbd, each a whole path, from / on");
+            throw Wrong(
+                "tlsCert, tlsKey and tlsCa go together and require nbd; each must be an absolute path");
         }
 
         if (request.Nbd is not { Length: > 0 } nbd)
@@ -133,9 +134,9 @@ internal static class RequestRules
             throw Wrong($"nbd: {problem}");
         }
 
-        // The node, which may be another one, has no idea of the caller's directory.
+        // The target node may be remote, and does not know the caller's working directory.
         return address!.SocketPath is null || Path.IsPathRooted(nbd) ? request
-            : throw Wrong($"nbd: '{nbd}' is neither HOST:PORT nor a whole path, from / on");
+            : throw Wrong($"nbd: '{nbd}' is neither HOST:PORT nor an absolute path");
     }
 
     public static DetachRequest Checked(DetachRequest request) => request;
@@ -146,7 +147,7 @@ internal static class RequestRules
         return request;
     }
 
-    /// <summary>A new size; whether it has whole blocks of the volume is seen later.</summary>
+    /// <summary>Checks a new size; alignment to the volume's block size is checked later.</summary>
     public static ResizeRequest Checked(ResizeRequest request)
     {
         const int SmallestBlock = 512;
@@ -165,17 +166,17 @@ internal static class RequestRules
         return request;
     }
 
-    /// <summary>What is asked when a replica is to go: it comes back nowhere.</summary>
+    /// <summary>Checks a request to remove a replica, which must not name a node.</summary>
     public static ReplicaRequest CheckedRemoval(ReplicaRequest request) =>
         request.Node is null ? Checked(request)
-            : throw Wrong("node: a replica that is removed comes to no other node; replace it instead");
+            : throw Wrong("node: not allowed when removing a replica; to move it, replace it instead");
 
     public static VolumeSettings Checked(VolumeSettings settings)
     {
         if (settings is { Acknowledges: null, OnQuorumLoss: null, Failover: null, WriteQuorum: null })
         {
             throw Wrong(
-                "nothing is to be set; name what: acknowledges, onQuorumLoss, failover or writeQuorum");
+                "no setting given; specify acknowledges, onQuorumLoss, failover or writeQuorum");
         }
 
         if (settings.WriteQuorum is { } quorum)
@@ -186,7 +187,7 @@ internal static class RequestRules
         return settings;
     }
 
-    // 0 is a choice of the cluster, for W as well as for the number of replicas.
+    // 0 lets the cluster choose, both for W and for the number of replicas.
     private static void Quorum(int writeQuorum, int replicas)
     {
         if (writeQuorum != 0)
@@ -206,7 +207,7 @@ internal static class RequestRules
     {
         if (value < least || value > most)
         {
-            throw Wrong($"{member}: {value}, and it can be {least} to {most}");
+            throw Wrong($"{member}: {value} is not in range {least} to {most}");
         }
     }
 

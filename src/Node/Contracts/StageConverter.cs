@@ -4,8 +4,8 @@ using System.Text.Json.Serialization;
 namespace Ublk.Node.Contracts;
 
 /// <summary>
-/// A stage as a small word with hyphens. Nodes and clients of other versions read it, so a word that this
-/// program does not know is read as null, and null is written as unknown.
+/// Converts a stage to and from a kebab-case word. Nodes and clients of other versions read it, so an
+/// unrecognized word is read as null, and null is written as unknown.
 /// </summary>
 /// <typeparam name="T">The kind of stage.</typeparam>
 internal sealed class StageConverter<T> : JsonConverter<T?> where T : struct, Enum

@@ -3,32 +3,32 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Contracts;
 
-/// <summary>What values of the API's requests are, for people.</summary>
+/// <summary>Words for the values and types in API requests.</summary>
 internal static class ValueWords
 {
     private const string Unknown = "unknown";
 
-    /// <summary>The words for the values of a kind, as JSON and options have them.</summary>
-    /// <typeparam name="T">The kind.</typeparam>
+    /// <summary>The words for all values of an enum, as used in JSON and options.</summary>
+    /// <typeparam name="T">The enum type.</typeparam>
     public static string[] Of<T>() where T : struct, Enum =>
         [.. Enum.GetNames<T>().Select(JsonNamingPolicy.KebabCaseLower.ConvertName)];
 
     /// <summary>The word for a value.</summary>
-    /// <typeparam name="T">Its kind.</typeparam>
+    /// <typeparam name="T">The enum type.</typeparam>
     public static string Of<T>(T value) where T : struct, Enum =>
         JsonNamingPolicy.KebabCaseLower.ConvertName(value.ToString());
 
     /// <summary>The word for a value that is not always known.</summary>
-    /// <typeparam name="T">Its kind.</typeparam>
+    /// <typeparam name="T">The enum type.</typeparam>
     public static string Of<T>(T? value) where T : struct, Enum => value is { } known ? Of(known) : Unknown;
 
     /// <summary>The value of a word; null for one that this program does not know.</summary>
-    /// <typeparam name="T">Its kind.</typeparam>
+    /// <typeparam name="T">The enum type.</typeparam>
     public static T? Read<T>(string? word) where T : struct, Enum =>
         Array.IndexOf(Of<T>(), word) is >= 0 and int at ? Enum.GetValues<T>()[at] : null;
 
-    /// <summary>What a member of a type has to be.</summary>
-    /// <param name="type">Type of the member; null where there is no such member.</param>
+    /// <summary>Describes the values that a member accepts.</summary>
+    /// <param name="type">Type of the member; null if there is no such member.</param>
     public static string Of(Type? type)
     {
         Type? plain = type is null ? null : Nullable.GetUnderlyingType(type) ?? type;
@@ -41,7 +41,7 @@ internal static class ValueWords
             : plain == typeof(Acknowledgement) ? Choice(Of<Acknowledgement>())
             : plain == typeof(QuorumLossPolicy) ? Choice(Of<QuorumLossPolicy>())
             : plain == typeof(FailoverPolicy) ? Choice(Of<FailoverPolicy>())
-            : "what it has to be";
+            : "valid";
     }
 
     private static string Choice(string[] words) => string.Join(" or ", words.Select(word => $"'{word}'"));

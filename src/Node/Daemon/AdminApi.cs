@@ -4,7 +4,7 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>Everything that the API can be asked; openapi.json says the same for others.</summary>
+/// <summary>The routes of the admin API; openapi.json documents them for clients.</summary>
 internal static class AdminApi
 {
     private const int Ok = StatusCodes.Status200OK;
@@ -16,7 +16,7 @@ internal static class AdminApi
     private static readonly Lazy<byte[]> s_document = new(ReadDocument);
 
     /// <summary>All routes.</summary>
-    /// <param name="problemOf">Makes an error an answer, and logs what nobody expects.</param>
+    /// <param name="problemOf">Converts an error to a reply, and logs unexpected errors.</param>
     public static IReadOnlyList<AdminRoute> Routes(Func<Exception, Problem> problemOf) =>
     [
         AdminRoute.Get("/v1/status", s_json.ClusterView, call => call.Operations.StatusAsync(call.Ended)),

@@ -5,28 +5,28 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>One request to the API, while it is answered.</summary>
+/// <summary>One API request in flight.</summary>
 /// <param name="context">The request and its answer.</param>
-/// <param name="operations">What carries it out.</param>
-/// <param name="ended">Nobody waits for the answer any more.</param>
-/// <param name="stopping">The same, or the daemon is to stop.</param>
+/// <param name="operations">Executes the request.</param>
+/// <param name="ended">Cancelled when the client disconnects.</param>
+/// <param name="stopping">Cancelled when the client disconnects or the daemon stops.</param>
 internal sealed class AdminCall(
     HttpContext context, IClusterOperations operations, CancellationToken ended, CancellationToken stopping)
 {
-    /// <summary>The type of errors. Source: RFC 9457, 3.</summary>
+    /// <summary>The media type of errors. Source: RFC 9457, 3.</summary>
     public const string ProblemType = "application/problem+json";
 
-    /// <summary>The kind of the event that tells an error.</summary>
+    /// <summary>The event kind that reports an error.</summary>
     public const string ProblemEvent = "problem";
 
     private const string JsonType = "application/json";
 
     public IClusterOperations Operations { get; } = operations;
 
-    /// <summary>Ends when nobody waits for the answer any more.</summary>
+    /// <summary>Cancelled when the client disconnects.</summary>
     public CancellationToken Ended { get; } = ended;
 
-    /// <summary>Ends also when the daemon is to stop: for waits that change nothing.</summary>
+    /// <summary>Also cancelled when the daemon stops: for waits that change nothing.</summary>
     public CancellationToken Stopping { get; } = stopping;
 
     /// <summary>The volume that the path names.</summary>
@@ -44,12 +44,12 @@ internal sealed class AdminCall(
     /// <summary>The job that the path names.</summary>
     public ulong Job => RequestRules.Job(PathValue("id"));
 
-    /// <summary>The value of "after"; null where there is none.</summary>
+    /// <summary>The value of "after"; null if it is absent.</summary>
     public ulong? After => context.Request.Query.TryGetValue("after", out var after)
         ? RequestRules.After(after) : null;
 
     /// <summary>Answers with JSON.</summary>
-    /// <param name="status">Status code of HTTP.</param>
+    /// <param name="status">HTTP status code.</param>
     /// <param name="value">The answer.</param>
     /// <param name="type">Its type.</param>
     public Task AnswerAsync<T>(int status, T value, JsonTypeInfo<T> type) =>
@@ -61,23 +61,22 @@ internal sealed class AdminCall(
     public Task AnswerAsync(byte[] document) =>
         AnswerAsync(context.Response, StatusCodes.Status200OK, JsonType, document);
 
-    /// <summary>Answers that it is done.</summary>
+    /// <summary>Answers with 204 No Content.</summary>
     public void AnswerNothing() => context.Response.StatusCode = StatusCodes.Status204NoContent;
 
     /// <summary>Answers with an error.</summary>
-    /// <param name="response">Where to.</param>
+    /// <param name="response">The response to write to.</param>
     /// <param name="problem">The error.</param>
     public static Task AnswerAsync(HttpResponse response, Problem problem) =>
         AnswerAsync(response, problem.Status, ProblemType,
             JsonSerializer.SerializeToUtf8Bytes(problem, AdminJson.Shown.Problem));
 
     /// <summary>
-    /// Answers with events as they come (text/event-stream). Source: WHATWG HTML, 9.2. The first bytes go out
-    /// at once, so that who asked knows that it listens. An error later on is an event of kind "problem", the
-    /// last one.
+    /// Streams events (text/event-stream). Source: WHATWG HTML, 9.2. The headers are sent at once, so the
+    /// client knows that it is subscribed. A later error is sent as a final event of kind "problem".
     /// </summary>
     /// <param name="events">The events.</param>
-    /// <param name="problemOf">Makes an error an answer.</param>
+    /// <param name="problemOf">Converts an error to a reply.</param>
     public async Task StreamAsync(
         IAsyncEnumerable<EventView> events, Func<Exception, Problem> problemOf)
     {

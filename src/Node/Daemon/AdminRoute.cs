@@ -3,40 +3,40 @@ using Microsoft.AspNetCore.Http;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>One thing that the API can be asked.</summary>
-/// <param name="Method">Method of HTTP.</param>
+/// <summary>One route of the admin API.</summary>
+/// <param name="Method">HTTP method.</param>
 /// <param name="Path">Path, with names in braces.</param>
-/// <param name="Status">Status code of an answer when all is well.</param>
-/// <param name="Handle">Answers.</param>
+/// <param name="Status">Status code on success.</param>
+/// <param name="Handle">The request handler.</param>
 internal sealed record AdminRoute(string Method, string Path, int Status, Func<AdminCall, Task> Handle)
 {
     /// <summary>Type of the body; null for none.</summary>
     public JsonTypeInfo? Request { get; init; }
 
-    /// <summary>Type of the answer; null for none, or another than JSON of a type.</summary>
+    /// <summary>Type of the reply; null if there is none or it is not typed JSON.</summary>
     public JsonTypeInfo? Answer { get; init; }
 
-    /// <summary>Whether it has "after" in its query; there is nothing else.</summary>
+    /// <summary>Whether it accepts "after", the API's only query parameter.</summary>
     public bool HasAfter { get; init; }
 
-    /// <summary>A question.</summary>
+    /// <summary>A GET route.</summary>
     public static AdminRoute Get<TAnswer>(
         string path, JsonTypeInfo<TAnswer> answer, Func<AdminCall, Task<TAnswer>> ask) =>
         Plain(HttpMethods.Get, path, StatusCodes.Status200OK, answer, ask);
 
-    /// <summary>An order without more words.</summary>
+    /// <summary>A POST route without a body.</summary>
     public static AdminRoute Post<TAnswer>(
         string path, int status, JsonTypeInfo<TAnswer> answer, Func<AdminCall, Task<TAnswer>> ask) =>
         Plain(HttpMethods.Post, path, status, answer, ask);
 
-    /// <summary>An order with a body.</summary>
-    /// <param name="method">Method of HTTP.</param>
+    /// <summary>A route with a request body.</summary>
+    /// <param name="method">HTTP method.</param>
     /// <param name="path">Path.</param>
     /// <param name="status">Status code of the answer.</param>
     /// <param name="request">Type of the body.</param>
-    /// <param name="rules">Says what is wrong with it.</param>
+    /// <param name="rules">Validates the body.</param>
     /// <param name="answer">Type of the answer.</param>
-    /// <param name="ask">Has it carried out.</param>
+    /// <param name="ask">Executes the request.</param>
     public static AdminRoute WithBody<TRequest, TAnswer>(
         string method, string path, int status, JsonTypeInfo<TRequest> request,
         Func<TRequest, TRequest> rules, JsonTypeInfo<TAnswer> answer,
@@ -52,7 +52,7 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
             Answer = answer,
         };
 
-    /// <summary>Something is to be no more.</summary>
+    /// <summary>A DELETE route.</summary>
     public static AdminRoute Delete(string path, Func<AdminCall, Task> ask) =>
         new(HttpMethods.Delete, path, StatusCodes.Status204NoContent, async call =>
         {

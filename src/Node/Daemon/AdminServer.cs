@@ -15,7 +15,7 @@ namespace Ublk.Node.Daemon;
 /// </summary>
 internal sealed class AdminServer
 {
-    // What is longer is cut off without an answer.
+    // A longer request is cut off without a reply.
     private const long MaxReadBytes = 16L << 20;
 
     private readonly WebApplication _host;
@@ -29,13 +29,13 @@ internal sealed class AdminServer
         _logger = logger;
     }
 
-    /// <summary>Begins to answer.</summary>
-    /// <param name="socketPath">Path of the socket; what a daemon that died has left is replaced.</param>
-    /// <param name="operations">What carries requests out.</param>
+    /// <summary>Starts the server.</summary>
+    /// <param name="socketPath">Path of the socket; a stale socket is replaced.</param>
+    /// <param name="operations">Executes requests.</param>
     /// <param name="logs">Where warnings and errors go.</param>
     /// <param name="time">Clock.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandException">The path is not free, or cannot be one of a socket.</exception>
+    /// <exception cref="CommandException">The path is in use, or is not valid for a socket.</exception>
     public static async Task<AdminServer> StartAsync(
         string socketPath, IClusterOperations operations, ILoggerFactory logs, TimeProvider time,
         CancellationToken cancellationToken)
@@ -59,7 +59,7 @@ internal sealed class AdminServer
     }
 
     /// <summary>
-    /// Takes no more requests; those under way are answered, for some seconds. Removes the socket.
+    /// Stops accepting requests, gives those in flight some seconds to finish, and removes the socket.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async Task StopAsync(CancellationToken cancellationToken)
@@ -100,7 +100,7 @@ internal sealed class AdminServer
         if (strange is not null)
         {
             throw new CommandException(ExitCode.Usage, $"there is no parameter '{strange}'" +
-                (route.HasAfter ? "; there is 'after'" : ""));
+                (route.HasAfter ? "; use 'after'" : ""));
         }
 
         if (route.Request is null)
@@ -114,7 +114,7 @@ internal sealed class AdminServer
         await route.Handle(call).ConfigureAwait(false);
     }
 
-    // Whatever comes of a request, who made it gets an answer with words.
+    // However a request fails, the client gets a reply with a message.
     private async Task GuardAsync(HttpContext context, RequestDelegate next)
     {
         HttpResponse response = context.Response;
@@ -131,7 +131,7 @@ internal sealed class AdminServer
         }
         catch (OperationCanceledException)
         {
-            // Nobody listens any more, or what was begun is cut off by the daemon's end.
+            // The client has disconnected, or shutdown interrupted a reply that had started.
             context.Abort();
             return;
         }
@@ -148,9 +148,9 @@ internal sealed class AdminServer
         return context.Response.StatusCode switch
         {
             StatusCodes.Status404NotFound => Problems.Of(StatusCodes.Status404NotFound,
-                $"there is no {asked}; GET /v1/openapi.json tells what there is", ExitCode.Usage),
+                $"there is no {asked}; GET /v1/openapi.json lists the routes", ExitCode.Usage),
             StatusCodes.Status405MethodNotAllowed => Problems.Of(StatusCodes.Status405MethodNotAllowed,
-                $"there is no {asked}; of that path there is {context.Response.Headers.Allow}",
+                $"there is no {asked}; that path supports {context.Response.Headers.Allow}",
                 ExitCode.Usage),
             _ => null,
         };
@@ -167,11 +167,11 @@ internal sealed class AdminServer
         if (failure is OperationCanceledException && isStopping)
         {
             return Problems.Of(StatusCodes.Status503ServiceUnavailable,
-                "the daemon is being stopped; ask again when it is back", ExitCode.Failure);
+                "the daemon is being stopped; try again when it is back", ExitCode.Failure);
         }
 
-        _logger.LogError(failure, "A request to the admin API met a defect of this program");
+        _logger.LogError(failure, "A request to the admin API failed because of a defect of this program");
         return Problems.Of(StatusCodes.Status500InternalServerError,
-            $"a defect of this program ({failure.GetType().Name}); its log has more", ExitCode.Failure);
+            $"a defect of this program ({failure.GetType().Name}); see the daemon's log", ExitCode.Failure);
     }
 }

@@ -5,7 +5,7 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>The socket of the admin API: of one daemon at a time, and for its user alone.</summary>
+/// <summary>The admin API's socket: owned by one daemon at a time, and accessible only to its user.</summary>
 internal static class AdminSocket
 {
     private const UnixFileMode Mine = UnixFileMode.UserRead | UnixFileMode.UserWrite;
@@ -13,18 +13,17 @@ internal static class AdminSocket
     private const int SoPeerCred = 17;
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(5);
 
-    /// <summary>Where it is unless somebody has chosen.</summary>
+    /// <summary>The default path of the socket.</summary>
     public static string UsualPath =>
         Environment.GetEnvironmentVariable("QUBLK_SOCKET") is { Length: > 0 } path
             ? path : Path.Combine(RunRoot.Path, "admin.sock");
 
-    /// <summary>
-    /// Sees to it that the path is free: what a daemon that died has left there is removed.
-    /// </summary>
-    /// <param name="path">Whole path of the socket.</param>
+    /// <summary>Ensures that the path is free, removing a stale socket left by a dead daemon.</summary>
+    /// <param name="path">Absolute path of the socket.</param>
     /// <param name="time">Clock.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandException">A daemon answers there, or it is no socket, or no path for one.
+    /// <exception cref="CommandException">
+    /// A daemon is listening there, the file is not a socket, or the path is not valid for one.
     /// </exception>
     public static async Task MakeWayAsync(
         string path, TimeProvider time, CancellationToken cancellationToken)
@@ -39,7 +38,7 @@ internal static class AdminSocket
         if (!PathStatus.IsSocket(path))
         {
             throw new CommandException(ExitCode.Busy,
-                $"{path} is no socket; remove it, or choose another QUBLK_RUN_DIR");
+                $"{path} is not a socket; remove it, or choose another QUBLK_RUN_DIR");
         }
 
         using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -63,7 +62,9 @@ internal static class AdminSocket
             $"{path} is in use by process {PeerOf(socket)}; stop that daemon first");
     }
 
-    /// <summary>Binds it. Nobody can connect before it listens, and by then it is its user's alone.</summary>
+    /// <summary>
+    /// Binds the socket and restricts it to its owner. No client can connect before it listens.
+    /// </summary>
     /// <param name="path">Path of the socket.</param>
     public static Socket Bind(string path)
     {
@@ -81,7 +82,7 @@ internal static class AdminSocket
         }
     }
 
-    // Source: unix(7), SO_PEERCRED: struct ucred begins with the process.
+    // Source: unix(7), SO_PEERCRED: struct ucred begins with the process ID.
     private static int PeerOf(Socket socket)
     {
         Span<byte> credentials = stackalloc byte[3 * sizeof(int)];

@@ -1,7 +1,7 @@
 namespace Ublk.Node.Daemon;
 
 /// <summary>One line of doctor's report.</summary>
-/// <param name="Name">What was looked at.</param>
+/// <param name="Name">Name of the check.</param>
 /// <param name="Result">ok, warning or failed.</param>
 /// <param name="Detail">What was found.</param>
 /// <param name="Advice">What to do; null when all is well.</param>
@@ -10,7 +10,7 @@ internal sealed record CheckReport(string Name, string Result, string Detail, st
     /// <summary>Result: all is well.</summary>
     public const string Ok = "ok";
 
-    /// <summary>Result: it works, and could be better.</summary>
+    /// <summary>Result: it works, but could be better.</summary>
     public const string Warning = "warning";
 
     /// <summary>Result: it does not work.</summary>

@@ -7,7 +7,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Daemon;
 
-/// <content>Nodes, and leaves to join.</content>
+/// <content>Nodes and join tokens.</content>
 internal sealed partial class ClusterOperations
 {
     /// <inheritdoc/>
@@ -66,12 +66,12 @@ internal sealed partial class ClusterOperations
         if (record.Id == Node.Identity.Node)
         {
             throw new CommandException(ExitCode.Busy,
-                $"node {node} is the one that is asked; ask another one to remove it");
+                $"node {node} cannot remove itself; run the command on another node");
         }
 
         NodeView view = snapshot.ViewOf(record);
         await StandAsync(node, NodeStanding.Removed, cancellationToken).ConfigureAwait(false);
-        events.Add("node-removed", node, $"node {node} is of the cluster no more");
+        events.Add("node-removed", node, $"node {node} was removed from the cluster");
         return view with { Standing = NodeStanding.Removed };
     }
 
@@ -85,7 +85,7 @@ internal sealed partial class ClusterOperations
             .ConfigureAwait(false);
         string key = ClusterAuthority.HashOfRequest(made.Request!);
 
-        // One that was begun before may have been cut off at any step: what the node shows has to count.
+        // An earlier rotation may have stopped at any step: the key that the node presents must stay valid.
         string shown = record.Keys.FirstOrDefault(known => known == made.Shown) ?? record.Keys[0];
         _ = await ExecuteAsync(
             new ChangeNode(record.Id, record.Version) { Keys = [shown, key] }, cancellationToken)
@@ -97,7 +97,7 @@ internal sealed partial class ClusterOperations
         _ = await ExecuteAsync(
             new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken)
             .ConfigureAwait(false);
-        events.Add("key-rotated", node, $"node {node} has another key; the old one is refused");
+        events.Add("key-rotated", node, $"node {node} has a new key; the old one is refused");
         return await NodeAsync(node, cancellationToken).ConfigureAwait(false);
     }
 
@@ -106,7 +106,7 @@ internal sealed partial class ClusterOperations
         TokenRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        // Those that keep the metadata can admit; the others name them.
+        // Voters can admit a node; other nodes refer it to them.
         IEnumerable<string> addresses = Node.Metadata.Voters
             .Concat(state.Nodes.Where(node => node.Standing != NodeStanding.Removed)
                 .Select(node => node.Address))
@@ -144,14 +144,14 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    // Volumes first: where they go, they may be read from a replica that is there.
+    // Move attachments first: on the new node they may be able to read from a local replica.
     private async Task DrainAsync(string node, JobProgress job)
     {
         ClusterState state = await Metadata.ReadAsync().ConfigureAwait(false);
         uint id = NodeIn(state, node).Id;
         foreach (VolumeRecord volume in state.Volumes.Where(volume => volume.Attachment?.Node == id))
         {
-            job.Say($"moves volume {volume.Name} away");
+            job.Say($"moving volume {volume.Name} to another node");
             NodeRecord to = await NextHolderAsync(volume, id).ConfigureAwait(false);
             _ = await MoveAsync(volume.Name, new MoveRequest(to.Name), CancellationToken.None)
                 .ConfigureAwait(false);
@@ -160,10 +160,10 @@ internal sealed partial class ClusterOperations
         await ReplaceAllAsync(
             [.. state.Volumes.SelectMany(volume => volume.Replicas.Where(replica => replica.Node == id)
                 .Select(replica => (volume.Name, replica.Id, (string?)null)))], job).ConfigureAwait(false);
-        job.Say($"node {node} has nothing left; remove it: qublk node remove {node}");
+        job.Say($"node {node} is drained; remove it: qublk node remove {node}");
     }
 
-    // The node of a replica that is in sync, where it answers; else any that does.
+    // Prefers a reachable node with a replica in sync; otherwise any reachable node.
     private async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, uint leaving)
     {
         ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
@@ -176,6 +176,6 @@ internal sealed partial class ClusterOperations
             ?? volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node));
         uint? node = best?.Node ?? snapshot.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
         return node is { } id ? snapshot.State.Node(id)! : throw new CommandException(ExitCode.Failure,
-            $"no other node can have volume {volume.Name}: none that is active answers");
+            $"no other node can take volume {volume.Name}: no active node is reachable");
     }
 }

@@ -7,8 +7,8 @@ using Ublk.Replication.State;
 namespace Ublk.Node.Daemon;
 
 /// <content>
-/// Replicas that come and go while the volume is used. Who decides changes by way of both groups together,
-/// each step recorded first; the node that has the volume brings it about by itself.
+/// Adds and removes replicas while the volume is in use. Membership changes through a joint configuration.
+/// Each step is recorded in the metadata first, and the attached node then applies it.
 /// </content>
 internal sealed partial class ClusterOperations
 {
@@ -23,7 +23,7 @@ internal sealed partial class ClusterOperations
         VolumeRecord record = await ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         AttachmentRecord attachment = record.Attachment ??
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is attached nowhere; a scrub needs it to be: qublk volume attach {volume}");
+                $"volume {volume} is not attached; attach it before a scrub: qublk volume attach {volume}");
         await AgentOf(attachment.Node).ScrubAsync(new ScrubOrder(volume), cancellationToken)
             .ConfigureAwait(false);
         return _jobs.Start(volume, $"scrub of volume {volume}", job => WatchScrubAsync(volume, job));
@@ -37,7 +37,7 @@ internal sealed partial class ClusterOperations
         int count = record.Configuration.Group.Replicas.Count + 1;
         int quorum = request.WriteQuorum > 0 ? request.WriteQuorum : QuorumRule.Majority(count).WriteQuorum;
         RefuseQuorum(count, quorum);
-        return _jobs.Start(volume, $"one more replica of volume {volume}", job => WithAttachedAsync(
+        return _jobs.Start(volume, $"new replica of volume {volume}", job => WithAttachedAsync(
             volume, async () =>
             {
                 ReplicaRecord fresh = await MakeAsync(volume, request.Node, job).ConfigureAwait(false);
@@ -45,7 +45,7 @@ internal sealed partial class ClusterOperations
                 await DecideAsync(
                     volume, GroupOf(record.Configuration.Group.Replicas.Append(fresh.Id), quorum), job)
                     .ConfigureAwait(false);
-                job.Say($"replica {fresh.Id} decides");
+                job.Say($"replica {fresh.Id} now counts toward the quorum");
             }));
     }
 
@@ -98,33 +98,33 @@ internal sealed partial class ClusterOperations
             await ReplaceAllAsync(
                 [.. moves.Select(move => (move.Volume, move.Replica, (string?)move.To))], job)
                 .ConfigureAwait(false);
-            job.Say(moves.Count == 0 ? "no move would make the room on the nodes more alike"
+            job.Say(moves.Count == 0 ? "no move would improve the balance of free space"
                 : $"{moves.Count} replicas have moved");
         });
     }
 
-    /// <summary>Makes a replica of a node that is gone anew on another one; ends when that is done.</summary>
+    /// <summary>Rebuilds a lost node's replica on another node; completes when that is done.</summary>
     /// <param name="volume">Name of the volume.</param>
-    /// <param name="replica">The replica that is given up.</param>
+    /// <param name="replica">The replica to replace.</param>
     /// <exception cref="CommandException">It cannot be done now.</exception>
     public Task RebuildAsync(string volume, uint replica) => AsJobAsync(
-        volume, $"replica {replica} of volume {volume} anew on another node", async job =>
+        volume, $"rebuild of replica {replica} of volume {volume} on another node", async job =>
         {
-            // It may be there and only not say so, as an older program does.
+            // The node may be up without sending heartbeats, as with an older release.
             ReplicaRecord gone = ReplicaIn(VolumeIn(Metadata.State, volume), replica);
             if (await IsThereAsync(gone.Node).ConfigureAwait(false))
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"node {Metadata.State.Node(gone.Node)?.Name} answers: its replica is not given up");
+                    $"node {Metadata.State.Node(gone.Node)?.Name} answers, so its replica is not replaced");
             }
 
             await ReplaceAsync(volume, replica, new ReplicaRequest(), job).ConfigureAwait(false);
         });
 
-    /// <summary>Brings a change of who decides to its end, which somebody else has begun.</summary>
+    /// <summary>Finishes a membership change that another job began.</summary>
     /// <param name="volume">Name of the volume.</param>
     public Task FinishAsync(string volume) => AsJobAsync(
-        volume, $"the change of volume {volume} that was left", job =>
+        volume, $"unfinished change of volume {volume}", job =>
         {
             ConfigurationRecord begun = VolumeIn(Metadata.State, volume).Configuration;
             return DecideAsync(volume, begun.Next ?? begun.Group, job);
@@ -180,7 +180,7 @@ internal sealed partial class ClusterOperations
             ExitCode.Busy, $"volume {volume} is {record.Standing}, not ready");
     }
 
-    // One after the other; where no node is named for the new one, the cluster chooses it.
+    // One at a time; if no target node is named, the cluster chooses one.
     private async Task ReplaceAllAsync((string Volume, uint Replica, string? To)[] replicas, JobProgress job)
     {
         for (int done = 0; done < replicas.Length; done++)
@@ -193,7 +193,7 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    // One that is there is the better member until the new one has everything; one that is gone is not.
+    // An available old replica stays a member until the new one is in sync; an unavailable one does not.
     private Task ReplaceAsync(string volume, uint replica, ReplicaRequest request, JobProgress job) =>
         WithAttachedAsync(volume, async () =>
         {
@@ -208,10 +208,10 @@ internal sealed partial class ClusterOperations
                 .ConfigureAwait(false);
             await DropAsync(volume, leaving, job).ConfigureAwait(false);
             await LearnedAsync(volume, fresh, job).ConfigureAwait(false);
-            job.Say($"replica {fresh.Id} has taken the place of replica {replica}");
+            job.Say($"replica {fresh.Id} has replaced replica {replica}");
         });
 
-    // A replica is made; one that was begun before goes on.
+    // Creates a replica, or reuses one from an interrupted attempt.
     private async Task<ReplicaRecord> MakeAsync(string volume, string? node, JobProgress job)
     {
         ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
@@ -231,7 +231,7 @@ internal sealed partial class ClusterOperations
             begun = ReplicaIn(record, answer.Number);
         }
 
-        job.Say($"makes replica {begun.Id} on node {Metadata.State.Node(begun.Node)?.Name}", 0);
+        job.Say($"creating replica {begun.Id} on node {Metadata.State.Node(begun.Node)?.Name}", 0);
         await AgentOf(begun.Node).MakeReplicaAsync(
             OrderOf(record, begun, isFirst: false), CancellationToken.None).ConfigureAwait(false);
         return begun;
@@ -245,7 +245,7 @@ internal sealed partial class ClusterOperations
         return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
     }
 
-    // Until a replica has all that the volume holds, or the one whose place it takes is gone for good.
+    // Waits until the replica is in sync, or the one that it replaces stays unavailable.
     private async Task LearnedAsync(
         string volume, ReplicaRecord replica, JobProgress job, ReplicaRecord? unlessGone = null)
     {
@@ -269,14 +269,14 @@ internal sealed partial class ClusterOperations
             const long RegionBytes = 1 << 20;
             long regions = Math.Max(1, record.Configuration.SizeBytes / RegionBytes);
             job.Say(
-                place?.Problem ?? $"replica {replica.Id} is brought what it misses: {missing} of {regions} " +
+                place?.Problem ?? $"replica {replica.Id} is resyncing: {missing} of {regions} " +
                 "regions of 1 MiB left",
                 Math.Clamp(1 - (double)missing / regions, 0, 1));
             await Task.Delay(s_lookPause, time).ConfigureAwait(false);
         }
     }
 
-    // Until a group decides alone: the joint configuration, and then that of the group.
+    // Makes the group the only quorum group: first the joint configuration, then the final one.
     private async Task DecideAsync(string volume, GroupRecord group, JobProgress job)
     {
         while (true)
@@ -289,9 +289,9 @@ internal sealed partial class ClusterOperations
                 return;
             }
 
-            job.Say(now.Next is null ? "brings the new group in" : "lets the old group go");
+            job.Say(now.Next is null ? "adding the new quorum group" : "removing the old quorum group");
 
-            // A change to another group, which was cut off, is undone first.
+            // An interrupted change to a different group is undone first.
             ConfigurationRecord next = now with
             {
                 Number = now.Number + 1,
@@ -304,7 +304,7 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    // In force, and, where two groups decide, so that one of them may be let go.
+    // Waits until the configuration is in force and, if it is joint, one group can be dropped.
     private async Task SettledAsync(string volume, ConfigurationRecord configuration)
     {
         while (true)
@@ -328,16 +328,16 @@ internal sealed partial class ClusterOperations
         _ = await ExecuteAsync(
             new DropReplica(volume, record.Version, replica.Id), CancellationToken.None)
             .ConfigureAwait(false);
-        job.Say($"removes the files of replica {replica.Id}");
+        job.Say($"removing the files of replica {replica.Id}");
         try
         {
             await AgentOf(replica.Node).RemoveReplicaAsync(
                 new ReplicaName(record.Id, replica.Id), CancellationToken.None).ConfigureAwait(false);
-            job.Say($"replica {replica.Id} is gone");
+            job.Say($"replica {replica.Id} was removed");
         }
         catch (CommandException failure)
         {
-            job.Say($"replica {replica.Id} is one no more; its files are left: {failure.Message}");
+            job.Say($"replica {replica.Id} was removed, but its files remain: {failure.Message}");
         }
     }
 
@@ -359,12 +359,12 @@ internal sealed partial class ClusterOperations
                     ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {volume}'");
             }
 
-            job.Say(scrub is null ? "waits for the node that has the volume" : "compares the replicas");
+            job.Say(scrub is null ? "waiting for the attached node" : "comparing the replicas");
             await Task.Delay(s_lookPause, time).ConfigureAwait(false);
         }
     }
 
-    // What changes a volume needs somebody who has it: where nobody does, a node of a replica, for so long.
+    // A change needs a writer, so a detached volume is attached temporarily, preferably to a replica's node.
     private async Task WithAttachedAsync(string volume, Func<Task> work)
     {
         VolumeRecord record = await ReadVolumeAsync(volume).ConfigureAwait(false);

@@ -40,7 +40,7 @@ internal sealed partial class ClusterOperations
             catch (CommandException failure) when (
                 failure.Code == ExitCode.Failure && request.Nodes.Count == 0 && attempt < MaxPlacings)
             {
-                // Another volume may have taken the room meanwhile; where there is none left, that is told.
+                // Another volume may have taken the space meanwhile. The last attempt reports the error.
             }
         }
     }
@@ -104,20 +104,20 @@ internal sealed partial class ClusterOperations
         try
         {
             await Task.WhenAll(record.Replicas
-                .Where(replica => Metadata.State.Node(replica.Node) is not null) // Else removed with it.
+                .Where(replica => Metadata.State.Node(replica.Node) is not null) // Skip removed nodes.
                 .Select(replica => AgentOf(replica.Node).RemoveReplicaAsync(
                     new ReplicaName(record.Id, replica.Id), cancellationToken))).ConfigureAwait(false);
         }
         catch (CommandException failure)
         {
             throw new CommandException(failure.Code,
-                $"volume {volume} is being deleted, and a replica is left: {failure.Message}; that is " +
-                "finished when its node is back, or was removed from the cluster");
+                $"volume {volume} is being deleted, but a replica remains: {failure.Message}; deletion " +
+                "finishes when its node is back or has been removed from the cluster");
         }
 
         _ = await ExecuteAsync(new DeleteVolume(volume, record.Version), cancellationToken)
             .ConfigureAwait(false);
-        events.Add("volume-deleted", volume, $"volume {volume} and its replicas are gone");
+        events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
     }
 
     /// <inheritdoc/>
@@ -131,7 +131,8 @@ internal sealed partial class ClusterOperations
         if (node.Standing != NodeStanding.Active)
         {
             throw new CommandException(ExitCode.Busy,
-                $"node {node.Name} takes no volumes: it is {node.Standing}; qublk node uncordon {node.Name}");
+                $"node {node.Name} accepts no volumes: it is {node.Standing}; " +
+                $"qublk node uncordon {node.Name}");
         }
 
         SecureNbd? secure = null;
@@ -172,7 +173,7 @@ internal sealed partial class ClusterOperations
         VolumeRecord record = VolumeIn(snapshot.State, volume);
         NodeRecord to = NodeIn(snapshot.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
-            $"volume {volume} is attached nowhere: qublk volume attach {volume} --node {to.Name}");
+            $"volume {volume} is not attached; use: qublk volume attach {volume} --node {to.Name}");
         if (from.Node == to.Id)
         {
             return snapshot.ViewOf(record);
@@ -193,7 +194,7 @@ internal sealed partial class ClusterOperations
         {
             _ = await AgentOf(from.Node).AttachAsync(order, CancellationToken.None).ConfigureAwait(false);
             throw new CommandException(failure.Code,
-                $"volume {volume} stays where it was, because node {to.Name} could not have it: " +
+                $"volume {volume} was not moved, because node {to.Name} could not attach it: " +
                 failure.Message);
         }
 
@@ -211,7 +212,7 @@ internal sealed partial class ClusterOperations
         {
             throw new CommandException(ExitCode.Usage,
                 ClusterRules.ProblemOfSize(request.SizeBytes, record.BlockBytes) ??
-                $"volume {volume} has {record.Configuration.SizeBytes} bytes, and does not shrink");
+                $"volume {volume} has {record.Configuration.SizeBytes} bytes and cannot shrink");
         }
 
         if (request.SizeBytes > record.Configuration.SizeBytes)
@@ -261,7 +262,7 @@ internal sealed partial class ClusterOperations
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
-    // Who is away makes room when it is back, before it follows the volume.
+    // An unreachable node makes space when it returns, before its replica receives writes.
     private async Task MakeRoomAsync(
         VolumeRecord volume, long sizeBytes, CancellationToken cancellationToken)
     {
@@ -288,7 +289,7 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    // What was done shows, also where another node did it.
+    // Reads the latest metadata, so the result shows the change even if another node made it.
     private async Task<VolumeView> AfterAsync(string volume, CancellationToken cancellationToken)
     {
         ClusterSnapshot snapshot = await ReadAsync(cancellationToken, Patience.Short).ConfigureAwait(false);
@@ -321,7 +322,7 @@ internal sealed partial class ClusterOperations
         return problem is null ? nodes : throw new CommandException(ExitCode.Failure, problem);
     }
 
-    // Nothing was ever written to it.
+    // Deleting is safe: nothing was ever written to the volume.
     private async Task UndoAsync(VolumeRecord volume)
     {
         try
@@ -331,8 +332,8 @@ internal sealed partial class ClusterOperations
         catch (Exception failure) when (failure is CommandException or MetadataException)
         {
             events.Add("volume-left", volume.Name,
-                $"volume {volume.Name} could not be made, nor undone: {failure.Message}; delete it: " +
-                $"qublk volume delete {volume.Name}");
+                $"volume {volume.Name} could not be created, and cleanup failed: {failure.Message}; delete " +
+                $"it: qublk volume delete {volume.Name}");
         }
     }
 
@@ -349,12 +350,12 @@ internal sealed partial class ClusterOperations
             if (!isForced)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    $"{silent.Message}; when it is gone, take the volume over from another node: " +
+                    $"{silent.Message}; if that node is down, take the volume over on another node: " +
                     $"qublk volume attach {volume} --takeover");
             }
         }
 
-        // Where the node has it no more, or does not answer, the metadata are told in its stead.
+        // If the node has lost the volume or does not answer, update the metadata on its behalf.
         if (Metadata.State.Volume(volume)?.Attachment is { } now && now.Nonce == attachment.Nonce)
         {
             _ = await ExecuteAsync(new DetachVolume(volume, now.Epoch), cancellationToken)
@@ -371,8 +372,8 @@ internal sealed partial class ClusterOperations
         if (isLate)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"the change of volume {volume} is recorded, and not in force yet: too few replicas are " +
-                $"there; it comes into force when they are. See 'qublk volume explain {volume}'");
+                $"the change of volume {volume} is recorded but not in force yet: it takes effect when " +
+                $"enough replicas are reachable. See 'qublk volume explain {volume}'");
         }
     }
 }

@@ -7,11 +7,11 @@ using Ublk.Node.Volumes;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// What an operator can do, on the node that is asked: each a few commands for the metadata, and a few orders
-/// to nodes. Where one is cut off in the middle, asking again goes on, or undoes it.
+/// Runs an operator's requests on the node that receives them, each as a few metadata commands and requests
+/// to nodes. Repeating an interrupted operation resumes or undoes it.
 /// </summary>
 /// <param name="host">This node.</param>
-/// <param name="events">What happens here.</param>
+/// <param name="events">This node's event log.</param>
 /// <param name="time">Clock.</param>
 internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents events, TimeProvider time)
     : IClusterOperations
@@ -70,7 +70,7 @@ internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents
     /// <inheritdoc/>
     public async Task<Explanation> ExplainAsync(string volume, CancellationToken cancellationToken)
     {
-        // What it advises is right only where this node knows the newest, and a silent node is not just slow.
+        // Correct advice needs the latest metadata, and a wait long enough to tell slow nodes from dead ones.
         (ClusterState state, string? leader) = await NewestAsync(cancellationToken).ConfigureAwait(false);
         ClusterSnapshot snapshot = await SnapshotAsync(
             state, leader, _ => true, Patience.Long, cancellationToken).ConfigureAwait(false);
@@ -79,12 +79,12 @@ internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents
         return new Explanation(view, VolumeExplainer.Explain(snapshot.FactsOf(record, view)));
     }
 
-    // As far as is known here: also while the metadata have no majority.
+    // Uses the local copy, so it works even while the metadata has no majority.
     private Task<ClusterSnapshot> LookAsync(CancellationToken cancellationToken) =>
         SnapshotAsync(Metadata.State, Metadata.Leader, _ => true, Patience.Short, cancellationToken);
 
-    // The same of those only who have a volume attached, or one of its replicas: a look that is repeated does
-    // not wait for those it does not need.
+    // Like LookAsync, but queries only the attached node and the given replica's node, so that polling does
+    // not wait for unrelated nodes.
     private Task<ClusterSnapshot> LookAtAsync(string volume, ReplicaRecord? replica = null)
     {
         ClusterState state = Metadata.State;
@@ -94,7 +94,7 @@ internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents
             CancellationToken.None);
     }
 
-    // With who leads the metadata; null where nobody does, or who does does not answer.
+    // Also returns the metadata leader; null if there is none or it does not answer.
     private async Task<(ClusterState State, string? Leader)> NewestAsync(CancellationToken cancellationToken)
     {
         using var limit = new CancellationTokenSource(NodeQuestions.LongLimit, time);
@@ -111,7 +111,7 @@ internal sealed partial class ClusterOperations(NodeLifecycle host, RecentEvents
         }
     }
 
-    // As everything stands that anybody was told.
+    // Includes every metadata change that has been acknowledged.
     private async Task<ClusterSnapshot> ReadAsync(
         CancellationToken cancellationToken, Patience patience = Patience.Long) =>
         await SnapshotAsync(

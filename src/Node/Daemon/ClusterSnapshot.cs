@@ -9,17 +9,15 @@ namespace Ublk.Node.Daemon;
 
 /// <summary>What a node knows of the cluster without asking others.</summary>
 /// <param name="State">Nodes and volumes.</param>
-/// <param name="Voters">Addresses of the nodes that keep that.</param>
-/// <param name="Leader">Address of the one that leads them; null while nobody does, or does not answer.
-/// </param>
+/// <param name="Voters">Addresses of the metadata voters.</param>
+/// <param name="Leader">Address of the leader; null if there is none or it does not answer.</param>
 /// <param name="Self">Name of the node.</param>
 /// <param name="Now">The time.</param>
 internal sealed record ClusterKnowledge(
     ClusterState State, IReadOnlyList<string> Voters, string? Leader, string Self, DateTimeOffset Now);
 
 /// <summary>
-/// The cluster at one moment: what a node knows of the metadata, and what each node says of itself, as far
-/// as it answers.
+/// The cluster at one moment: a node's copy of the metadata, and the reports of reachable nodes.
 /// </summary>
 internal sealed class ClusterSnapshot
 {
@@ -31,9 +29,9 @@ internal sealed class ClusterSnapshot
     private readonly Dictionary<uint, int> _attachmentCounts;
     private IReadOnlyList<NodeView>? _nodes;
 
-    /// <summary>Puts together what is known.</summary>
-    /// <param name="known">Without asking.</param>
-    /// <param name="answers">By asking; of who was not asked nothing is known.</param>
+    /// <summary>Combines the metadata and the reports.</summary>
+    /// <param name="known">This node's local knowledge.</param>
+    /// <param name="answers">The replies of the queried nodes; other nodes are unknown.</param>
     public ClusterSnapshot(ClusterKnowledge known, NodeAnswers answers)
     {
         _known = known;
@@ -57,28 +55,27 @@ internal sealed class ClusterSnapshot
             .CountBy(attachment => attachment.Node).ToDictionary();
     }
 
-    /// <summary>What the cluster knows.</summary>
+    /// <summary>The cluster's metadata.</summary>
     public ClusterState State => _known.State;
 
-    /// <summary>Name of the node that leads the metadata; null while nobody does.</summary>
+    /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader => State.Nodes.FirstOrDefault(node => node.Address == _known.Leader)?.Name;
 
-    /// <summary>Room on the nodes that answer.</summary>
+    /// <summary>Free space on the reachable nodes.</summary>
     public IReadOnlyList<NodeRoom> Rooms =>
         [.. _answers.Reports.Select(pair => new NodeRoom(
             pair.Key, pair.Value.FreeBytes, pair.Value.PromisedBytes ?? 0))];
 
-    /// <summary>What a node says of itself; null where it does not answer.</summary>
+    /// <summary>A node's report; null if it does not answer.</summary>
     /// <param name="node">Its number.</param>
     public NodeReport? ReportOf(uint node) => _answers.Reports.GetValueOrDefault(node);
 
-    /// <summary>What the node that has a volume attached says of it; null where there is none, or no answer.
-    /// </summary>
+    /// <summary>The attached node's report on a volume; null if it is detached or not reported.</summary>
     /// <param name="volume">The volume.</param>
     public AttachmentReport? AttachmentOf(VolumeRecord volume) => volume.Attachment is { } attachment
         ? _attachments.GetValueOrDefault((attachment.Node, volume.Name)) : null;
 
-    /// <summary>What a replica's own node says of it; null where it says nothing.</summary>
+    /// <summary>The report on a replica from its own node; null if there is none.</summary>
     /// <param name="volume">The volume.</param>
     /// <param name="replica">The replica.</param>
     public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) =>
@@ -164,7 +161,7 @@ internal sealed class ClusterSnapshot
         Now = _known.Now,
     };
 
-    // One that was lost is gone, but the metadata may still have the volume there.
+    // A node that lost the volume has no writer, but the metadata may still list the attachment.
     private WriterFacts? WriterOf(VolumeRecord volume) =>
         AttachmentOf(volume) is { } report
         ? new WriterFacts
@@ -202,7 +199,7 @@ internal sealed class ClusterSnapshot
         };
     }
 
-    /// <summary>How the writer of a volume sees a replica; null where nothing is known of that.</summary>
+    /// <summary>The writer's report on a replica; null if there is none.</summary>
     /// <param name="volume">The volume.</param>
     /// <param name="replica">The replica.</param>
     public PlaceReport? PlaceOf(VolumeRecord volume, ReplicaRecord replica) =>
@@ -251,7 +248,7 @@ internal sealed class ClusterSnapshot
             Nbd = report?.Nbd,
             Problem = report is null
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
-                    "its daemon does not have it yet, or any more"
+                    "its daemon has not started the volume yet, or has stopped it"
                 : report.Problem,
         };
     }

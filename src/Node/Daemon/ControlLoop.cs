@@ -8,18 +8,18 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// Drives the controller of this daemon's node: tells those who keep the metadata that the node is there, and
-/// carries out what the controller wants where this node leads. Decides nothing.
+/// Drives this node's controller: sends heartbeats to the metadata voters and, if this node is the leader,
+/// executes the controller's actions. Makes no decisions itself.
 /// </summary>
 internal sealed class ControlLoop : IAsyncDisposable
 {
-    // How replicas stand is asked of the loop, which is not to be woken for each heartbeat.
+    // Replica states come from the I/O loop, which should not be woken for every heartbeat.
     private const int BeatsPerReport = 5;
 
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(ControlOptions.PeriodMs);
 
-    // It looks more often than it tells of itself, also whether this node leads now: the time between comes
-    // on top of a silence.
+    // Checks, including for leadership, run more often than heartbeats: their interval adds to the time
+    // needed to detect a silent node.
     private static readonly TimeSpan s_look = s_period / 4;
 
     private readonly NodeLifecycle _host;
@@ -32,12 +32,12 @@ internal sealed class ControlLoop : IAsyncDisposable
     private readonly Task _running;
     private (ClusterState? State, IReadOnlyList<string>? Voters, uint[] Nodes) _keepers = (null, null, []);
 
-    /// <summary>Begins.</summary>
+    /// <summary>Starts the loop.</summary>
     /// <param name="host">The daemon's node, as soon as there is one.</param>
-    /// <param name="operations">Makes replicas anew.</param>
-    /// <param name="events">Hears what was decided, and why.</param>
+    /// <param name="operations">Rebuilds replicas.</param>
+    /// <param name="events">Receives the decisions and their reasons.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="log">Hears it, too.</param>
+    /// <param name="log">Also receives them.</param>
     public ControlLoop(
         NodeLifecycle host, ClusterOperations operations, RecentEvents events, TimeProvider time, ILogger log)
     {
@@ -49,7 +49,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         _running = Task.Run(RunAsync);
     }
 
-    /// <summary>Ends, and tells the others that the daemon is stopped in order.</summary>
+    /// <summary>Stops the loop, and tells the voters that the daemon is shutting down cleanly.</summary>
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);
@@ -100,7 +100,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         node.Control.Hear(beat);
         foreach (string voter in OthersOf(node))
         {
-            // One that hangs is not told again before it has answered, or time is up.
+            // Send a voter no further heartbeat until the previous one is answered or times out.
             if (_telling.GetValueOrDefault(voter) is not { IsCompleted: false })
             {
                 _telling[voter] = TellAsync(node, voter, beat);
@@ -119,7 +119,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
         catch (MetadataException)
         {
-            // It is told again soon, and who is silent is noticed by others.
+            // The next heartbeat follows soon, and other nodes detect a silent voter.
         }
     }
 
@@ -139,7 +139,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    // Who keeps the metadata; both are the same objects until they change.
+    // The voters' node numbers, cached: both arguments stay the same objects until they change.
     private uint[] KeepersOf(ClusterState state, IReadOnlyList<string> voters)
     {
         if (!ReferenceEquals(state, _keepers.State) || !ReferenceEquals(voters, _keepers.Voters))
@@ -175,13 +175,13 @@ internal sealed class ControlLoop : IAsyncDisposable
         node.Control.End(action, problem);
         if (problem is not null)
         {
-            string text = $"{action.Reason}; that has failed, and is tried again: {problem}";
+            string text = $"{action.Reason}; the action failed and will be retried: {problem}";
             _events.Add("control-failed", action.Volume, text);
             ControlLog.Noted(_log, "control-failed", text);
         }
     }
 
-    // Here or not at all: another one who leads decides by what it hears itself.
+    // Never forwarded: another leader must decide from the heartbeats that it receives itself.
     private static async Task<string?> ProposeAsync(RunningNode node, ClusterCommand command)
     {
         CommandAnswer answer = await node.Metadata.ProposeHereAsync(
@@ -189,7 +189,7 @@ internal sealed class ControlLoop : IAsyncDisposable
             .ConfigureAwait(false);
         if (answer.Status == CommandStatus.Done)
         {
-            // With the next round the other voters hear that it is decided; one comes at once when asked for.
+            // The other voters learn of the commit in the next round; the barrier starts one at once.
             _ = await node.Metadata.BarrierHereAsync().ConfigureAwait(false);
         }
 
@@ -203,7 +203,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     }
 }
 
-/// <summary>What is logged of the controller.</summary>
+/// <summary>Log messages of the controller.</summary>
 internal static partial class ControlLog
 {
     [LoggerMessage(40, LogLevel.Information, "{Kind}: {Text}")]

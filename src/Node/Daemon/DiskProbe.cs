@@ -4,8 +4,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// Looks at the disk under a directory: whether it keeps anything at all, whether its durable writes cost
-/// what durable writes must cost, and how fast they are. Through a file of its own, which is removed.
+/// Checks the disk under a directory: whether it is persistent, whether durable writes take a plausible time,
+/// and how fast they are. Uses a temporary file.
 /// </summary>
 internal static class DiskProbe
 {
@@ -14,19 +14,19 @@ internal static class DiskProbe
     private const int Writes = 200;
     private const int LongBytes = 1 << 20;
 
-    /// <summary>A flash chip takes longer than this to keep a page; a disk that says less has not.</summary>
+    /// <summary>Flash needs longer than this to persist a page, so a faster write was not durable.</summary>
     private const double ImpossibleUs = 8;
 
-    /// <summary>From here on every cold write and every flush of a volume is felt.</summary>
+    /// <summary>Above this latency, every cold write and every flush is noticeably slow.</summary>
     private const double SlowUs = 20_000;
 
     private const long LittleBytes = 1L << 30;
 
     private static readonly string[] s_forgetful = ["tmpfs", "ramfs", "rootfs"];
 
-    /// <summary>Runs the checks; a second or two.</summary>
-    /// <param name="directory">Where volumes are to lie.</param>
-    /// <param name="time">Measures.</param>
+    /// <summary>Runs the checks, which take a second or two.</summary>
+    /// <param name="directory">The directory that will hold volumes.</param>
+    /// <param name="time">Clock for the measurements.</param>
     /// <exception cref="CommandException">There is no such directory, or it cannot be used.</exception>
     public static IReadOnlyList<CheckReport> Run(string directory, TimeProvider time)
     {
@@ -49,7 +49,7 @@ internal static class DiskProbe
         catch (SystemCallException failure)
         {
             throw new CommandException(
-                ExitCode.Failure, $"the disk of {directory} cannot be looked at: {failure.Message}");
+                ExitCode.Failure, $"the disk of {directory} cannot be checked: {failure.Message}");
         }
         finally
         {
@@ -63,7 +63,7 @@ internal static class DiskProbe
     private static CheckReport FileSystem(DriveInfo drive) =>
         s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
             ? new("filesystem", CheckReport.Failed,
-                $"{drive.DriveFormat}: in memory, gone with the next boot",
+                $"{drive.DriveFormat}: in memory, lost at the next reboot",
                 "choose a directory on a disk")
             : new("filesystem", CheckReport.Ok, drive.DriveFormat, null);
 
@@ -72,7 +72,7 @@ internal static class DiskProbe
         long free = drive.AvailableFreeSpace;
         return free >= LittleBytes ? new("room", CheckReport.Ok, Sizes.Format(free), null)
             : new("room", CheckReport.Warning, $"only {Sizes.Format(free)}",
-                "volumes need room for their data");
+                "volumes need free space for their data");
     }
 
     private static IEnumerable<CheckReport> Speed(string path, TimeProvider time)
@@ -85,16 +85,16 @@ internal static class DiskProbe
             $"({plain[Writes / 2]:0.0} us without waiting for the disk)";
         yield return median - plain[Writes / 2] < ImpossibleUs
             ? new("durable writes", CheckReport.Warning, detail,
-                "no disk is so fast: something on the way says that it has what it may lose. Look at the " +
-                "cache mode of the virtual machine's disk, and at write-back caches without a battery")
+                "no disk is so fast: a cache probably acknowledges writes before they are durable. Check " +
+                "the cache mode of the virtual machine's disk, and any write-back caches without a battery")
             : slowest > SlowUs
             ? new("durable writes", CheckReport.Warning, detail,
-                "flushes of a volume wait for the slowest of its quorum; put it on a faster disk")
+                "flushes of a volume wait for the slowest replica of its quorum; use a faster disk")
             : new("durable writes", CheckReport.Ok, detail, null);
         yield return new("long writes", CheckReport.Ok, $"{LongWrites(file, time):0} MiB/s, durable", null);
     }
 
-    // Rising, in microseconds. Each block is written before, so that no allocation is measured.
+    // Sorted latencies in microseconds. The blocks were written earlier, so allocation is not measured.
     private static double[] Measure(FileHandle file, bool isDurable, TimeProvider time)
     {
         byte[] block = new byte[BlockBytes];
@@ -103,7 +103,7 @@ internal static class DiskProbe
         {
             block[0] = (byte)i;
 
-            // Far from one another: 7919 is a prime.
+            // Scatters the writes: 7919 is a prime.
             long at = i * 7919L % (FileBytes / BlockBytes) * BlockBytes;
             long begun = time.GetTimestamp();
             Check(file.WriteAt(block, at));

@@ -3,8 +3,8 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>Long work of this daemon: what runs, and what ended lately. Any thread.</summary>
-/// <param name="events">Hears of beginnings and ends.</param>
+/// <summary>This daemon's running and recently finished jobs. Thread-safe.</summary>
+/// <param name="events">Receives an event when a job starts or ends.</param>
 /// <param name="time">Clock.</param>
 internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
 {
@@ -16,7 +16,7 @@ internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ulong _last;
 
-    /// <summary>All of it, by rising number.</summary>
+    /// <summary>All jobs, ordered by number.</summary>
     public IReadOnlyList<JobView> All
     {
         get
@@ -28,10 +28,10 @@ internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
         }
     }
 
-    /// <summary>Begins work that goes on by itself.</summary>
+    /// <summary>Starts a job in the background.</summary>
     /// <param name="subject">The volume or node it is about.</param>
-    /// <param name="title">What it is, for people.</param>
-    /// <param name="work">Does it, and tells how far it is.</param>
+    /// <param name="title">Human-readable title.</param>
+    /// <param name="work">Does the work and reports progress.</param>
     public JobView Start(string subject, string title, Func<JobProgress, Task> work)
     {
         JobView job;
@@ -39,7 +39,7 @@ internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
         {
             job = new JobView
             {
-                Id = ++_last, Title = title, Stage = JobStage.Running, Step = "begins", ExitCode = 0,
+                Id = ++_last, Title = title, Stage = JobStage.Running, Step = "starting", ExitCode = 0,
                 Version = 1, BeganAt = time.GetUtcNow(),
             };
             Put(job);
@@ -55,11 +55,11 @@ internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
         return job;
     }
 
-    /// <summary>Work, as soon as it is newer than a version, or after some seconds.</summary>
+    /// <summary>Returns a job once it is newer than the given version, or after some seconds.</summary>
     /// <param name="id">Its number.</param>
     /// <param name="version">The version that the caller knows; 0 for none.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandException">There is no such work.</exception>
+    /// <exception cref="CommandException">There is no such job.</exception>
     public async Task<JobView> WaitAsync(ulong id, ulong version, CancellationToken cancellationToken)
     {
         long start = time.GetTimestamp();
@@ -131,12 +131,12 @@ internal sealed class JobRegistry(RecentEvents events, TimeProvider time)
     }
 }
 
-/// <summary>Tells how far a job is.</summary>
-/// <param name="say">Hears it.</param>
+/// <summary>Reports a job's progress.</summary>
+/// <param name="say">Callback that receives each report.</param>
 internal sealed class JobProgress(Action<string, double?> say)
 {
-    /// <summary>What it does now.</summary>
-    /// <param name="step">For people.</param>
-    /// <param name="part">How far the whole is, 0 to 1; null where that is not known.</param>
+    /// <summary>Reports the current step.</summary>
+    /// <param name="step">Human-readable description.</param>
+    /// <param name="part">Overall progress from 0 to 1; null if unknown.</param>
     public void Say(string step, double? part = null) => say(step, part);
 }

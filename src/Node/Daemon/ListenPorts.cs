@@ -4,21 +4,21 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>Where a node listens: the ports of its address, at the address that its daemon has.</summary>
+/// <summary>A node's listening endpoints: its advertised ports on the daemon's listen address.</summary>
 internal static class ListenPorts
 {
-    /// <summary>Where it listens for what others find at one of its ports.</summary>
+    /// <summary>The local endpoint for one of the node's advertised endpoints.</summary>
     /// <param name="listen">The daemon's address.</param>
-    /// <param name="own">The port, as others have it.</param>
+    /// <param name="own">The endpoint that other nodes connect to.</param>
     public static IPEndPoint At(IPAddress listen, EndPoint own) =>
         new(listen, own is IPEndPoint ip ? ip.Port : ((DnsEndPoint)own).Port);
 
     /// <summary>
-    /// Looks whether all of them can be had, before anything is done that could not be undone without them.
+    /// Checks that all ports can be bound, before any step that could not be undone without them.
     /// </summary>
     /// <param name="listen">The daemon's address.</param>
     /// <param name="address">The node's address, checked.</param>
-    /// <exception cref="CommandException">One cannot.</exception>
+    /// <exception cref="CommandException">A port cannot be bound.</exception>
     public static void Require(IPAddress listen, string address)
     {
         foreach (EndPoint port in (EndPoint[])
@@ -39,8 +39,9 @@ internal static class ListenPorts
                         SocketError.AccessDenied => ExitCode.NoPermission,
                         _ => ExitCode.Failure,
                     },
-                    $"cannot listen at {place}: {failure.Message}; name other ports with --address " +
-                    "HOST:PORT, another address with the daemon's --listen, or end who has it");
+                    $"cannot listen at {place}: {failure.Message}; choose other ports with --address " +
+                    "HOST:PORT, another address with the daemon's --listen, or stop the process that uses " +
+                    "the port");
             }
         }
     }

@@ -9,8 +9,8 @@ namespace Ublk.Node.Daemon;
 /// </summary>
 internal static class LogOutput
 {
-    /// <summary>Makes it.</summary>
-    /// <param name="format">How records look.</param>
+    /// <summary>Creates the logger factory.</summary>
+    /// <param name="format">Format of the records.</param>
     public static ILoggerFactory Create(LogFormat format) => LoggerFactory.Create(builder =>
     {
         builder.SetMinimumLevel(LogLevel.Information)

@@ -2,7 +2,7 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>What nodes said of themselves when they were asked, and why others said nothing.</summary>
+/// <summary>The reports of the queried nodes, and the errors for those that did not answer.</summary>
 /// <param name="Reports">By the node's number.</param>
 /// <param name="Problems">By the number of a node that did not answer.</param>
 internal sealed record NodeAnswers(

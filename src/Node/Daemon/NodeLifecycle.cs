@@ -8,7 +8,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// The daemon's node: none before the directory belongs to one, then at work. Any thread.
+/// Starts and stops the daemon's node, which exists once it has created or joined a cluster. Thread-safe.
 /// </summary>
 /// <param name="directory">The node's directory, held by this process.</param>
 /// <param name="settings">How the daemon runs.</param>
@@ -20,19 +20,19 @@ internal sealed class NodeLifecycle(
     private volatile RunningNode? _runtime;
     private (NodeRequest Request, NewKey Key)? _asked;
 
-    /// <summary>The node at work; null before it belongs to a cluster.</summary>
+    /// <summary>The running node; null before it belongs to a cluster.</summary>
     public RunningNode? Runtime => _runtime;
 
-    /// <summary>The node at work.</summary>
-    /// <exception cref="CommandException">It belongs to no cluster, or is not at work yet.</exception>
+    /// <summary>The running node.</summary>
+    /// <exception cref="CommandException">It belongs to no cluster, or is not running yet.</exception>
     public RunningNode Required => _runtime ?? throw (directory.Identity is { } known
         ? new CommandException(ExitCode.Busy,
-            $"node {known.Name} is being started, or could not be; ask again, or see the daemon's log")
+            $"node {known.Name} is starting or failed to start; try again, or see the daemon's log")
         : new CommandException(ExitCode.NotFound,
-            "this node belongs to no cluster yet; make one: qublk node init --address HOST, or join one: " +
+            "this node belongs to no cluster yet; create one: qublk node init --address HOST, or join one: " +
             "qublk node join TOKEN --address HOST"));
 
-    /// <summary>Starts the node that the directory belongs to, if it does.</summary>
+    /// <summary>Starts the node if the directory has a node identity.</summary>
     public async Task StartAsync()
     {
         if (directory.Identity is not null)
@@ -41,19 +41,19 @@ internal sealed class NodeLifecycle(
         }
     }
 
-    /// <summary>Makes a cluster of this node, or has it join one.</summary>
-    /// <param name="request">Checked.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">It cannot be; the node belongs to nobody as before.</exception>
+    /// <summary>Creates a cluster on this node, or joins one.</summary>
+    /// <param name="request">The validated request.</param>
+    /// <param name="cancellationToken">Cancels the join.</param>
+    /// <exception cref="CommandException">It failed; the node's membership is unchanged.</exception>
     public Task BeginAsync(NodeRequest request, CancellationToken cancellationToken) =>
         _changes.RunAsync(async () =>
         {
             if (directory.Identity is { } known)
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"this is node {known.Name} of cluster {known.Cluster} already. If it was removed " +
-                    $"there, it can join as a new node: stop its daemon, move {directory.Root} away, and " +
-                    "start it again");
+                    $"this is node {known.Name} of cluster {known.Cluster} already. If it was removed from " +
+                    $"that cluster, it can join as a new node: stop its daemon, move {directory.Root} " +
+                    "away, and start it again");
             }
 
             ListenPorts.Require(settings.Listen, request.Address);
@@ -84,7 +84,7 @@ internal sealed class NodeLifecycle(
     {
         string name = Environment.MachineName.ToLowerInvariant();
         return ClusterRules.ProblemOfName(name) is { } problem
-            ? throw new CommandException(ExitCode.Usage, $"the host's name: {problem}; use --name") : name;
+            ? throw new CommandException(ExitCode.Usage, $"the host name: {problem}; use --name") : name;
     }
 
     private void Found(NodeRequest request)
@@ -132,7 +132,7 @@ internal sealed class NodeLifecycle(
         _asked = null;
     }
 
-    // Who was cut off may have been admitted without knowing it, and is known by its key when it asks again.
+    // An interrupted join may have succeeded. Reusing the key lets the cluster recognize the retry.
     private NewKey KeyFor(NodeRequest request)
     {
         NodeRequest asked = request with { Token = null };

@@ -5,43 +5,44 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>How long a look at the cluster waits for nodes that do not answer.</summary>
+/// <summary>How long a cluster query waits for nodes that do not answer.</summary>
 internal enum Patience
 {
     /// <summary>
-    /// People and scripts wait for the look, and it comes again: within half a second, with all that is done
-    /// beside it.
+    /// For interactive or repeated queries, which must finish within half a second in total.
     /// </summary>
     Short,
     /// <summary>
-    /// Something is decided by it: a node that is only slow is waited for, for longer than a host may be
-    /// silent before its volumes go elsewhere.
+    /// For queries that a decision depends on: waits for a slow node for longer than the silence that
+    /// triggers failover.
     /// </summary>
     Long,
 }
 
 /// <summary>
-/// Asks nodes what they say of themselves, all at once. A node that has not answered in time is known to be
-/// silent: until it answers, nobody waits for it again. Any thread.
+/// Requests reports from nodes in parallel. A node that times out is marked silent, and later queries wait
+/// for it only briefly until it answers. Thread-safe.
 /// </summary>
 /// <param name="time">Clock.</param>
 internal sealed class NodeQuestions(TimeProvider time)
 {
-    /// <summary>Longest wait of a short look.</summary>
+    /// <summary>Timeout of a short query.</summary>
     public static readonly TimeSpan ShortLimit = TimeSpan.FromMilliseconds(350);
 
-    /// <summary>Longest wait of a long look.</summary>
+    /// <summary>Timeout of a long query.</summary>
     public static readonly TimeSpan LongLimit = TimeSpan.FromSeconds(2);
 
-    /// <summary>What a node has that is known to be silent: the first look sees that it is back.</summary>
+    /// <summary>
+    /// Timeout for a node marked silent: enough for the first query to see that it is back.
+    /// </summary>
     public static readonly TimeSpan SilentLimit = TimeSpan.FromMilliseconds(100);
 
-    // The last question to each node that is silent. It ends by itself, and is not repeated before.
+    // The last request to each silent node. It is not repeated until it completes or times out.
     private readonly ConcurrentDictionary<uint, Task<NodeReport>> _silent = [];
 
     /// <summary>Asks some nodes.</summary>
-    /// <param name="agents">The way to them.</param>
-    /// <param name="nodes">Whom.</param>
+    /// <param name="agents">Provides access to the nodes.</param>
+    /// <param name="nodes">The nodes to query.</param>
     /// <param name="patience">How long it waits.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async Task<NodeAnswers> AskAsync(
@@ -71,7 +72,7 @@ internal sealed class NodeQuestions(TimeProvider time)
     {
         if (_silent.TryGetValue(node.Id, out Task<NodeReport>? before))
         {
-            // Its answer may be older than this look: it only tells that the node is back.
+            // This reply may be stale: it only shows that the node is back.
             Task<NodeReport> last = before.IsFaulted ? Ask(agents, node) : before;
             _silent[node.Id] = last;
             _ = await WithinAsync(last, node, SilentLimit, cancellationToken).ConfigureAwait(false);
@@ -90,7 +91,7 @@ internal sealed class NodeQuestions(TimeProvider time)
         }
     }
 
-    // The question goes on when nobody waits for its answer any more: it tells that a node is back.
+    // The request continues after the caller stops waiting: its reply shows that the node is back.
     private static Task<NodeReport> Ask(INodeAgents agents, NodeRecord node) =>
         agents.Of(node).ReportAsync(CancellationToken.None);
 

@@ -9,24 +9,24 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Daemon;
 
-/// <summary>How records of the log look.</summary>
+/// <summary>The format of log records.</summary>
 internal enum LogFormat
 {
-    /// <summary>A line for people, for a terminal.</summary>
+    /// <summary>A human-readable line, for a terminal.</summary>
     Text,
     /// <summary>A line with the journal's priority before it.</summary>
     Journal,
-    /// <summary>An object of JSON on a line.</summary>
+    /// <summary>One JSON object per line.</summary>
     Json,
 }
 
 /// <summary>
-/// How the daemon runs, from its configuration file (JSON), then QUBLK_ variables of the environment, then
-/// options; what comes later counts.
+/// The daemon's settings, from its configuration file (JSON), then QUBLK_ environment variables, then
+/// options. Later sources override earlier ones.
 /// </summary>
 internal sealed record NodeSettings
 {
-    /// <summary>Where the configuration lies, if it is there.</summary>
+    /// <summary>Default path of the optional configuration file.</summary>
     public const string DefaultConfiguration = "/etc/qublk/qublk.json";
 
     private const string Prefix = "QUBLK_";
@@ -34,40 +34,40 @@ internal sealed record NodeSettings
     /// <summary>The node's directory.</summary>
     public required string Data { get; init; }
 
-    /// <summary>The run directory: sockets, and what does not outlive the boot.</summary>
+    /// <summary>The run directory: sockets and other state that does not survive a reboot.</summary>
     public required string Run { get; init; }
 
     /// <summary>Address to listen at; the ports are those of the node's address.</summary>
     public required IPAddress Listen { get; init; }
 
-    /// <summary>Bytes for writes under way, for each attached volume.</summary>
+    /// <summary>Bytes for writes in flight, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
-    /// <summary>Whether images go past the page cache.</summary>
+    /// <summary>Whether image I/O bypasses the page cache.</summary>
     public required DirectMode Direct { get; init; }
 
     /// <summary>Threads that do the I/O, each for some of the volumes.</summary>
     public required int Loops { get; init; }
 
-    /// <summary>Processor of the first of them, the others have those behind it; null for any.</summary>
+    /// <summary>Processor of the first I/O thread; the others use the next ones. Null for any.</summary>
     public int? Processor { get; init; }
 
     public required LogFormat LogFormat { get; init; }
 
-    /// <summary>Program that is told of volumes (<see cref="VolumeHook"/>); null for none.</summary>
+    /// <summary>Program to run on volume events (<see cref="VolumeHook"/>); null for none.</summary>
     public string? Hook { get; init; }
 
-    /// <summary>How long certificates of nodes are good for that this one issues.</summary>
+    /// <summary>Lifetime of the node certificates that this node issues.</summary>
     public required TimeSpan CertificateLife { get; init; }
 
-    /// <summary>How long is waited before volumes and replicas go elsewhere.</summary>
+    /// <summary>Delays before volumes fail over and replicas are rebuilt.</summary>
     public required ControlOptions Control { get; init; }
 
-    /// <summary>Where the admin API answers.</summary>
+    /// <summary>Path of the admin API's socket.</summary>
     public string AdminSocket => Path.Combine(Run, "admin.sock");
 
-    /// <summary>Reads them.</summary>
-    /// <param name="file">The configuration file; null for the usual one, which need not be there.</param>
+    /// <summary>Reads the settings.</summary>
+    /// <param name="file">The configuration file; null for the default one, which need not exist.</param>
     /// <param name="options">Options that were given, by their names without dashes.</param>
     /// <exception cref="CommandException">A value is wrong, or a name is unknown.</exception>
     public static NodeSettings Read(string? file, IReadOnlyDictionary<string, string?> options)
@@ -91,7 +91,7 @@ internal sealed record NodeSettings
         catch (Exception damaged) when (damaged is InvalidDataException or FormatException)
         {
             throw new CommandException(
-                ExitCode.Usage, $"{path} is no JSON: {damaged.GetBaseException().Message}");
+                ExitCode.Usage, $"{path} is not valid JSON: {damaged.GetBaseException().Message}");
         }
 
         string run = configuration["run"] ?? configuration["RUN_DIR"] ?? "/run/qublk";
@@ -110,7 +110,7 @@ internal sealed record NodeSettings
                 configuration, "processor", null, TryProcessor, "the number of a processor"),
             LogFormat = Parse(configuration, "log", DefaultFormat(), TryEnum, "text, journal or json"),
             Hook = Parse<string?>(
-                configuration, "hook", null, TryProgram, "the whole path of a program that is there"),
+                configuration, "hook", null, TryProgram, "the absolute path of an existing program"),
             CertificateLife = Parse(
                 configuration, "certificates", ClusterAuthority.NodeLife, TryLife, "1m to 365d"),
             Control = ControlOf(configuration),
@@ -155,7 +155,7 @@ internal sealed record NodeSettings
             if (!s_names.Contains(one.Key, StringComparer.OrdinalIgnoreCase))
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"{path}: there is no setting '{one.Key}'; there are {string.Join(", ", s_names)}");
+                    $"{path}: there is no setting '{one.Key}'; use one of {string.Join(", ", s_names)}");
             }
         }
     }

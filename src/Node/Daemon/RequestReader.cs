@@ -8,8 +8,8 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// Reads the bodies of requests: one JSON object each, with the members of the request's type and no others.
-/// Whatever is wrong is told with its place.
+/// Reads request bodies: one JSON object each, with only the members of the request's type. Errors say where
+/// the problem is.
 /// </summary>
 internal static class RequestReader
 {
@@ -24,8 +24,8 @@ internal static class RequestReader
     /// <param name="request">The request.</param>
     /// <param name="type">Its type.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandException">It is not what the type wants.</exception>
-    /// <exception cref="RequestException">It is no JSON, by what its sender says.</exception>
+    /// <exception cref="CommandException">The body does not match the type.</exception>
+    /// <exception cref="RequestException">The content type is not JSON, or the body is too large.</exception>
     public static async Task<T> ReadAsync<T>(
         HttpRequest request, JsonTypeInfo<T> type, CancellationToken cancellationToken)
     {
@@ -48,11 +48,11 @@ internal static class RequestReader
         }
         catch (JsonException malformed)
         {
-            throw Wrong($"the body is no JSON object: {malformed.Message}");
+            throw Wrong($"the body is not a JSON object: {malformed.Message}");
         }
     }
 
-    /// <summary>Where a request has no body, none is to be sent: it would not be looked at.</summary>
+    /// <summary>Rejects a body on a route that takes none, rather than ignoring it.</summary>
     /// <param name="request">The request.</param>
     public static void ExpectNone(HttpRequest request)
     {
@@ -67,7 +67,8 @@ internal static class RequestReader
         (request.ContentLength is null &&
         request.HttpContext.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true);
 
-    // All of it, also where it is too long: who still sends would not hear why, were the connection closed.
+    // Reads even an oversized body to its end: a client that is still sending would miss the error if the
+    // connection were closed.
     private static async Task<byte[]> BytesOfAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         using var kept = new MemoryStream();
@@ -97,7 +98,7 @@ internal static class RequestReader
         foreach (JsonProperty member in body.EnumerateObject())
         {
             JsonPropertyInfo known = type.Properties.FirstOrDefault(property => property.Name == member.Name)
-                ?? throw Wrong($"there is no member '{member.Name}'; there are {Members(type)}");
+                ?? throw Wrong($"there is no member '{member.Name}'; expected {Members(type)}");
             if (member.Value.ValueKind == JsonValueKind.Null && !known.IsSetNullable)
             {
                 throw Wrong($"the member '{member.Name}' may not be null");

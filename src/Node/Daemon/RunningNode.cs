@@ -15,8 +15,8 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// A node of a cluster at work: its part of the metadata, its loop with replicas and volumes, and what others
-/// ask of it. Started in the order in which one needs the other, and stopped the other way round.
+/// A running cluster node: its part of the metadata, its loops with replicas and volumes, and its peer
+/// server. The parts start in dependency order and stop in reverse order.
 /// </summary>
 internal sealed class RunningNode : IAsyncDisposable
 {
@@ -56,39 +56,39 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>The node's directory.</summary>
     public NodeDirectory Directory { get; }
 
-    /// <summary>Who it is.</summary>
+    /// <summary>The node's identity.</summary>
     public NodeIdentity Identity => Directory.Identity!;
 
     /// <summary>The cluster's metadata.</summary>
     public ClusterMetadata Metadata { get; }
 
-    /// <summary>What it shows, and whom it trusts.</summary>
+    /// <summary>Its certificate and the peers that it trusts.</summary>
     public NodeCredentials Credentials { get; }
 
-    /// <summary>The nodes of the cluster, as far as they can be asked for something.</summary>
+    /// <summary>Agents for sending requests to the cluster's nodes.</summary>
     public INodeAgents Agents { get; }
 
-    /// <summary>The ways to the others.</summary>
+    /// <summary>Clients for the other nodes.</summary>
     public PeerClients Peers { get; }
 
-    /// <summary>Has keys of nodes certified.</summary>
+    /// <summary>Obtains certificates for node keys.</summary>
     public Certifier Certifier { get; }
 
-    /// <summary>Has this node's certificate renewed.</summary>
+    /// <summary>Renews this node's certificate.</summary>
     public CertificateKeeper Certificates { get; }
 
     /// <summary>Asks the nodes what commands their programs know.</summary>
     public LevelQuestions Levels { get; }
 
-    /// <summary>Decides where volumes are, where this node leads the metadata.</summary>
+    /// <summary>Decides where volumes run, if this node is the metadata leader.</summary>
     public SynchronizedController Control { get; }
 
-    /// <summary>What it does now, in a few words for people.</summary>
+    /// <summary>A short human-readable status.</summary>
     public string Doing => _volumes.Doing;
 
-    /// <summary>What this node says of itself now.</summary>
-    /// <param name="held">The volumes that it has.</param>
-    /// <param name="isPausing">Whether its daemon is being stopped in order.</param>
+    /// <summary>Builds this node's heartbeat.</summary>
+    /// <param name="held">The volumes attached to it.</param>
+    /// <param name="isPausing">Whether its daemon is shutting down cleanly.</param>
     public Heartbeat BeatOf(IReadOnlyList<HeldVolume> held, bool isPausing) => new()
     {
         Node = Identity.Node,
@@ -99,11 +99,11 @@ internal sealed class RunningNode : IAsyncDisposable
         Volumes = held,
     };
 
-    /// <summary>The volumes that it has, for heartbeats.</summary>
+    /// <summary>The volumes attached to this node, for heartbeats.</summary>
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() => _volumes.HeldAsync();
 
-    /// <summary>Whether its loops turn, within some seconds.</summary>
-    /// <param name="limit">How long it is waited for.</param>
+    /// <summary>Whether its I/O loops respond within the limit.</summary>
+    /// <param name="limit">How long to wait.</param>
     /// <param name="time">Clock.</param>
     public async Task<bool> IsAliveAsync(TimeSpan limit, TimeProvider time)
     {
@@ -118,11 +118,11 @@ internal sealed class RunningNode : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts it.</summary>
-    /// <param name="directory">The node's directory, of a node that was made or has joined.</param>
-    /// <param name="settings">How.</param>
+    /// <summary>Starts the node.</summary>
+    /// <param name="directory">The directory of a node that has created or joined a cluster.</param>
+    /// <param name="settings">The daemon's settings.</param>
     /// <param name="surroundings">What it shares with the rest of the daemon.</param>
-    /// <exception cref="CommandException">A port cannot be had.</exception>
+    /// <exception cref="CommandException">A port cannot be bound.</exception>
     /// <exception cref="IOException">A file is damaged.</exception>
     public static async Task<RunningNode> StartAsync(
         NodeDirectory directory, NodeSettings settings, NodeSurroundings surroundings)
@@ -196,8 +196,8 @@ internal sealed class RunningNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops it: devices wait for the next daemon, replicas are given back, others are told. Threads of
-    /// loops go on until the process ends, because devices that wait belong to them.
+    /// Stops the node: devices wait for the next daemon, replicas are released, and peers are notified. The
+    /// loop threads run until the process exits, because they own the waiting devices.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -213,7 +213,7 @@ internal sealed class RunningNode : IAsyncDisposable
         _ending.Dispose();
     }
 
-    // Before all that takes its time, or its volumes would be given to others meanwhile.
+    // Sent before the slow startup steps, so that the node's volumes do not fail over meanwhile.
     private static async Task AnnounceAsync(NodeDirectory directory, PeerClients peers)
     {
         NodeIdentity identity = directory.Identity!;
@@ -259,7 +259,7 @@ internal sealed class RunningNode : IAsyncDisposable
         CommandAnswer answer = await metadata.ExecuteAsync(first).ConfigureAwait(false);
         if (answer.Status != CommandStatus.Done)
         {
-            throw new CommandException(ExitCode.Failure, $"the cluster cannot be made: {answer.Problem}");
+            throw new CommandException(ExitCode.Failure, $"the cluster cannot be created: {answer.Problem}");
         }
     }
 
@@ -311,8 +311,8 @@ internal sealed class RunningNode : IAsyncDisposable
 
 /// <summary>What a node shares with the rest of its daemon.</summary>
 /// <param name="Logs">Where records of the log go.</param>
-/// <param name="Events">What has happened.</param>
+/// <param name="Events">The event log.</param>
 /// <param name="Time">Clock.</param>
-/// <param name="OnFault">Something has died without which the process must end.</param>
+/// <param name="OnFault">Called on a fatal error, after which the process must exit.</param>
 internal sealed record NodeSurroundings(
     ILoggerFactory Logs, RecentEvents Events, TimeProvider Time, Action<Exception> OnFault);

@@ -7,10 +7,9 @@ namespace Ublk.Node.Explain;
 internal static class AttachmentCauses
 {
     private const string MayBeLost =
-        "replicas that answer lost their memory in a power cut, so that acknowledged writes that were not " +
-        "flushed may be lost";
+        "reachable replicas had a power cut, so acknowledged writes that were not flushed may be lost";
 
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
         [DetachedTooFew, Silent, NotRunning, Creating, Deleting, Leaving, FrontendMissing, DetachedDegraded,
             NoFrontend, Moved, Detached];
@@ -20,11 +19,11 @@ internal static class AttachmentCauses
         if (s.Phase == VolumePhase.Creating)
         {
             string mend = s.IsCurrent
-                ? "If the command that creates it was interrupted, delete it and create it anew: it was " +
+                ? "If the create command was interrupted, delete the volume and create it again: it was " +
                 "never attached, so nothing that was written is lost."
-                : "Whether it is still so is not known before the metadata answer.";
+                : "This may be out of date, because the metadata is unavailable.";
             yield return new Finding(FindingCode.Creating, Severity.Warning,
-                $"volume {s.Volume} is being created: its replicas are being made, and it cannot be " +
+                $"volume {s.Volume} is being created: its replicas are not ready, and it cannot be " +
                 $"attached yet.{NotThere(s)} {mend}",
                 s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.ShowMetadata);
         }
@@ -35,11 +34,11 @@ internal static class AttachmentCauses
         if (s.Phase == VolumePhase.Deleting)
         {
             string mend = s.IsCurrent
-                ? "That is finished when their nodes are there, or were removed from the cluster."
-                : "It can be finished when the metadata answer.";
+                ? "Deletion finishes when their nodes are reachable or have been removed from the cluster."
+                : "Deletion can finish when the metadata is available.";
             yield return new Finding(FindingCode.Deleting, Severity.Warning,
-                $"volume {s.Volume} is being deleted: its data were given up, and it cannot be attached " +
-                $"any more, but files of its replicas are still there.{NotThere(s)} {mend}",
+                $"volume {s.Volume} is being deleted: its data is discarded, and it cannot be attached any " +
+                $"more, but some replica files still exist.{NotThere(s)} {mend}",
                 s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.ShowMetadata);
         }
     }
@@ -66,12 +65,12 @@ internal static class AttachmentCauses
 
         (string mend, string command) = Shortfall.BringBack(s);
         (string text, string? then) = s.HasEveryWrite
-            ? ($"but {Phrase.And(away)} cannot be used now. It can be attached, with every acknowledged " +
-                "write; what is away is brought up to date later", Attach(s))
+            ? ($"but {Phrase.And(away)} cannot be used now. The volume can be attached with every " +
+                "acknowledged write; unavailable replicas resync later", Attach(s))
             : away.Count == 0
             ? ($"and can be attached, but {MayBeLost}. No other replica could still have them", Attach(s))
-            : ($"and {Phrase.And(away)} cannot be used now. It could be attached, but {MayBeLost}. Who is " +
-                $"away may have them: {mend}", command);
+            : ($"and {Phrase.And(away)} cannot be used now. The volume could be attached, but {MayBeLost}. " +
+                $"The unavailable replicas may have them: {mend}", command);
         yield return new Finding(
             FindingCode.DetachedDegraded, Severity.Warning, $"{Where(s)}, {text}.", then);
     }
@@ -95,8 +94,8 @@ internal static class AttachmentCauses
         }
 
         string what = $"volume {s.Volume} is attached to node {s.AttachedNode}, which does not answer node " +
-            $"{s.Facts.AskedNode}{Phrase.InParentheses(s.Node(s.AttachedNode)?.Problem)}: whether it is " +
-            "served there is not known. ";
+            $"{s.Facts.AskedNode}{Phrase.InParentheses(s.Node(s.AttachedNode)?.Problem)}: the volume may " +
+            "or may not be served there. ";
         if (!s.CanRecover)
         {
             (string mend, string command) = Shortfall.BringBack(s);
@@ -107,19 +106,19 @@ internal static class AttachmentCauses
         else if (s is { IsCurrent: true, HasEveryWrite: true } && s.NodeToAttach is { } target)
         {
             yield return new Finding(FindingCode.TakeoverPossible, Severity.Critical,
-                what + $"If it is down and starting its daemon does not help, node {target} can take the " +
-                "volume over: the replicas that answer have every acknowledged write. Should node " +
-                $"{s.AttachedNode} only be cut off, it is shut out, and I/O of its device fails.",
+                what + $"If that node is down and starting its daemon does not help, node {target} can " +
+                "take the volume over: the replicas that answer have every acknowledged write. If node " +
+                $"{s.AttachedNode} is only disconnected, it is fenced and I/O on its device fails.",
                 OperatorCommand.TakeOver(s.Volume, target, s.Facts.Record.Attachment));
         }
         else
         {
-            string why = !s.IsCurrent ? "the cluster's metadata do not answer"
-                : !s.HasEveryWrite ? $"{MayBeLost}; whoever is away may have them"
+            string why = !s.IsCurrent ? "the cluster's metadata is unavailable"
+                : !s.HasEveryWrite ? $"{MayBeLost}; the unavailable replicas may have them"
                 : "no active node can be reached";
             yield return new Finding(FindingCode.AttachedSilent, Severity.Critical,
-                what + "Enough replicas answer to attach it elsewhere, but it should not be, or cannot be " +
-                $"now: {why}. First start the daemon of node {s.AttachedNode} there.",
+                what + "Enough replicas answer to attach it elsewhere, but a takeover is unsafe or " +
+                $"impossible now: {why}. First start the daemon on node {s.AttachedNode}.",
                 OperatorCommand.StartDaemon);
         }
     }
@@ -129,9 +128,9 @@ internal static class AttachmentCauses
         if (s.Phase == VolumePhase.NotRunning)
         {
             yield return new Finding(FindingCode.NotRunning, Severity.Critical,
-                $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers and does " +
-                "not serve it: it has restarted and not begun yet, or could not begin. I/O waits. See " +
-                "there what its daemon says.", OperatorCommand.Journal);
+                $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers but does " +
+                "not serve it: the daemon has restarted and not resumed the volume yet, or failed to start " +
+                "it. I/O waits. Check the daemon's log on that node.", OperatorCommand.Journal);
         }
     }
 
@@ -145,8 +144,9 @@ internal static class AttachmentCauses
             yield return new Finding(FindingCode.AttachedOnLeaving,
                 node.Standing == NodeStanding.Draining ? Severity.Warning : Severity.Note,
                 $"volume {s.Volume} is attached to node {name}, which {how}: " + (target is null
-                    ? "no other node can have it now."
-                    : $"node {target} can have it, without loss; its device on node {name} goes away."),
+                    ? "no other node can take the volume now."
+                    : $"it can move to node {target} without data loss; its device on node {name} is then " +
+                        "removed."),
                 target is null ? OperatorCommand.ListNodes : OperatorCommand.Move(s.Volume, target));
         }
     }
@@ -162,9 +162,9 @@ internal static class AttachmentCauses
             string what = lacksDevice && lacksNbd ? "neither its device nor its NBD address is"
                 : lacksDevice ? "its device is not" : "its NBD address is not";
             yield return new Finding(FindingCode.FrontendMissing, Severity.Warning,
-                $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} there" +
-                $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. See there what " +
-                "its daemon says.", OperatorCommand.Journal);
+                $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
+                $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +
+                "daemon's log on that node.", OperatorCommand.Journal);
         }
     }
 
@@ -175,8 +175,8 @@ internal static class AttachmentCauses
         if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.AttachedNode is { } node)
         {
             yield return new Finding(FindingCode.NoFrontend, Severity.Note,
-                $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: " +
-                "nobody can read or write it.", s.Node(node) is null || !s.IsCurrent
+                $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: no " +
+                "client can read or write it.", s.Node(node) is null || !s.IsCurrent
                     ? OperatorCommand.Show(s.Volume) : OperatorCommand.Attach(s.Volume, node));
         }
     }
@@ -186,9 +186,9 @@ internal static class AttachmentCauses
         if (s.Facts.HasLostIt && s.AttachedNode is { } node && node != s.Facts.AskedNode)
         {
             yield return new Finding(FindingCode.Moved, Severity.Note,
-                $"node {s.Facts.AskedNode} had volume {s.Volume} and has lost it; node {node} has it now. " +
-                $"Whatever node {s.Facts.AskedNode} still sends changes nothing, and I/O of a device that " +
-                "is left there fails.",
+                $"node {s.Facts.AskedNode} has lost volume {s.Volume}, which is now attached to node " +
+                $"{node}. Replicas reject any further writes from node {s.Facts.AskedNode}, and I/O fails " +
+                "on any device left there.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -197,11 +197,11 @@ internal static class AttachmentCauses
     {
         List<string> away = [.. s.Replicas.Where(replica => !replica.CanAnswer)
             .Select(replica => replica.Away)];
-        return away.Count == 0 ? "" : $" Not to be reached: {Phrase.And(away)}.";
+        return away.Count == 0 ? "" : $" Unavailable: {Phrase.And(away)}.";
     }
 
-    private static string Where(VolumeSituation s) => s.IsCurrent ? $"volume {s.Volume} is attached nowhere"
-        : $"by the metadata that node {s.Facts.AskedNode} has, volume {s.Volume} is attached nowhere";
+    private static string Where(VolumeSituation s) => s.IsCurrent ? $"volume {s.Volume} is not attached"
+        : $"according to the metadata on node {s.Facts.AskedNode}, volume {s.Volume} is not attached";
 
     private static string? Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.ShowMetadata
         : s.NodeToAttach is { } node ? OperatorCommand.Attach(s.Volume, node) : OperatorCommand.ListNodes;

@@ -2,7 +2,7 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Looks for one kind of thing that may be so. Pure.</summary>
+/// <summary>Checks a volume for one kind of condition. Pure.</summary>
 /// <param name="situation">The volume.</param>
-/// <returns>What is so of that kind; nothing where nothing is.</returns>
+/// <returns>The findings of that kind; empty if there are none.</returns>
 internal delegate IEnumerable<Finding> Cause(VolumeSituation situation);

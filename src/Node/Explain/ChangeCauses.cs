@@ -4,10 +4,10 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Changes of who decides, and of the size, that are not over.</summary>
+/// <summary>Unfinished changes of a volume's membership or size.</summary>
 internal static class ChangeCauses
 {
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Members, Size, Pending];
 
     private static IEnumerable<Finding> Members(VolumeSituation s)
@@ -19,27 +19,28 @@ internal static class ChangeCauses
         }
 
         GroupRecord former = s.Facts.Record.Configuration.Group;
-        string what = $"who decides for volume {s.Volume} is being changed, from replicas " +
-            $"{Numbers(former)} to {Numbers(next)}: until that is over, W of both groups must have every " +
-            "write";
+        string what = $"the membership of volume {s.Volume} is changing from replicas {Numbers(former)} to " +
+            $"{Numbers(next)}: until the change finishes, every write needs a write quorum (W) in both " +
+            "groups";
         if (s.Phase != VolumePhase.Serving)
         {
             yield return new Finding(FindingCode.ChangeUnderWay, Severity.Note,
-                $"{what}, and max(R, W) of both must answer to attach it. It goes on once the volume is " +
-                "served.",
+                $"{what}, and attaching needs max(R, W) reachable replicas in both. The change continues " +
+                "once the volume is served.",
                 OperatorCommand.Show(s.Volume));
         }
         else if (!s.CanServe)
         {
             (string mend, string command) = Shortfall.BringBack(s);
             yield return new Finding(FindingCode.ChangeStuck, Severity.Warning,
-                $"{what}. It is stuck: {Shortfall.ToWrite(s)}. It can neither go on nor back before; {mend}.",
+                $"{what}. The change is stuck: {Shortfall.ToWrite(s)}. It can neither finish nor be undone " +
+                $"without them; {mend}.",
                 command);
         }
         else
         {
             yield return new Finding(FindingCode.ChangeUnderWay, Severity.Note,
-                $"{what}. Nothing is to be done.", OperatorCommand.Show(s.Volume));
+                $"{what}. No action is needed.", OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -49,9 +50,10 @@ internal static class ChangeCauses
         if (s is { Phase: VolumePhase.Serving, Writer.SizeBytes: { } now } && now < wanted)
         {
             yield return new Finding(FindingCode.SizeChange, Severity.Note,
-                $"volume {s.Volume} grows from {Sizes.Format(now)} to {Sizes.Format(wanted)}: the " +
-                "new size counts when W replicas and all that follow have it. " + (!s.CanServe
-                    ? $"It waits: {Shortfall.ToWrite(s)}." : "I/O goes on meanwhile."),
+                $"volume {s.Volume} is growing from {Sizes.Format(now)} to {Sizes.Format(wanted)}: the new " +
+                "size takes effect when a write quorum and all replicas that receive writes have " +
+                "it. " + (!s.CanServe
+                    ? $"The resize is waiting: {Shortfall.ToWrite(s)}." : "I/O continues meanwhile."),
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -64,11 +66,11 @@ internal static class ChangeCauses
             record.InForce < record.Configuration.Number && !isToldElsewhere)
         {
             yield return new Finding(FindingCode.ConfigurationPending, Severity.Note,
-                $"configuration {record.Configuration.Number} of volume {s.Volume} is recorded, and " +
-                $"{record.InForce} is known to be in force: " + (s.Phase == VolumePhase.Serving
-                    ? "W replicas have still to be told."
-                    : "it comes into force when the volume is served.") +
-                " No other change can begin before.", OperatorCommand.Show(s.Volume));
+                $"configuration {record.Configuration.Number} of volume {s.Volume} is recorded, but the " +
+                $"last one known to be in force is {record.InForce}: " + (s.Phase == VolumePhase.Serving
+                    ? "a write quorum of replicas has yet to receive the new one."
+                    : "the new one takes effect when the volume is served.") +
+                " No other change can begin until then.", OperatorCommand.Show(s.Volume));
         }
     }
 

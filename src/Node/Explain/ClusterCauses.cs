@@ -8,7 +8,7 @@ internal static class ClusterCauses
 {
     private static readonly TimeSpan s_soon = TimeSpan.FromDays(14);
 
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
         [NoLeader, CertificateExpired, CertificateNotRenewed, CertificateExpires, DiskNearlyFull, AtRisk,
             DiskShort, Unseen, Versions, Orphans];
@@ -19,19 +19,20 @@ internal static class ClusterCauses
         {
             List<NodeView> silent = [.. Voters(s).Where(node => !node.IsReachable)];
             int needed = Voters(s).Count() / 2 + 1;
-            string who = silent.Count == 0 ? $"node {s.Facts.AskedNode} reaches nobody that leads them"
-                : $"{needed} of {Voters(s).Count()} nodes that keep them must answer, and not there: " +
+            string who = silent.Count == 0 ? $"node {s.Facts.AskedNode} cannot reach a leader"
+                : $"{needed} of {Voters(s).Count()} metadata voters must answer; unreachable: " +
                 $"{Phrase.And(silent.Select(node => $"node {node.Name}"))}";
-            string mend = silent.Count == 0 ? "See what they say." : "Start the daemon there.";
+            string mend = silent.Count == 0 ? "Check the state of the metadata."
+                : "Start the daemon on each unreachable node.";
             yield return new Finding(FindingCode.NoLeader, Severity.Warning,
-                $"the cluster's metadata have no leader: {who}. Volume {s.Volume} goes on where it is " +
-                $"served; it cannot be attached, moved or changed before. {mend} What is said here is as " +
-                $"of revision {s.Facts.Record.Version}, and may have changed since.",
+                $"the cluster's metadata has no leader: {who}. If volume {s.Volume} is served, I/O " +
+                $"continues, but it cannot be attached, moved or changed without a leader. {mend} This " +
+                $"report is based on revision {s.Facts.Record.Version} and may be out of date.",
                 silent.Count == 0 ? OperatorCommand.ShowMetadata : OperatorCommand.StartDaemon);
         }
     }
 
-    // With one voter there is nothing to lose but that one, which is known.
+    // Not reported for a single voter: that risk is obvious.
     private static IEnumerable<Finding> AtRisk(VolumeSituation s)
     {
         int voters = Voters(s).Count();
@@ -39,9 +40,9 @@ internal static class ClusterCauses
         if (s.Facts.MetadataAnswer && silent.Count > 0 && voters - silent.Count == voters / 2 + 1)
         {
             yield return new Finding(FindingCode.LeaderAtRisk, Severity.Note,
-                $"of {voters} nodes that keep the metadata {voters - silent.Count} answer, just enough: " +
-                $"without one more nothing can be changed, and volume {s.Volume} cannot be attached " +
-                $"elsewhere. Not there: {Phrase.And(silent.Select(node => $"node {node.Name}"))}.",
+                $"only {voters - silent.Count} of {voters} metadata voters answer: if one more fails, the " +
+                $"metadata cannot be changed and volume {s.Volume} cannot be attached elsewhere. " +
+                $"Unreachable: {Phrase.And(silent.Select(node => $"node {node.Name}"))}.",
                 OperatorCommand.ShowMetadata);
         }
     }
@@ -53,15 +54,16 @@ internal static class ClusterCauses
             .Select(replica => new Finding(FindingCode.NodeUnseen, Severity.Note,
                 $"node {replica.Node} does not answer node {s.Facts.AskedNode}" +
                 $"{Phrase.InParentheses(replica.NodeView?.Problem)}, but node {s.AttachedNode} reaches " +
-                $"replica {replica.Id} of volume {s.Volume} there: the network between them is at fault.",
+                $"replica {replica.Id} of volume {s.Volume} there: the network between the first two nodes " +
+                "is at fault.",
                 OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> DiskNearlyFull(VolumeSituation s) =>
         WithReplicas(s).Where(at => IsNearlyFull(at.Node)).Select(at => new Finding(
             FindingCode.DiskNearlyFull, Severity.Warning,
             $"the disk of node {at.Node.Name} is nearly full: {Sizes.Format(at.Node.FreeBytes)} of " +
-            $"{Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of " +
-            $"volume {s.Volume} fails its writes and leaves the stream. Make room there.",
+            $"{Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of volume " +
+            $"{s.Volume} fails its writes and falls out of sync. Free some space on that disk.",
             OperatorCommand.ShowNode(at.Node.Name)));
 
     private static IEnumerable<Finding> DiskShort(VolumeSituation s) =>
@@ -69,34 +71,33 @@ internal static class ClusterCauses
             MayNeed(s, at.Replica) > at.Node.FreeBytes).Select(at => new Finding(
             FindingCode.DiskShort, Severity.Note,
             $"the disk of node {at.Node.Name} has {Sizes.Format(at.Node.FreeBytes)} left, and replica " +
-            $"{at.Replica.Id} of volume {s.Volume} may come to need " +
-            $"{Sizes.Format(MayNeed(s, at.Replica))} more: written to its end, the volume has no room " +
-            "there.",
+            $"{at.Replica.Id} of volume {s.Volume} may need {Sizes.Format(MayNeed(s, at.Replica))} more: " +
+            "the replica will not fit if the whole volume is written.",
             OperatorCommand.ShowNode(at.Node.Name)));
 
     private static IEnumerable<Finding> CertificateExpired(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt <= s.Facts.Now).Select(node => new Finding(
             FindingCode.CertificateExpired, Severity.Warning,
             $"the certificate of node {node.Name} expired on {Date(node)}: other nodes refuse its new " +
-            $"connections, so what volume {s.Volume} has there is lost to it when a connection breaks.",
+            $"connections, so volume {s.Volume} loses access to that node when a connection breaks.",
             s.IsCurrent ? OperatorCommand.Rotate(node.Name) : OperatorCommand.ShowMetadata));
 
     private static IEnumerable<Finding> CertificateNotRenewed(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt > s.Facts.Now && node.CertificateProblem is not null)
             .Select(node => new Finding(
                 FindingCode.CertificateNotRenewed, Severity.Warning,
-                $"the certificate of node {node.Name} is due, and cannot be renewed" +
+                $"the certificate of node {node.Name} is due for renewal, but renewal fails" +
                 $"{Phrase.InParentheses(node.CertificateProblem)}. It expires on {Date(node)}: from then " +
-                $"on other nodes refuse its new connections, and volume {s.Volume} loses what it has " +
-                "there. The node goes on trying; see which nodes answer.",
+                $"on other nodes refuse its new connections, and volume {s.Volume} loses access to that " +
+                "node. The node keeps retrying; check which nodes answer.",
                 OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> CertificateExpires(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt is { } end && end > s.Facts.Now &&
             end - s.Facts.Now <= s_soon && node.CertificateProblem is null).Select(node => new Finding(
             FindingCode.CertificateExpires, Severity.Warning,
-            $"the certificate of node {node.Name} expires on {Date(node)}: from then on other nodes " +
-            $"refuse its new connections, and volume {s.Volume} loses what it has there.",
+            $"the certificate of node {node.Name} expires on {Date(node)}: from then on other nodes refuse " +
+            $"its new connections, and volume {s.Volume} loses access to that node.",
             s.IsCurrent ? OperatorCommand.Rotate(node.Name) : OperatorCommand.ShowMetadata));
 
     private static IEnumerable<Finding> Versions(VolumeSituation s)
@@ -106,17 +107,18 @@ internal static class ClusterCauses
         {
             yield return new Finding(FindingCode.VersionsDiffer, Severity.Note,
                 $"the nodes of volume {s.Volume} run different versions: " +
-                $"{Phrase.And(known.Select(node => $"node {node.Name} {node.Version}"))}. That is meant " +
-                "for the time of an upgrade only; finish it.", OperatorCommand.ListNodes);
+                $"{Phrase.And(known.Select(node => $"node {node.Name} {node.Version}"))}. Mixed versions " +
+                "are meant only for upgrades; finish the upgrade.", OperatorCommand.ListNodes);
         }
     }
 
     private static IEnumerable<Finding> Orphans(VolumeSituation s) =>
         s.Nodes.Where(node => node.Orphans.Count > 0).Select(node => new Finding(
             FindingCode.Orphans, Severity.Note,
-            $"node {node.Name}, which volume {s.Volume} is on, has files of replicas that no volume has: " +
-            $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They take room and are not used; what is " +
-            "in them is lost when they are deleted, so look first.", OperatorCommand.ShowNode(node.Name)));
+            $"node {node.Name}, used by volume {s.Volume}, has replica files that belong to no volume: " +
+            $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They are unused and take up space. Check " +
+            "them before you delete them: their data cannot be recovered.",
+            OperatorCommand.ShowNode(node.Name)));
 
     private static IEnumerable<NodeView> Voters(VolumeSituation s) =>
         s.Facts.Nodes.Where(node => node.IsVoter);

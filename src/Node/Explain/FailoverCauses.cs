@@ -6,7 +6,7 @@ namespace Ublk.Node.Explain;
 /// <summary>What the cluster does, has done or would do about a volume without an operator.</summary>
 internal static class FailoverCauses
 {
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Acts, Manual, FailedOver];
 
     private static IEnumerable<Finding> Acts(VolumeSituation s)
@@ -14,7 +14,7 @@ internal static class FailoverCauses
         if (s.Facts.Control is { } text)
         {
             yield return new Finding(FindingCode.ControlActs, Severity.Note,
-                $"the cluster looks after volume {s.Volume} by itself: {Phrase.OneLine(text)}.",
+                $"the cluster is handling volume {s.Volume} automatically: {Phrase.OneLine(text)}.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -25,8 +25,8 @@ internal static class FailoverCauses
         if (s is { Phase: VolumePhase.Silent, IsCurrent: true } && isManual)
         {
             yield return new Finding(FindingCode.FailoverManual, Severity.Note,
-                $"volume {s.Volume} waits for an operator: its failover is manual. With auto it is " +
-                "attached elsewhere by itself, as soon as enough of its replicas are there.",
+                $"volume {s.Volume} waits for an operator: its failover is manual. With automatic " +
+                "failover, the cluster attaches it to another node as soon as enough replicas are reachable.",
                 OperatorCommand.FailOver(s.Volume));
         }
     }

@@ -2,12 +2,12 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Replicas that decide together, and how many of them are there.</summary>
+/// <summary>A quorum group of replicas, with counts of its members by state.</summary>
 internal sealed class GroupStanding
 {
     /// <summary>Counts a group.</summary>
-    /// <param name="group">Who, and W.</param>
-    /// <param name="replicas">All replicas of the volume, its members among them.</param>
+    /// <param name="group">The members and the write quorum W.</param>
+    /// <param name="replicas">All replicas of the volume, including the members.</param>
     public GroupStanding(GroupRecord group, IEnumerable<ReplicaStanding> replicas)
     {
         Members = [.. replicas.Where(replica => group.Replicas.Contains(replica.Id))];
@@ -16,7 +16,7 @@ internal sealed class GroupStanding
 
     public IReadOnlyList<ReplicaStanding> Members { get; }
 
-    /// <summary>N.</summary>
+    /// <summary>N: the number of members.</summary>
     public int Replicas => Members.Count;
 
     /// <summary>W: needed to acknowledge.</summary>
@@ -30,7 +30,7 @@ internal sealed class GroupStanding
 
     public int InSync => Members.Count(replica => replica.IsInSync);
 
-    /// <summary>Members that a volume can go on with.</summary>
+    /// <summary>Members that can serve I/O.</summary>
     public int Serving => Members.Count(replica => replica.Serves);
 
     public int Answering => Members.Count(replica => replica.CanAnswer);
@@ -40,11 +40,11 @@ internal sealed class GroupStanding
 
     public int Voided => Members.Count(replica => replica is { CanAnswer: true, IsVoided: true });
 
-    /// <summary>Replicas in sync beyond W; negative where fewer are.</summary>
+    /// <summary>Replicas in sync beyond W; negative if fewer than W are in sync.</summary>
     public int Spare => InSync - WriteQuorum;
 
-    /// <summary>Whether others than one replica have every acknowledged write.</summary>
-    /// <param name="replica">Who is left out.</param>
+    /// <summary>Counts the other members that are in sync and undamaged.</summary>
+    /// <param name="replica">The replica to leave out.</param>
     public int SoundWithout(ReplicaStanding replica) => Members.Count(
         other => other != replica && other is { IsInSync: true, IsDamaged: false });
 }

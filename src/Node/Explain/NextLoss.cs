@@ -2,25 +2,25 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>What the loss of a replica does to a volume that is served; the worst last.</summary>
+/// <summary>The effect of losing a replica of a served volume, most severe last.</summary>
 internal enum LossOutcome
 {
-    /// <summary>I/O goes on as before.</summary>
+    /// <summary>I/O continues as before.</summary>
     GoesOn,
-    /// <summary>I/O goes on; a write to what is missing elsewhere waits until that is copied.</summary>
+    /// <summary>I/O continues; a write to a missing region waits until the region is copied.</summary>
     GoesOnSlower,
     /// <summary>I/O waits, or fails, until the replica is back; nothing is lost.</summary>
     StandsStill,
-    /// <summary>With its disk acknowledged writes can be lost.</summary>
+    /// <summary>Losing the replica's disk can lose acknowledged writes.</summary>
     LosesData,
 }
 
-/// <summary>What would happen if a volume that is served lost one replica more.</summary>
+/// <summary>What would happen if a served volume lost one more replica.</summary>
 /// <param name="Outcome">The worst that can happen.</param>
-/// <param name="Whose">The replicas whose loss does that.</param>
+/// <param name="Whose">The replicas whose loss has that outcome.</param>
 internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStanding> Whose)
 {
-    /// <summary>Works it out; null while the volume is not served.</summary>
+    /// <summary>Computes the outcome; null while the volume is not served.</summary>
     /// <param name="s">The volume.</param>
     public static NextLoss? Of(VolumeSituation s)
     {
@@ -34,16 +34,16 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         return new NextLoss(worst, [.. there.Where(replica => Of(s, replica) == worst)]);
     }
 
-    /// <summary>The same in words, to follow "until then".</summary>
+    /// <summary>Describes the outcome in a clause that can follow "until then".</summary>
     /// <param name="s">The volume.</param>
     public string Describe(VolumeSituation s)
     {
         string who = Whose.Count > 1 ? "one more replica" : Whose[0].Label;
         return Outcome switch
         {
-            LossOutcome.GoesOn => $"{Phrase.Count(s.Spare, "more replica")} may be lost, and I/O goes on",
+            LossOutcome.GoesOn => $"I/O can survive the loss of {Phrase.Count(s.Spare, "more replica")}",
             LossOutcome.GoesOnSlower =>
-                $"the loss of {who} slows writes down, and does not stop them",
+                $"the loss of {who} slows writes down but does not stop them",
             LossOutcome.StandsStill => $"the loss of {who} " +
                 (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
                     ? "suspends writes" : "makes writes fail"),
@@ -60,12 +60,12 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         int inSync = group.Members.Count(other => other != lost && other.IsInSync);
         int serving = group.Members.Count(other => other != lost && other.Serves);
         return inSync >= group.WriteQuorum ? LossOutcome.GoesOn
-            // What nobody has any more cannot be copied.
+            // Copying needs at least one replica in sync as its source.
             : inSync > 0 && serving >= group.WriteQuorum ? LossOutcome.GoesOnSlower
             : LossOutcome.StandsStill;
     }
 
-    // What was acknowledged is on W disks, and on all that are in sync.
+    // An acknowledged write is on W disks, and on every replica that is in sync.
     private static bool LosesData(GroupStanding group, ReplicaStanding lost) =>
         lost.IsInSync && group.Members.Contains(lost) &&
         (group.WriteQuorum == 1 || group.InSync == 1) &&

@@ -2,13 +2,13 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>The commands that findings name, as they are to be typed.</summary>
+/// <summary>The commands that findings suggest, exactly as the operator types them.</summary>
 internal static class OperatorCommand
 {
-    /// <summary>On the node that is meant, which the text names.</summary>
+    /// <summary>To be run on the node that the finding names.</summary>
     public const string StartDaemon = "systemctl start qublk";
 
-    /// <summary>On the node that is meant, which the text names.</summary>
+    /// <summary>To be run on the node that the finding names.</summary>
     public const string Journal = "journalctl -u qublk";
 
     public const string ListNodes = "qublk node list";
@@ -33,30 +33,30 @@ internal static class OperatorCommand
 
     public static string AddReplica(string volume) => $"qublk volume add-replica {volume}";
 
-    /// <summary>Has the cluster attach it elsewhere by itself.</summary>
+    /// <summary>Turns on automatic failover.</summary>
     public static string FailOver(string volume) => $"qublk volume set {volume} --failover auto";
 
     public static string SetQuorum(string volume, int replicas) =>
         $"qublk volume set {volume} --quorum {replicas}";
 
-    /// <summary>Takes the place of a replica; null for the node lets the cluster choose.</summary>
+    /// <summary>Replaces a replica; if the node is null, the cluster chooses one.</summary>
     public static string Replace(string volume, uint replica, string? node = null) =>
         $"qublk volume replace-replica {volume} {replica}" + (node is null ? "" : $" --node {node}");
 
-    /// <summary>On the node that is meant, which the text names.</summary>
+    /// <summary>To be run on the node that the finding names.</summary>
     public static string CheckReplica(string image) => $"qublk replica check {Quote(image)}";
 
     /// <summary>Attaches with a device.</summary>
     public static string Attach(string volume, string node) =>
         $"qublk volume attach {volume} --node {node} --ublk";
 
-    /// <summary>Attaches elsewhere, with the frontends it had.</summary>
+    /// <summary>Attaches the volume to another node, with the same frontends.</summary>
     /// <param name="volume">Name of the volume.</param>
-    /// <param name="node">Where.</param>
+    /// <param name="node">Name of the target node.</param>
     /// <param name="former">The attachment that ends.</param>
     public static string TakeOver(string volume, string node, AttachmentRecord? former)
     {
-        // A path is good on every node; an address of the other node is not, so the usual socket is taken.
+        // A path is valid on every node. The old node's address is not, so use the default socket instead.
         string nbd = former?.NbdAddress is not { } address ? ""
             : address.StartsWith('/') ? $" --nbd {Quote(address)}" : " --nbd";
         string device = former is { IsDevice: false, NbdAddress: not null } ? "" : " --ublk";
@@ -66,7 +66,7 @@ internal static class OperatorCommand
         return $"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover";
     }
 
-    // For a shell: as it is where it cannot be mistaken, or between single quotes.
+    // Puts a word in single quotes unless it is safe for a shell as it is.
     private static string Quote(string word) =>
         word.Length > 0 && word.All(letter => char.IsAsciiLetterOrDigit(letter) || "/-_.:+@".Contains(letter))
             ? word : $"'{word.Replace("'", @"'\''")}'";

@@ -4,10 +4,10 @@ using Ublk.Replication.Store;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>What replicas miss, how long they will, and what that means until then.</summary>
+/// <summary>How much data replicas are missing, the time to resync, and the risk until then.</summary>
 internal static class Outlook
 {
-    /// <summary>In one sentence; null where all are in sync, or the volume is not served.</summary>
+    /// <summary>One sentence; null if all replicas are in sync or the volume is not served.</summary>
     /// <param name="s">The volume.</param>
     public static string? Of(VolumeSituation s)
     {
@@ -19,22 +19,22 @@ internal static class Outlook
         }
 
         parts.Add(s is { CanServe: true, Spare: < 0 }
-            ? $"writes to what is missing wait until it is copied, and {Meanwhile(s)}" : Meanwhile(s));
+            ? $"writes to missing regions wait until those are copied, and {Meanwhile(s)}" : Meanwhile(s));
         return string.Join("; ", parts);
     }
 
-    /// <summary>What the next loss would do, or that the volume stands still.</summary>
+    /// <summary>Describes the effect of the next loss, or says that writes have stopped.</summary>
     /// <param name="s">The volume; it is served.</param>
     public static string Meanwhile(VolumeSituation s)
     {
         string stands = s.CanServe ? ""
             : (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend ? "writes wait" : "writes fail") +
-                " for want of replicas in sync";
+                " because too few replicas are in sync";
         return s.NextLoss is { } next && (s.CanServe || next.Outcome == LossOutcome.LosesData)
             ? $"{stands}{(s.CanServe ? "" : ", and ")}{next.Describe(s)}" : stands;
     }
 
-    /// <summary>How much a replica misses, and how fast that is copied; null where it is not known.</summary>
+    /// <summary>How much a replica is missing, and the copy rate; null if unknown.</summary>
     /// <param name="s">The volume.</param>
     /// <param name="replica">The replica.</param>
     public static string? Missing(VolumeSituation s, ReplicaStanding replica)
@@ -50,7 +50,7 @@ internal static class Outlook
         {
             { SecondsLeft: { } left, CopiedBytesPerSecond: { } rate } =>
                 $", {Sizes.Format(rate)}/s copied, {Durations.Format(left)} left",
-            { CopiedBytesPerSecond: 0 } => ", nothing copied in the last seconds",
+            { CopiedBytesPerSecond: 0 } => ", nothing copied in the last few seconds",
             _ => "",
         };
     }

@@ -12,11 +12,11 @@ internal static class Phrase
     /// <summary>a; a or b; a, b or c.</summary>
     public static string Or(IEnumerable<string> words) => Join(words, "or");
 
-    /// <summary>In parentheses behind a blank; nothing for null or empty.</summary>
+    /// <summary>A space and the reason in parentheses; empty if there is no reason.</summary>
     public static string InParentheses(string? reason) =>
         string.IsNullOrWhiteSpace(reason) ? "" : $" ({OneLine(reason)})";
 
-    /// <summary>What others wrote, without ends of lines.</summary>
+    /// <summary>Collapses line breaks and other white space into single spaces.</summary>
     public static string OneLine(string text) =>
         string.Join(' ', text.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
 

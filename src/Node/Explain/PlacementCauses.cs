@@ -3,23 +3,23 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Where the replicas are: on nodes that are to be left, or that fail together.</summary>
+/// <summary>Replicas on cordoned or draining nodes, or in a shared failure domain.</summary>
 internal static class PlacementCauses
 {
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Domains, Draining, Cordoned];
 
     private static IEnumerable<Finding> Draining(VolumeSituation s) => Of(s, NodeStanding.Draining).Select(
         replica => new Finding(FindingCode.NodeDraining, Severity.Note,
-            $"{replica.Label} of volume {s.Volume} is to move away: node {replica.Node} is being drained. " +
-            "It counts until another one has everything. Should the drain have been interrupted, begin it " +
-            "again.",
+            $"{replica.Label} of volume {s.Volume} will be moved: node {replica.Node} is being drained. " +
+            "The replica stays in use until its replacement is in sync. If the drain was interrupted, run " +
+            "it again.",
             s.IsCurrent ? OperatorCommand.Drain(replica.Node) : OperatorCommand.ShowMetadata));
 
     private static IEnumerable<Finding> Cordoned(VolumeSituation s) => Of(s, NodeStanding.Cordoned).Select(
         replica => new Finding(FindingCode.NodeCordoned, Severity.Note,
-            $"{replica.Label} of volume {s.Volume} is on a cordoned node: it stays and counts, and node " +
-            $"{replica.Node} gets no other ones.", OperatorCommand.ShowNode(replica.Node)));
+            $"{replica.Label} of volume {s.Volume} is on a cordoned node: it stays in use, but node " +
+            $"{replica.Node} gets no new replicas.", OperatorCommand.ShowNode(replica.Node)));
 
     private static IEnumerable<Finding> Domains(VolumeSituation s)
     {
@@ -41,9 +41,10 @@ internal static class PlacementCauses
             string? better = s.NodeForReplica(node => group.Members.All(
                 replica => replica.NodeView?.Domain != node.Domain || node.Domain.Length == 0));
             bool canMove = better is not null && last.IsInSync && s.ReplacementOf(last) == Replacement.Safe;
-            string mend = canMove ? $" Node {better} is in another domain and could have replica {last.Id}."
-                : better is not null ? $" Node {better} is in another domain; see first that all are in sync."
-                : " No node of another domain could have one now.";
+            string mend = canMove ? $" Node {better} is in another domain and could hold replica {last.Id}."
+                : better is not null ? $" Node {better} is in another domain; first make sure that all " +
+                    "replicas are in sync."
+                : " No node in another domain can take a replica now.";
             yield return new Finding(FindingCode.SharedDomain, isEnough ? Severity.Note : Severity.Warning,
                 $"{Phrase.And(domain.Select(replica => replica.Label))} of volume {s.Volume} are in one " +
                 $"failure domain, {domain.Key}: if it fails, {left} of {group.Replicas} replicas are left, " +

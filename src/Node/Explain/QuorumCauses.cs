@@ -3,13 +3,13 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Whether enough replicas are in sync, and what the numbers of the volume allow.</summary>
+/// <summary>Whether enough replicas are in sync, and which failures the volume can tolerate.</summary>
 internal static class QuorumCauses
 {
     /// <summary>What stops writes, slows them down, or puts them at risk.</summary>
     public static IReadOnlyList<Cause> Now { get; } = [Lost, OneComplete, Copying];
 
-    /// <summary>What the numbers allow, the worst first.</summary>
+    /// <summary>Limits that follow from the replica count and write quorum, most severe first.</summary>
     public static IReadOnlyList<Cause> Numbers { get; } =
         [JustMet, SingleReplica, NoLoss, SingleAcknowledgement, SingleVolatile];
 
@@ -21,13 +21,14 @@ internal static class QuorumCauses
         }
 
         (string mend, string command) = Shortfall.BringBack(s);
-        string what = $"{Shortfall.ToWrite(s)}. Nothing that was acknowledged is lost by waiting; {mend}.";
+        string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}.";
         yield return s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
             ? new Finding(FindingCode.QuorumLostSuspended, Severity.Critical,
-                $"volume {s.Volume} holds writes, and reads too once its lease has run out: {what}", command)
+                $"volume {s.Volume} has suspended writes, and suspends reads too when its lease ends: {what}",
+                command)
             : new Finding(FindingCode.QuorumLostFailing, Severity.Critical,
-                $"writes to volume {s.Volume} fail with an I/O error, as its policy on the loss of a " +
-                $"quorum asks for: {what}", command);
+                $"writes to volume {s.Volume} fail with an I/O error, by its quorum-loss policy: {what}",
+                command);
     }
 
     private static IEnumerable<Finding> OneComplete(VolumeSituation s)
@@ -36,9 +37,9 @@ internal static class QuorumCauses
         {
             (string mend, string command) = Shortfall.BringBack(s);
             yield return new Finding(FindingCode.OneCompleteReplica, Severity.Warning,
-                $"only {only.Label} is sure to have every acknowledged write of volume {s.Volume}: with " +
-                "its disk some can be lost. Leave that node alone until another one is in sync; " +
-                $"{mend}.",
+                $"only {only.Label} is sure to have every acknowledged write of volume {s.Volume}: if its " +
+                "disk fails, some can be lost. Do not stop or change that node until another replica is in " +
+                $"sync; {mend}.",
                 command);
         }
     }
@@ -51,10 +52,10 @@ internal static class QuorumCauses
             IEnumerable<string> lagging = group.Members
                 .Where(replica => replica is { Serves: true, IsInSync: false }).Select(one => one.Label);
             yield return new Finding(FindingCode.ServedWhileCopying, Severity.Warning,
-                $"volume {s.Volume} goes on, slower, with {group.InSync} of the " +
-                $"{Phrase.Count(group.WriteQuorum, "replica")} in sync that a write needs: a write to what " +
-                $"{Phrase.Or(lagging)} still misses waits until that is copied, before all else. Until " +
-                $"all is copied {Outlook.Meanwhile(s)}.", OperatorCommand.Show(s.Volume));
+                $"volume {s.Volume} is served more slowly, with {group.InSync} of the " +
+                $"{Phrase.Count(group.WriteQuorum, "replica")} in sync that a write needs: a write to a " +
+                $"region missing on {Phrase.Or(lagging)} waits while that region is copied first. Until " +
+                $"the resync finishes, {Outlook.Meanwhile(s)}.", OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -65,8 +66,8 @@ internal static class QuorumCauses
         if (s.Spare == 0 && group is not null && s.NextLoss is { Outcome: LossOutcome.StandsStill } next)
         {
             yield return new Finding(FindingCode.QuorumJustMet, Severity.Warning,
-                $"volume {s.Volume} has just the {Phrase.Count(group.WriteQuorum, "replica")} in sync " +
-                $"that a write needs, of {group.Replicas}: {next.Describe(s)}. Not in sync: " +
+                $"volume {s.Volume} has only {Phrase.Count(group.WriteQuorum, "replica")} of " +
+                $"{group.Replicas} in sync, the minimum for a write: {next.Describe(s)}. Not in sync: " +
                 $"{Phrase.And(NotInSync(group))}.", OperatorCommand.Show(s.Volume));
         }
     }
@@ -77,8 +78,8 @@ internal static class QuorumCauses
         {
             (string mend, string command) = OneMore(s);
             yield return new Finding(FindingCode.SingleReplica, Severity.Note,
-                $"volume {s.Volume} has one replica, on node {group.Members[0].Node}: with that node its " +
-                $"I/O stops, and with its disk all data are lost. {mend}", command);
+                $"volume {s.Volume} has one replica, on node {group.Members[0].Node}: if that node fails, " +
+                $"I/O stops, and if its disk fails, all data is lost. {mend}", command);
         }
     }
 
@@ -90,12 +91,12 @@ internal static class QuorumCauses
                 ? "suspends its writes" : "makes its writes fail";
             int majority = group.Replicas / 2 + 1;
             (string mend, string command) = majority == group.Replicas ? OneMore(s)
-                : ($"It would do to wait for {majority} of them.",
+                : ($"A write quorum of {majority} would be enough.",
                     WhenWritten(s, OperatorCommand.SetQuorum(s.Volume, majority)));
             yield return new Finding(FindingCode.ToleratesNoLoss, Severity.Note,
-                $"a write to volume {s.Volume} needs all of its {group.Replicas} replicas: the loss of " +
-                $"any one {then}, and it cannot be attached anew, nor a replica be replaced, before that " +
-                $"one is back. {mend}" + (majority == group.Replicas ? " Then a majority would do." : ""),
+                $"a write to volume {s.Volume} needs all of its {group.Replicas} replicas: the loss of any " +
+                $"one {then}. Until that replica is back, you cannot attach the volume again or replace a " +
+                $"replica. {mend}" + (majority == group.Replicas ? " Then a majority is enough." : ""),
                 command);
         }
     }
@@ -106,8 +107,8 @@ internal static class QuorumCauses
         {
             yield return new Finding(FindingCode.SingleAcknowledgement, Severity.Note,
                 $"a write to volume {s.Volume} is acknowledged when one of its {group.Replicas} replicas " +
-                "has it: with the disk of that one an acknowledged write can be lost, and all replicas " +
-                "must be there to attach the volume anew.", OperatorCommand.Show(s.Volume));
+                "has it: if that replica's disk fails, an acknowledged write can be lost, and all replicas " +
+                "must be reachable to attach the volume again.", OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -118,17 +119,17 @@ internal static class QuorumCauses
         {
             yield return new Finding(FindingCode.SingleVolatile, Severity.Note,
                 $"a write to volume {s.Volume} is acknowledged when one replica has applied it, before it " +
-                "is on its disk: when that node loses power, acknowledged writes that were not flushed " +
-                "can be lost. Flushed ones are kept.", OperatorCommand.Show(s.Volume));
+                "reaches the disk: if that node loses power, acknowledged writes that were not flushed can " +
+                "be lost. Flushed writes are kept.", OperatorCommand.Show(s.Volume));
         }
     }
 
     private static (string Text, string Command) OneMore(VolumeSituation s) =>
         s.NodeForReplica(_ => true) is { } node
-        ? ($"Node {node} could have one more.", WhenWritten(s, OperatorCommand.AddReplica(s.Volume)))
-        : ("No other node could have one more now; let one join the cluster.", OperatorCommand.CreateToken);
+        ? ($"Node {node} can hold another replica.", WhenWritten(s, OperatorCommand.AddReplica(s.Volume)))
+        : ("No other node can hold a replica now; add a node to the cluster.", OperatorCommand.CreateToken);
 
-    // Who decides can be changed while writes go on, and not before.
+    // Membership can change only while the volume accepts writes.
     private static string WhenWritten(VolumeSituation s, string command) =>
         s is { Phase: VolumePhase.Serving, IsCurrent: true, CanServe: true }
         ? command : OperatorCommand.Show(s.Volume);
@@ -136,7 +137,7 @@ internal static class QuorumCauses
     private static IEnumerable<string> NotInSync(GroupStanding group) =>
         group.Members.Where(replica => !replica.IsInSync).Select(replica => replica.Away);
 
-    // During a change the numbers are about to be others.
+    // During a membership change, N and W are about to change.
     private static bool IsSteady(VolumeSituation s, out GroupStanding group)
     {
         group = s.Groups[0];

@@ -1,10 +1,10 @@
 namespace Ublk.Node.Explain;
 
-/// <summary>What may be done about a replica that does not come back by itself.</summary>
+/// <summary>The remedy for a replica that does not recover automatically.</summary>
 internal static class ReplicaRemedy
 {
     /// <summary>
-    /// Replacing it where that loses nothing and can come into force; otherwise what has to be done first.
+    /// Suggests replacement if that loses no data and can take effect; otherwise says what to do first.
     /// </summary>
     /// <param name="s">The volume.</param>
     /// <param name="replica">The replica.</param>
@@ -13,36 +13,37 @@ internal static class ReplicaRemedy
     {
         if (!replica.Decides)
         {
-            return ("It decides nothing yet.", OperatorCommand.Show(s.Volume));
+            return ("It does not count toward the quorum yet.", OperatorCommand.Show(s.Volume));
         }
 
         (string first, string command) = Shortfall.BringBack(s, except: replica);
         return s.ReplacementOf(replica) switch
         {
-            Replacement.Safe => ("The others have every acknowledged write, so another can take its place.",
+            Replacement.Safe => (
+                "The other replicas have every acknowledged write, so this one can be replaced.",
                 OperatorCommand.Replace(s.Volume, replica.Id)),
             Replacement.LosesWrites when s.FirstToReturn(replica) is null => (
-                TooFew(s, replica) + ": it has to come back" +
+                TooFew(s, replica) + ": it must be restored" +
                 (s.Deciding.Any(other => other != replica && other.IsDamaged)
-                    ? ", or a scrub has to mend the damage of the others first." : "."),
+                    ? ", or a scrub must repair the other replicas first." : "."),
                 OperatorCommand.ShowNode(replica.Node)),
             Replacement.LosesWrites => (
                 TooFew(s, replica) + $"; {first}.", command),
             Replacement.InDoubt => (
-                "The last scrub left blocks that differ, and it may be the one that has the right bytes: " +
-                "bring it back, and scrub again before it is given up.",
+                "The last scrub left blocks that differ, and this replica may have the correct data: " +
+                "restore it and scrub again before you replace it.",
                 OperatorCommand.ShowNode(replica.Node)),
             Replacement.LacksQuorum when s.FirstToReturn(replica) is null => (
-                "The others have every acknowledged write, but are fewer than W, so that no change of the " +
-                "replicas can come into force before it is back.", OperatorCommand.ShowNode(replica.Node)),
+                "The other replicas have every acknowledged write, but are too few for a write quorum, so " +
+                "no replica can be replaced until this one is back.", OperatorCommand.ShowNode(replica.Node)),
             Replacement.LacksQuorum => (
-                "The others are fewer than W, so that no change of the replicas can come into force; " +
+                "The other replicas are too few for a write quorum, so no replica can be replaced; " +
                 $"{first}.", command),
             _ => (NotNow(s), NotNowCommand(s, replica)),
         };
     }
 
-    /// <summary>What the loss of another one would mean now.</summary>
+    /// <summary>Describes how the volume is affected while this replica is unavailable.</summary>
     public static string Meanwhile(VolumeSituation s, ReplicaStanding replica)
     {
         if (!replica.Decides)
@@ -52,24 +53,24 @@ internal static class ReplicaRemedy
 
         if (s.Phase != VolumePhase.Serving)
         {
-            return s.HasEveryWrite ? "the volume can be had without it"
-                : s.CanRecover ? "the volume can be had, perhaps without writes that were not flushed"
-                : "the volume cannot be had like this";
+            return s.HasEveryWrite ? "the volume can be attached without it"
+                : s.CanRecover ? "the volume can be attached, perhaps without writes that were not flushed"
+                : "the volume cannot be attached now";
         }
 
-        return s.CanServe ? $"until it is back in sync {Outlook.Meanwhile(s)}" : Outlook.Meanwhile(s);
+        return s.CanServe ? $"until it is back in sync, {Outlook.Meanwhile(s)}" : Outlook.Meanwhile(s);
     }
 
     private static string TooFew(VolumeSituation s, ReplicaStanding replica) =>
         s.Deciding.Any(other => other != replica)
-            ? "The others that are in sync and undamaged are too few to be sure of every acknowledged " +
-            "write, so it cannot be given up without risking some"
-            : "There is no other, so it cannot be given up without losing all data";
+            ? "Too few other replicas are in sync and undamaged, so replacing this one could lose " +
+            "acknowledged writes"
+            : "It is the only replica, so replacing it would lose all data";
 
     private static string NotNow(VolumeSituation s) =>
-        !s.IsCurrent ? "It can be replaced only when the metadata answer."
-        : s.Phase != VolumePhase.Serving ? "Whether it can be replaced shows when the volume is served."
-        : "Another change of the volume is under way: it can be replaced only after that.";
+        !s.IsCurrent ? "It can be replaced only when the metadata is available."
+        : s.Phase != VolumePhase.Serving ? "Whether it can be replaced is known once the volume is served."
+        : "Another change of the volume is in progress: the replica can be replaced only after that.";
 
     private static string NotNowCommand(VolumeSituation s, ReplicaStanding replica) =>
         !s.IsCurrent ? OperatorCommand.ShowMetadata

@@ -4,17 +4,17 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>One replica of a volume, from all that is known of it.</summary>
+/// <summary>The state of one replica, combined from all sources.</summary>
 internal sealed class ReplicaStanding
 {
     private readonly ReplicaStage? _stage;
     private readonly bool _isSeenByWriter;
 
-    /// <summary>Puts together what is known.</summary>
+    /// <summary>Combines the facts about a replica.</summary>
     /// <param name="facts">All that is known of the volume.</param>
     /// <param name="id">Number of the replica.</param>
-    /// <param name="decides">Whether a group of the configuration has it.</param>
-    /// <param name="isSeenByWriter">Whether its stage is what a writer says.</param>
+    /// <param name="decides">Whether it is a member of a quorum group.</param>
+    /// <param name="isSeenByWriter">Whether a writer reported its stage.</param>
     public ReplicaStanding(VolumeFacts facts, uint id, bool decides, bool isSeenByWriter)
     {
         Id = id;
@@ -42,10 +42,10 @@ internal sealed class ReplicaStanding
 
     public ReplicaView? View { get; }
 
-    /// <summary>What its node says of it; null for nothing.</summary>
+    /// <summary>Its node's report on it; null if there is none.</summary>
     public ReplicaFacts? Facts { get; }
 
-    /// <summary>replica 2 on node beta.</summary>
+    /// <summary>For example, "replica 2 on node beta".</summary>
     public string Label => $"replica {Id} on node {Node}";
 
     public ReplicaFault Fault => Facts?.Fault ?? ReplicaFault.None;
@@ -54,7 +54,7 @@ internal sealed class ReplicaStanding
 
     public bool IsDamaged => View?.Damage is not null;
 
-    /// <summary>Whether its node answers the one that was asked.</summary>
+    /// <summary>Whether its node is reachable from the queried node.</summary>
     public bool IsNodeReachable => NodeView is { IsReachable: true, Standing: not NodeStanding.Removed };
 
     public bool IsInSync => _stage == ReplicaStage.InSync;
@@ -63,39 +63,39 @@ internal sealed class ReplicaStanding
 
     public bool IsBehind => _stage == ReplicaStage.Behind;
 
-    /// <summary>Whether a volume can go on with it: all of it counts, or what it does not miss.</summary>
+    /// <summary>Whether it can serve I/O, for all regions or for those it is not missing.</summary>
     public bool Serves => IsInSync || IsResyncing && Facts is { CountsWhereWhole: true };
 
-    /// <summary>Whether what it had may be gone for good.</summary>
+    /// <summary>Whether its data may be permanently lost.</summary>
     public bool HasLostFiles => !IsOpen && Fault is ReplicaFault.FileMissing or ReplicaFault.DiskFailed
         or ReplicaFault.StoreDamaged or ReplicaFault.WrongReplica;
 
-    /// <summary>Whether whoever sees it has it open.</summary>
+    /// <summary>Whether it is reported as open.</summary>
     public bool IsOpen => _stage is not (null or ReplicaStage.Closed);
 
-    /// <summary>Whether nobody could say how it is.</summary>
+    /// <summary>Whether no node reported its stage.</summary>
     public bool IsUnknown => _stage is null;
 
     /// <summary>
-    /// Whether it answers a candidate that asks for its promise: as the writer sees it where there is one,
-    /// and otherwise as far as this node can tell.
+    /// Whether it can answer a candidate that asks for its promise. Uses the writer's view if there is a
+    /// writer, otherwise this node's.
     /// </summary>
     public bool CanAnswer => _isSeenByWriter
         ? IsOpen : IsNodeReachable && (IsOpen || IsUnknown && Fault == ReplicaFault.None);
 
-    /// <summary>Why it is not there, in a few words.</summary>
+    /// <summary>Why it is unavailable, in a few words.</summary>
     public string WhyAway => !IsNodeReachable ? "its node does not answer"
         : Fault switch
         {
             ReplicaFault.FileMissing => "its file is missing",
             ReplicaFault.DiskFailed => "its disk failed",
             ReplicaFault.NoSpace => "its disk is full",
-            ReplicaFault.StoreDamaged => "its metadata are damaged",
-            ReplicaFault.WrongReplica => "another replica lies there",
+            ReplicaFault.StoreDamaged => "its metadata is corrupt",
+            ReplicaFault.WrongReplica => "its files belong to another replica",
             _ => IsResyncing ? "it is resyncing" : IsBehind ? "it is behind"
                 : IsOpen ? "it is open" : IsUnknown ? "its state is not known" : "it is closed",
         };
 
-    /// <summary>Its label, and why it is not there.</summary>
+    /// <summary>Its label, and why it is unavailable.</summary>
     public string Away => $"{Label} ({WhyAway})";
 }

@@ -3,10 +3,10 @@ using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>What the last scrub found, and what can be told from right without checksums.</summary>
+/// <summary>The results of the last scrub, and the limits of a volume without checksums.</summary>
 internal static class ScrubCauses
 {
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [NotRepaired, Repaired, Incomplete, NoChecksums];
 
     private static IEnumerable<Finding> NotRepaired(VolumeSituation s)
@@ -17,15 +17,14 @@ internal static class ScrubCauses
                 .Select(replica => replica.Away)];
             (string first, string command) = Shortfall.BringBack(s);
             string mend = absent.Count > 0
-                ? $"Who is away may have the right ones, {Phrase.And(absent)}: {first}, then scrub again; " +
-                "nothing is overwritten before a majority agrees."
-                : "Without a majority nothing is overwritten. Find out by what uses the volume which " +
-                "bytes are right, and write them again through it.";
+                ? $"The correct data may be on {Phrase.And(absent)}: {first}, then scrub again; nothing is " +
+                "overwritten before a majority agrees."
+                : "Without a majority nothing is overwritten. Use the application or filesystem on the " +
+                "volume to find the correct data and write it again.";
             yield return new Finding(FindingCode.ScrubNoMajority, Severity.Critical,
-                $"after the last scrub of volume {s.Volume} replicas still differ in " +
-                $"{Phrase.Count(report.BlocksNotRepaired, "block")} of 4 KiB: most of them do not agree " +
-                "on the bytes, or a repair did not hold. A read returns what the replica has that answers " +
-                $"it. {mend}",
+                $"after the last scrub of volume {s.Volume}, replicas still differ in " +
+                $"{Phrase.Count(report.BlocksNotRepaired, "block")} of 4 KiB: no majority agrees on the " +
+                $"data, or a repair failed. The result of a read depends on which replica serves it. {mend}",
                 absent.Count > 0 ? command : OperatorCommand.Show(s.Volume));
         }
     }
@@ -35,9 +34,9 @@ internal static class ScrubCauses
         if (ReportOf(s) is { BlocksRepaired: > 0 } report)
         {
             yield return new Finding(FindingCode.ScrubRepaired, Severity.Note,
-                $"the last scrub of volume {s.Volume} wrote " +
-                $"{Phrase.Count(report.BlocksRepaired, "block")} of 4 KiB again that a disk had changed " +
-                "by itself. All replicas have the same there now; if it happens again, look at the disks.",
+                $"the last scrub of volume {s.Volume} repaired " +
+                $"{Phrase.Count(report.BlocksRepaired, "block")} of 4 KiB that a disk had corrupted. All " +
+                "replicas now match there; if it happens again, check the disks.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -46,12 +45,11 @@ internal static class ScrubCauses
     {
         if (ReportOf(s) is { } report && (report.IsBrokenOff || report.RegionsNotCompared > 0))
         {
-            string why = report.IsBrokenOff ? "was broken off, because the volume was given up in the middle"
+            string why = report.IsBrokenOff ? "was interrupted, because the writer stopped serving the volume"
                 : $"did not compare {Phrase.Count(report.RegionsNotCompared, "region")} of 1 MiB, because " +
-                "fewer than two replicas were in sync or they had no time";
+                "fewer than two replicas were in sync or they were too busy";
             yield return new Finding(FindingCode.ScrubIncomplete, Severity.Note,
-                $"the last scrub of volume {s.Volume} {why}: bytes that a disk changed may not have been " +
-                "found.",
+                $"the last scrub of volume {s.Volume} {why}: it may have missed corrupt data.",
                 s.Spare >= 0 ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume));
         }
     }
@@ -64,9 +62,9 @@ internal static class ScrubCauses
         if (isInDoubt && !s.Facts.Record.HasChecksums)
         {
             yield return new Finding(FindingCode.ChecksumsOff, Severity.Note,
-                $"replicas of volume {s.Volume} keep no checksums: bytes that a disk changed are noticed " +
-                "by scrubs only, and which ones are right is known only where most replicas agree. A " +
-                "volume has checksums from its creation on, or not.", null);
+                $"replicas of volume {s.Volume} keep no checksums: only a scrub detects corruption, and it " +
+                "can identify the correct data only if most replicas agree. Checksums can be enabled only " +
+                "when a volume is created.", null);
         }
     }
 

@@ -6,16 +6,16 @@ internal static class Severity
     /// <summary>All is well.</summary>
     public const string Ok = "ok";
 
-    /// <summary>Should be known; nothing is wrong.</summary>
+    /// <summary>For information; nothing is wrong.</summary>
     public const string Note = "note";
 
-    /// <summary>Less safe or slower than asked for; I/O goes on, or will by itself.</summary>
+    /// <summary>Less safe or slower than configured; I/O continues, or resumes automatically.</summary>
     public const string Warning = "warning";
 
-    /// <summary>I/O has stopped, or bytes are in doubt, until somebody does something.</summary>
+    /// <summary>I/O has stopped or data may be wrong; an operator needs to act.</summary>
     public const string Critical = "critical";
 
-    /// <summary>Rises with what is less bad: 0 for critical to 3 for ok.</summary>
+    /// <summary>The sort order: from 0 for critical to 3 for ok.</summary>
     public static int RankOf(string severity) => severity switch
     {
         Critical => 0,

@@ -1,16 +1,16 @@
 namespace Ublk.Node.Explain;
 
-/// <summary>Says how many replicas are missing for what, and which they are.</summary>
+/// <summary>Describes how many replicas a quorum lacks, and which ones.</summary>
 internal static class Shortfall
 {
-    /// <summary>What is missing to attach: max(R, W) that answer, R of them with their memory.</summary>
+    /// <summary>The shortfall for attaching: max(R, W) replicas must answer, R of them not voided.</summary>
     public static string ToBegin(VolumeSituation situation) =>
         situation.CanPromise ? ToRecover(situation) : ToAttach(situation);
 
     private static string ToAttach(VolumeSituation situation) => Of(
         situation, group => group.PromiseQuorum, replica => replica.CanAnswer, "must answer", "do");
 
-    /// <summary>What is missing to acknowledge a write: W in sync.</summary>
+    /// <summary>The shortfall for acknowledging a write: W replicas must be in sync.</summary>
     public static string ToWrite(VolumeSituation situation) => Of(
         situation, group => group.WriteQuorum, replica => replica.IsInSync, "must be in sync", "are");
 
@@ -21,25 +21,25 @@ internal static class Shortfall
         IEnumerable<string> voided = group.Members
             .Where(replica => replica is { CanAnswer: true, IsVoided: true })
             .Select(replica => replica.Label);
-        return $"{Phrase.And(voided)} lost in a power cut what was acknowledged and not flushed, so " +
-            $"{group.RecoveryQuorum} that kept it must answer, or all {group.Replicas}, and " +
-            $"{group.Sound} did; missing: {Away(group, replica => replica.CanAnswer)}";
+        return $"{Phrase.And(voided)} may have lost acknowledged, unflushed writes in a power cut, so " +
+            $"either all {group.Replicas} replicas or {group.RecoveryQuorum} unaffected by it must answer, " +
+            $"and {group.Sound} unaffected did; missing: {Away(group, replica => replica.CanAnswer)}";
     }
 
-    /// <summary>The command that brings somebody back, and where it is to be given.</summary>
+    /// <summary>Which replica or node to restore first, and the command for it.</summary>
     /// <param name="situation">The volume.</param>
-    /// <param name="except">Not this replica.</param>
+    /// <param name="except">A replica to leave out.</param>
     public static (string Text, string Command) BringBack(
         VolumeSituation situation, ReplicaStanding? except = null) =>
         situation.FirstToReturn(except) switch
         {
             { IsNodeReachable: false } first =>
-                ($"bring back node {first.Node} first: start its daemon there", OperatorCommand.StartDaemon),
+                ($"bring back node {first.Node} first: start its daemon", OperatorCommand.StartDaemon),
             { IsOpen: true } first => (
                 $"wait until {first.Label} is in sync first", OperatorCommand.Show(situation.Volume)),
-            { } first => ($"bring back {first.Label} first: {first.WhyAway}; see what node {first.Node} " +
-                "says of it", OperatorCommand.ShowNode(first.Node)),
-            null => ("see which replicas it has", OperatorCommand.Show(situation.Volume)),
+            { } first => ($"bring back {first.Label} first: {first.WhyAway}; check the status of node " +
+                $"{first.Node}", OperatorCommand.ShowNode(first.Node)),
+            null => ("check the volume's replicas", OperatorCommand.Show(situation.Volume)),
         };
 
     private static string Of(
@@ -64,7 +64,7 @@ internal static class Shortfall
             }
         }
 
-        return parts.Count == 0 ? "enough are there" : string.Join(", and ", parts);
+        return parts.Count == 0 ? "enough replicas are available" : string.Join(", and ", parts);
     }
 
     private static string NotSo(string have) => have == "do" ? "does not" : "is not";

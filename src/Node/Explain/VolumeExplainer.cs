@@ -2,12 +2,10 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>
-/// Says what a volume is like, why, what that means for its data and I/O, and what mends it.
-/// </summary>
+/// <summary>Explains a volume's state: the cause, the effect on data and I/O, and the remedy.</summary>
 internal static class VolumeExplainer
 {
-    // Of two findings that are as bad as each other, the one comes first whose causes stand first.
+    // Findings of equal severity keep the order of this list.
     private static readonly Cause[] s_causes =
     [
         .. QuorumCauses.Now,
@@ -22,9 +20,9 @@ internal static class VolumeExplainer
         .. PlacementCauses.All,
     ];
 
-    /// <summary>What is so. Pure, and never fails, whatever the facts are.</summary>
+    /// <summary>Returns the findings. Pure, and never throws, whatever the facts are.</summary>
     /// <param name="facts">All that is known.</param>
-    /// <returns>The worst first; at least one.</returns>
+    /// <returns>At least one finding, most severe first.</returns>
     public static IReadOnlyList<Finding> Explain(VolumeFacts facts)
     {
         var situation = new VolumeSituation(facts);
@@ -41,8 +39,8 @@ internal static class VolumeExplainer
     {
         int replicas = s.Deciding.Count();
         string all = replicas == 1 ? "its one replica is" : $"all of its {replicas} replicas are";
-        string spare = s.Spare > 0 ? $"{Phrase.Count(s.Spare, "replica")} may be lost, and I/O goes on."
-            : "The loss of any one would stop its I/O.";
+        string spare = s.Spare > 0 ? $"I/O can survive the loss of {Phrase.Count(s.Spare, "replica")}."
+            : "The loss of any replica would stop its I/O.";
         return new Finding(FindingCode.Healthy, Severity.Ok,
             $"volume {s.Volume} is served on node {s.AttachedNode}, and {all} in sync. {spare}", null);
     }

@@ -5,19 +5,19 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>What the node that has a volume attached says of its writer.</summary>
+/// <summary>The attached node's report on a volume's writer.</summary>
 internal sealed record WriterFacts
 {
-    /// <summary>How far it is; null where only a newer program knows that stage.</summary>
+    /// <summary>Its stage; null if only a newer release knows that stage.</summary>
     public required PrimaryStage? Stage { get; init; }
 
     /// <summary>The epoch that it writes in, or tries to.</summary>
     public required ulong Epoch { get; init; }
 
-    /// <summary>Why it has no epoch, or why its attempt failed; null for no reason.</summary>
+    /// <summary>Why it has no epoch, or why its attempt failed; null if there is no problem.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>Whether it takes over what a former life of its own daemon had.</summary>
+    /// <summary>Whether it is resuming the attachment after a daemon restart.</summary>
     public bool HasRestarted { get; init; }
 
     /// <summary>Size in force; null before it serves.</summary>
@@ -30,7 +30,7 @@ internal sealed record WriterFacts
     public bool LacksLease { get; init; }
 }
 
-/// <summary>What the node of a replica says of it, and the writer.</summary>
+/// <summary>The reports on a replica from its node and from the writer.</summary>
 internal sealed record ReplicaFacts
 {
     /// <summary>Its number.</summary>
@@ -38,57 +38,57 @@ internal sealed record ReplicaFacts
 
     public ReplicaFault Fault { get; init; }
 
-    /// <summary>Whether it lost its memory by a power cut, and is not in sync since.</summary>
+    /// <summary>Whether it lost unflushed writes in a power cut and has not been in sync since.</summary>
     public bool IsVoided { get; init; }
 
-    /// <summary>Whether the writer can go on with it although it misses something.</summary>
+    /// <summary>Whether the writer can use it for the regions that it is not missing.</summary>
     public bool CountsWhereWhole { get; init; }
 
-    /// <summary>Path of its image; null where it is not known.</summary>
+    /// <summary>Path of its image; null if unknown.</summary>
     public string? Image { get; init; }
 
-    /// <summary>Bytes that its image takes on disk; null where it is not known.</summary>
+    /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
 }
 
 /// <summary>
-/// All that is known of a volume at one moment on one node: what the explanation is made of, and nothing
-/// else. Parts may be missing, old, or contradict each other, as the nodes that were asked do.
+/// Everything one node knows about a volume at one moment: the only input of an explanation. The parts come
+/// from different nodes, so they may be missing, stale or contradictory.
 /// </summary>
 internal sealed record VolumeFacts
 {
-    /// <summary>The volume as this node's copy of the metadata has it.</summary>
+    /// <summary>The volume's record in this node's copy of the metadata.</summary>
     public required VolumeRecord Record { get; init; }
 
     /// <summary>
-    /// Whether the cluster's metadata answer: then this node's copy is the newest, and they can be changed.
+    /// Whether the metadata is available: this node's copy is current and changes are possible.
     /// </summary>
     public required bool MetadataAnswer { get; init; }
 
     /// <summary>Name of the node that was asked.</summary>
     public required string AskedNode { get; init; }
 
-    /// <summary>The volume, its replicas and its attachment; its health is not looked at.</summary>
+    /// <summary>The volume, its replicas and its attachment; its health is ignored.</summary>
     public required VolumeView View { get; init; }
 
     /// <summary>All nodes of the cluster.</summary>
     public required IReadOnlyList<NodeView> Nodes { get; init; }
 
     /// <summary>
-    /// What the node says that has the volume attached; null where there is none, where it does not answer,
-    /// and where it has no writer for it.
+    /// The attached node's report; null if the volume is detached, or the node is unreachable or has no
+    /// writer for it.
     /// </summary>
     public WriterFacts? Writer { get; init; }
 
-    /// <summary>Whether the node that was asked had the volume, and has lost it.</summary>
+    /// <summary>Whether the queried node has lost its attachment of the volume.</summary>
     public bool HasLostIt { get; init; }
 
-    /// <summary>What nodes say of their replicas, in any order; who is not there is not known.</summary>
+    /// <summary>The nodes' reports on replicas, in any order; an unlisted replica is unknown.</summary>
     public IReadOnlyList<ReplicaFacts> Replicas { get; init; } = [];
 
-    /// <summary>What the cluster does about it by itself, or why it does not; null for nothing.</summary>
+    /// <summary>The controller's action on the volume, or why it takes none; null for no note.</summary>
     public string? Control { get; init; }
 
-    /// <summary>The time of all this.</summary>
+    /// <summary>When these facts were collected.</summary>
     public required DateTimeOffset Now { get; init; }
 }

@@ -2,12 +2,12 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>A volume's state in one word: the worst that is so.</summary>
+/// <summary>A volume's state in one word: the most severe that applies.</summary>
 internal static class VolumeHealth
 {
     public const string Healthy = "healthy";
 
-    /// <summary>Served, with a replica that is not in sync, or bytes in doubt.</summary>
+    /// <summary>Served, but a replica is not in sync or data may be corrupt.</summary>
     public const string Degraded = "degraded";
 
     /// <summary>Attached, and writes are held or fail now.</summary>
@@ -17,10 +17,10 @@ internal static class VolumeHealth
     public const string Creating = "creating";
     public const string Deleting = "deleting";
 
-    /// <summary>Who could tell does not answer.</summary>
+    /// <summary>The attached node or the metadata is unreachable.</summary>
     public const string Unknown = "unknown";
 
-    /// <summary>The word for what <see cref="VolumeView.Health"/> is to say.</summary>
+    /// <summary>The value for <see cref="VolumeView.Health"/>.</summary>
     public static string Of(VolumeFacts facts) => Of(new VolumeSituation(facts));
 
     /// <summary>As above.</summary>

@@ -5,7 +5,7 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>Where a volume is in its life.</summary>
+/// <summary>The phase of a volume's life cycle.</summary>
 internal enum VolumePhase
 {
     Creating,
@@ -13,34 +13,34 @@ internal enum VolumePhase
     Detached,
     /// <summary>Attached, and the node does not answer.</summary>
     Silent,
-    /// <summary>Attached, the node answers, and has no writer for it.</summary>
+    /// <summary>Attached, and the node answers but has no writer for it.</summary>
     NotRunning,
     /// <summary>A writer asks for promises, or makes replicas agree, or is between two attempts.</summary>
     Beginning,
     Serving,
-    /// <summary>Its writer has ended, and it is still attached by the metadata.</summary>
+    /// <summary>Its writer has ended, but the metadata still lists it as attached.</summary>
     Ended,
 }
 
-/// <summary>What may be said of replacing a replica.</summary>
+/// <summary>Whether a replica can be replaced.</summary>
 internal enum Replacement
 {
-    /// <summary>It is safe, and can come into force.</summary>
+    /// <summary>Replacement is safe and can take effect.</summary>
     Safe,
-    /// <summary>The others are fewer than R: they may lack acknowledged writes.</summary>
+    /// <summary>Fewer than R other replicas are sound: they may lack acknowledged writes.</summary>
     LosesWrites,
-    /// <summary>The last scrub left bytes of which nobody knows who has the right ones.</summary>
+    /// <summary>The last scrub left differing blocks, and the correct copy is unknown.</summary>
     InDoubt,
-    /// <summary>The others have all writes, and are fewer than W: it could not come into force.</summary>
+    /// <summary>The others have all writes but are fewer than W: the change cannot take effect.</summary>
     LacksQuorum,
-    /// <summary>Another change is under way, the metadata do not answer, or nobody serves it.</summary>
+    /// <summary>Another change is in progress, the metadata is unavailable, or no node serves it.</summary>
     NotNow,
 }
 
-/// <summary>What follows from the facts, worked out once for all causes.</summary>
+/// <summary>Conclusions from the facts, computed once for all causes.</summary>
 internal sealed class VolumeSituation
 {
-    /// <summary>Works it out.</summary>
+    /// <summary>Evaluates the facts.</summary>
     public VolumeSituation(VolumeFacts facts)
     {
         Facts = facts;
@@ -61,10 +61,10 @@ internal sealed class VolumeSituation
 
     public VolumeFacts Facts { get; }
 
-    /// <summary>By rising number.</summary>
+    /// <summary>The replicas, ordered by number.</summary>
     public IReadOnlyList<ReplicaStanding> Replicas { get; }
 
-    /// <summary>The group that decides; two during a change of it.</summary>
+    /// <summary>The quorum group; two during a membership change.</summary>
     public IReadOnlyList<GroupStanding> Groups { get; }
 
     public VolumePhase Phase { get; }
@@ -79,10 +79,10 @@ internal sealed class VolumeSituation
 
     public IEnumerable<ReplicaStanding> Deciding => Replicas.Where(replica => replica.Decides);
 
-    /// <summary>Whether the metadata can be changed, and are known as they are.</summary>
+    /// <summary>Whether the metadata is current and can be changed.</summary>
     public bool IsCurrent => Facts.MetadataAnswer;
 
-    /// <summary>Whether enough answer for a new writer: max(R, W), during a change of both groups.</summary>
+    /// <summary>Whether enough replicas answer for a new writer: max(R, W) in each group.</summary>
     public bool CanPromise => Groups.All(group => group.Answering >= group.PromiseQuorum);
 
     /// <summary>Whether a new writer may begin, and is sure to find every acknowledged write.</summary>
@@ -90,36 +90,35 @@ internal sealed class VolumeSituation
         CanPromise && Groups.All(group => group.Sound >= group.RecoveryQuorum);
 
     /// <summary>
-    /// Whether what answers has every write that is owed: R that kept their memory, or everybody, or all has
-    /// been lost at once but what was flushed.
+    /// Whether the reachable replicas have every write that is guaranteed to survive: R are not voided, or
+    /// all answer, or W are voided, in which case only flushed writes are guaranteed.
     /// </summary>
     public bool CanRecover => HasEveryWrite || CanPromise && (
         Groups.All(group => group.Answering == group.Replicas) ||
         Groups.All(group => group.Voided >= group.WriteQuorum));
 
-    /// <summary>Replicas in sync beyond W; negative where fewer are.</summary>
+    /// <summary>Replicas in sync beyond W; negative if fewer than W are in sync.</summary>
     public int Spare => Groups.Min(group => group.Spare);
 
     /// <summary>
-    /// Whether I/O goes on: with W in sync, or with some that lag and count where they miss nothing.
+    /// Whether I/O continues: W replicas are in sync, or resyncing and usable for the regions they have.
     /// </summary>
     public bool CanServe => Groups.All(group => group.Serving >= group.WriteQuorum);
 
-    /// <summary>What the loss of one replica more would do; null while it is not served.</summary>
+    /// <summary>The effect of losing one more replica; null while the volume is not served.</summary>
     public NextLoss? NextLoss => field ??= NextLoss.Of(this);
 
-    /// <summary>Nodes that have to do with the volume: those of replicas, and where it is attached.</summary>
+    /// <summary>The nodes of the volume's replicas, and the node it is attached to.</summary>
     public IEnumerable<NodeView> Nodes => Facts.Nodes.Where(node =>
         node.Standing != NodeStanding.Removed && (node.Name == AttachedNode ||
         Replicas.Any(replica => replica.Node == node.Name)));
 
-    /// <summary>A node by its name; null where the cluster has none.</summary>
+    /// <summary>Finds a node by name; null if the cluster has no such node.</summary>
     public NodeView? Node(string? name) => Facts.Nodes.FirstOrDefault(
         node => node.Name == name && node.Standing != NodeStanding.Removed);
 
     /// <summary>
-    /// Where the volume could be attached: a node with a replica that answers before one without; null where
-    /// none is known.
+    /// A node to attach the volume to, preferably one with a reachable replica; null if there is none.
     /// </summary>
     public string? NodeToAttach => Facts.Nodes
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
@@ -129,14 +128,14 @@ internal sealed class VolumeSituation
         .ThenByDescending(node => node.Name == Facts.AskedNode).ThenBy(node => node.Id)
         .FirstOrDefault()?.Name;
 
-    /// <summary>A node that could have another replica; null for none.</summary>
-    /// <param name="isWanted">Which ones are looked for.</param>
+    /// <summary>A node that can hold another replica; null if there is none.</summary>
+    /// <param name="isWanted">Filters the candidates.</param>
     public string? NodeForReplica(Func<NodeView, bool> isWanted) => Facts.Nodes
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
             Replicas.All(replica => replica.Node != node.Name) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
 
-    /// <summary>What may be said of replacing a replica.</summary>
+    /// <summary>Determines whether a replica can be replaced.</summary>
     public Replacement ReplacementOf(ReplicaStanding replica)
     {
         List<GroupStanding> groups = [.. Groups.Where(group => group.Members.Contains(replica))];
@@ -152,10 +151,10 @@ internal sealed class VolumeSituation
     }
 
     /// <summary>
-    /// Who is to come back first: somebody whose node is only away, before somebody whose disk has to be
-    /// looked at; null where nobody else is away.
+    /// The replica to restore first: one whose node is only unreachable comes before one with a disk fault.
+    /// Null if no other replica is unavailable.
     /// </summary>
-    /// <param name="except">Not this one.</param>
+    /// <param name="except">A replica to leave out.</param>
     public ReplicaStanding? FirstToReturn(ReplicaStanding? except = null) => Deciding
         .Where(replica => replica != except &&
             !(Phase == VolumePhase.Serving ? replica.IsInSync : replica.CanAnswer))

@@ -3,10 +3,10 @@ using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Explain;
 
-/// <summary>How far the writer of an attached volume is.</summary>
+/// <summary>Findings about the stage of an attached volume's writer.</summary>
 internal static class WriterCauses
 {
-    /// <summary>The worst first.</summary>
+    /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
         [Ended, Failed, Claiming, LeaseLost, Reconciling];
 
@@ -16,9 +16,9 @@ internal static class WriterCauses
         {
             yield return new Finding(FindingCode.WriterEnded, Severity.Critical,
                 $"volume {s.Volume} is not served: the writer of node {s.AttachedNode} has ended in epoch " +
-                $"{s.Writer!.Epoch}{Phrase.InParentheses(s.Writer.Problem)}, and the metadata still have " +
-                "it attached there. I/O of its device fails. Detach it, then attach it where it is " +
-                "needed; no acknowledged write is lost by that.",
+                $"{s.Writer!.Epoch}{Phrase.InParentheses(s.Writer.Problem)}, but the metadata still lists " +
+                "the volume as attached there. I/O on its device fails. Detach it, then attach it where it " +
+                "is needed; no acknowledged write is lost.",
                 s.IsCurrent ? OperatorCommand.Detach(s.Volume) : OperatorCommand.ShowMetadata);
         }
     }
@@ -28,12 +28,12 @@ internal static class WriterCauses
         if (s is { Phase: VolumePhase.Beginning, Writer.Stage: PrimaryStage.Failed })
         {
             string why = s.Writer.Problem is { } problem ? Phrase.OneLine(problem)
-                : s.CanRecover ? "a higher epoch is promised, or a replica went away in the middle"
+                : s.CanRecover ? "a higher epoch is promised, or a replica became unavailable during startup"
                 : Shortfall.ToBegin(s);
             yield return new Finding(FindingCode.WriterFailed, Severity.Critical,
                 $"node {s.AttachedNode} could not begin to serve volume {s.Volume} in epoch " +
-                $"{s.Writer.Epoch}: {why}. It tries again by itself; I/O waits, and nothing is lost. See " +
-                "there what its daemon says.", OperatorCommand.Journal);
+                $"{s.Writer.Epoch}: {why}. It retries automatically; I/O waits, and nothing is lost. Check " +
+                "the daemon's log on that node.", OperatorCommand.Journal);
         }
     }
 
@@ -51,26 +51,26 @@ internal static class WriterCauses
         if (writer.Problem is { } problem)
         {
             yield return new Finding(FindingCode.ClaimingNoEpoch, Severity.Critical,
-                $"node {s.AttachedNode} cannot begin to serve volume {s.Volume}: it has no epoch, which " +
-                $"the cluster's metadata give out ({Phrase.OneLine(problem)}). I/O waits; it goes on by " +
-                "itself when they answer.", OperatorCommand.ShowMetadata);
+                $"node {s.AttachedNode} cannot begin to serve volume {s.Volume}: it could not get an epoch " +
+                $"from the cluster's metadata ({Phrase.OneLine(problem)}). I/O waits, and resumes " +
+                "automatically when the metadata is available.", OperatorCommand.ShowMetadata);
         }
         else if (!s.CanRecover)
         {
             (string mend, string command) = Shortfall.BringBack(s);
             yield return new Finding(
                 s.CanPromise ? FindingCode.ClaimingMemoryLost : FindingCode.ClaimingTooFew, Severity.Critical,
-                $"{what}, and cannot have it: {Shortfall.ToBegin(s)}. I/O waits, and no replica is changed " +
-                $"before; {mend}.",
+                $"{what}, but cannot get it: {Shortfall.ToBegin(s)}. I/O waits, and no replica is changed " +
+                $"meanwhile; {mend}.",
                 command);
         }
         else
         {
             yield return new Finding(FindingCode.Claiming, Severity.Warning,
-                $"{what}: {s.Groups.Min(group => group.Answering)} are there and " +
-                $"{s.Groups.Max(group => group.PromiseQuorum)} are needed. They answer when the lease of a " +
-                "former writer has run out, so that it reads nothing old: 2 s at most. I/O waits; it goes " +
-                "on by itself, and no acknowledged write is lost.",
+                $"{what}: {s.Groups.Min(group => group.Answering)} are reachable and " +
+                $"{s.Groups.Max(group => group.PromiseQuorum)} are needed. They answer when the previous " +
+                "writer's lease has expired (2 s at most), which prevents stale reads. I/O waits and " +
+                "resumes automatically; no acknowledged write is lost.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -82,16 +82,16 @@ internal static class WriterCauses
         {
             string what = s.Writer.Stage switch
             {
-                PrimaryStage.Configuring => "tells the replicas of volume {0} who decides, and its size",
-                PrimaryStage.Comparing => "compares what the replicas of volume {0} have",
-                PrimaryStage.Reconciling => "makes the replicas of volume {0} agree on what was being " +
-                    "written when its last writer ended",
-                PrimaryStage.Starting => "has the replicas of volume {0} record that epoch {1} begins",
-                _ => "begins to serve volume {0}, in a way that only its newer program knows",
+                PrimaryStage.Configuring => "is sending the membership and size of volume {0} to replicas",
+                PrimaryStage.Comparing => "is comparing the replicas of volume {0}",
+                PrimaryStage.Reconciling => "is reconciling the writes to volume {0} that were in flight " +
+                    "when its last writer ended",
+                PrimaryStage.Starting => "is recording the start of epoch {1} on the replicas of volume {0}",
+                _ => "is starting volume {0}, at a stage that only its newer release knows",
             };
             yield return new Finding(FindingCode.Reconciling, Severity.Warning,
                 $"node {s.AttachedNode} {string.Format(what, s.Volume, s.Writer.Epoch)}. I/O waits until " +
-                "that is done; it goes on by itself.",
+                "that is done, then resumes automatically.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -102,8 +102,8 @@ internal static class WriterCauses
         {
             yield return new Finding(FindingCode.LeaseLost, Severity.Critical,
                 $"node {s.AttachedNode} has no lease to read volume {s.Volume}, although enough replicas " +
-                "are in sync: they answer too late, or a clock is wrong. Reads wait, so that none is old. " +
-                "Look at the load of the nodes and at what their daemons say.", OperatorCommand.Journal);
+                "are in sync: they answer too late, or a clock is wrong. Reads wait to avoid returning " +
+                "stale data. Check the load on the nodes and their daemons' logs.", OperatorCommand.Journal);
         }
     }
 }
