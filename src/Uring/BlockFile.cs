@@ -4,8 +4,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// What follows when an operation of a <see cref="BlockFile{TCompletion}"/> has ended: a value that lies in
-/// the operation's slot meanwhile and knows whom to tell.
+/// The completion callback of a <see cref="BlockFile{TCompletion}"/> operation: a struct that is stored in
+/// the operation's slot while it is in flight.
 /// </summary>
 public interface IFileCompletion
 {
@@ -15,11 +15,11 @@ public interface IFileCompletion
 }
 
 /// <summary>
-/// Raw-image I/O on a loop: a regular file or a device, past the page cache where that is possible.
-/// Reads and writes answer 0 only when every byte moved; a short transfer is carried on, and one that
-/// cannot be is −EIO. No allocation per operation. Owned by the loop's thread once attached.
+/// Raw-image I/O on a loop: a regular file or a device, bypassing the page cache if possible. Reads and
+/// writes complete with 0 only if every byte was transferred; a short transfer is continued, or fails with
+/// −EIO if it cannot be. No allocation per operation. Owned by the loop's thread once attached.
 /// </summary>
-/// <typeparam name="TCompletion">What follows an operation.</typeparam>
+/// <typeparam name="TCompletion">The type of the completion callback.</typeparam>
 public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     where TCompletion : struct, IFileCompletion
 {
@@ -35,9 +35,9 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="maxOperations">Operations in flight at once; reserved on the loop.</param>
     /// <param name="isInTable">
-    /// Whether the loop's table names it, which saves a look-up per operation. Kernels before 6.13 let a file
-    /// that has left the table go only when everything older that uses the table has ended, a read of a
-    /// hung disk among it: so not for a file that must be closed whatever other disks do.
+    /// Whether to register the file in the loop's table, which saves a look-up per operation. Kernels before
+    /// 6.13 release an unregistered file only after all older operations that use the table have completed,
+    /// even a read on a hung disk. So pass false if the file must close regardless of other disks.
     /// </param>
     /// <exception cref="LoopFullException">The loop has no room.</exception>
     public BlockFile(BlockImage image, Loop loop, int maxOperations, bool isInTable = true)
@@ -45,7 +45,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     {
     }
 
-    /// <summary>Attaches another open file to a loop; any offset and length will do for it.</summary>
+    /// <summary>Attaches any open file to a loop; offsets and lengths need no alignment.</summary>
     /// <param name="file">The file; owned from now on, but not when this throws.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="maxOperations">Operations in flight at once; reserved on the loop.</param>
@@ -65,13 +65,13 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         _transfers = new SlotTable<Transfer>(maxOperations, "image operations");
     }
 
-    /// <summary>Transfers that had to be carried on because the kernel moved a part only.</summary>
+    /// <summary>Short transfers that had to be continued.</summary>
     public long ShortTransferCount { get; private set; }
 
     /// <summary>Reads into a buffer; completes with 0 or −errno.</summary>
     /// <param name="buffer">Where the bytes go; all of it is filled.</param>
     /// <param name="offsetBytes">Offset in the file.</param>
-    /// <param name="completion">What follows.</param>
+    /// <param name="completion">Completion callback.</param>
     public void Read(in IoBuffer buffer, long offsetBytes, in TCompletion completion) =>
         Start(TransferKind.Read, buffer, offsetBytes, completion);
 
@@ -79,13 +79,13 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     /// <param name="buffer">The bytes; unchanged until completion.</param>
     /// <param name="offsetBytes">Offset in the file.</param>
     /// <param name="dataSync">Complete only when the bytes are on stable media.</param>
-    /// <param name="completion">What follows.</param>
+    /// <param name="completion">Completion callback.</param>
     public void Write(
         in IoBuffer buffer, long offsetBytes, bool dataSync, in TCompletion completion) =>
         Start(dataSync ? TransferKind.WriteSync : TransferKind.Write, buffer, offsetBytes, completion);
 
     /// <summary>Brings all completed writes to stable media; completes with 0 or −errno.</summary>
-    /// <param name="completion">What follows.</param>
+    /// <param name="completion">Completion callback.</param>
     public void DataSync(in TCompletion completion)
     {
         int slot = Rent(completion);
@@ -93,24 +93,24 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     }
 
     /// <summary>
-    /// Makes a range read as zeros and gives its space back. 0, or −EOPNOTSUPP where the filesystem or
-    /// device cannot.
+    /// Makes a range read as zeros and frees its space. Completes with 0, or −EOPNOTSUPP if the filesystem or
+    /// device does not support it.
     /// </summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="completion">What follows.</param>
+    /// <param name="completion">Completion callback.</param>
     public void PunchHole(
         long offsetBytes, long lengthBytes, in TCompletion completion) =>
         Allocate(FallocateModes.PunchHole | FallocateModes.KeepSize, offsetBytes, lengthBytes,
             completion);
 
     /// <summary>
-    /// Makes a range read as zeros and keeps its space. 0, or −EOPNOTSUPP where the filesystem or device
-    /// cannot.
+    /// Makes a range read as zeros and keeps its space. Completes with 0, or −EOPNOTSUPP if the filesystem or
+    /// device does not support it.
     /// </summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="completion">What follows.</param>
+    /// <param name="completion">Completion callback.</param>
     public void ZeroRange(
         long offsetBytes, long lengthBytes, in TCompletion completion) =>
         Allocate(FallocateModes.ZeroRange | FallocateModes.KeepSize, offsetBytes, lengthBytes,
@@ -123,7 +123,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         ref Transfer transfer = ref _transfers[slot];
         if (result is -Errno.EINTR or -Errno.EAGAIN && transfer.Kind != TransferKind.None)
         {
-            Issue(slot); // A worker was disturbed before it moved anything.
+            Issue(slot); // A worker was interrupted before it transferred anything.
             return;
         }
 

@@ -2,19 +2,18 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Uring;
 
-/// <content>What of an image is stored, as its filesystem tells.</content>
+/// <content>The data and holes of an image, as its filesystem reports them.</content>
 public sealed partial class BlockImage
 {
     /// <summary>
-    /// Looks for the next byte that is stored. Source: lseek(2), SEEK_DATA. A range that was allocated and
-    /// never written counts as a hole, too: it reads as zeros. The position of the file, which it moves, is
-    /// used by nobody.
+    /// Finds the next stored byte. Source: lseek(2), SEEK_DATA. A range that was allocated but never written
+    /// also counts as a hole: it reads as zeros. This moves the file position, which nothing uses.
     /// </summary>
     /// <param name="offsetBytes">Where to begin.</param>
     /// <param name="dataBytes">
-    /// Offset of the first stored byte at or behind it; the size of the image where there is none.
+    /// Offset of the first stored byte at or after the start; the size of the image if there is none.
     /// </param>
-    /// <returns>False where the filesystem or device does not tell.</returns>
+    /// <returns>False if the filesystem or device does not report holes.</returns>
     public bool TryFindData(long offsetBytes, out long dataBytes)
     {
         dataBytes = Libc.Seek(File.Fd, offsetBytes, Libc.SeekData);
@@ -32,8 +31,8 @@ public sealed partial class BlockImage
     /// Looks for the next hole. Source: lseek(2), SEEK_HOLE; the end of a file counts as one.
     /// </summary>
     /// <param name="offsetBytes">Where to begin.</param>
-    /// <param name="holeBytes">Offset of the first byte at or behind it that is not stored.</param>
-    /// <returns>False where the filesystem or device does not tell.</returns>
+    /// <param name="holeBytes">Offset of the first byte at or after the start that is not stored.</param>
+    /// <returns>False if the filesystem or device does not report holes.</returns>
     public bool TryFindHole(long offsetBytes, out long holeBytes)
     {
         holeBytes = Libc.Seek(File.Fd, offsetBytes, Libc.SeekHole);

@@ -2,10 +2,10 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Uring;
 
-/// <summary>Whether an image is read and written past the page cache.</summary>
+/// <summary>Whether reads and writes of an image bypass the page cache.</summary>
 public enum DirectMode
 {
-    /// <summary>Direct where the filesystem can, otherwise through the page cache.</summary>
+    /// <summary>Direct if the filesystem supports it, otherwise through the page cache.</summary>
     Auto,
     /// <summary>Direct, or refuse.</summary>
     On,
@@ -14,9 +14,9 @@ public enum DirectMode
 }
 
 /// <summary>
-/// An opened and locked raw image, a regular file or a block device, with what the system says about it.
-/// The lock belongs to the open file: when a process is killed it is freed only after the kernel has
-/// finished the requests that were under way, so the next owner never races them.
+/// An opened and locked raw image, a regular file or a block device, with its properties. The lock belongs to
+/// the open file: if a process is killed, the lock is released only after the kernel has finished the
+/// requests in flight, so the next owner never races them.
 /// </summary>
 public sealed partial class BlockImage : IDisposable
 {
@@ -43,7 +43,7 @@ public sealed partial class BlockImage : IDisposable
     /// <summary>A block device, not a file.</summary>
     public bool IsBlockDevice { get; private set; }
 
-    /// <summary>Opened past the page cache.</summary>
+    /// <summary>Opened with O_DIRECT, which bypasses the page cache.</summary>
     public bool IsDirect { get; private set; }
 
     /// <summary>Opened for reading only.</summary>
@@ -68,8 +68,8 @@ public sealed partial class BlockImage : IDisposable
     /// <summary>Opens and locks an image.</summary>
     /// <param name="path">Regular file or block device.</param>
     /// <param name="readOnly">Whether writing is refused.</param>
-    /// <param name="direct">Whether to go past the page cache.</param>
-    /// <exception cref="BlockImageException">With what is wrong and what mends it.</exception>
+    /// <param name="direct">Whether to bypass the page cache.</param>
+    /// <exception cref="BlockImageException">Gives the cause and remedy.</exception>
     public static BlockImage Open(string path, bool readOnly, DirectMode direct)
     {
         FileStatus status = StatusOf(path);
@@ -105,18 +105,18 @@ public sealed partial class BlockImage : IDisposable
 
     /// <summary>Bytes that a file takes on its disk: holes take none.</summary>
     /// <param name="path">Path of the file.</param>
-    /// <exception cref="BlockImageException">When the system does not tell.</exception>
+    /// <exception cref="BlockImageException">The file's status cannot be read.</exception>
     public static long AllocatedBytesOf(string path) => (long)StatusOf(path).Blocks * SectorBytes;
 
-    /// <summary>Reads the size anew: the image may have been grown from outside.</summary>
-    /// <exception cref="BlockImageException">When the system does not tell.</exception>
+    /// <summary>Reads the size again: another process may have grown the image.</summary>
+    /// <exception cref="BlockImageException">The size cannot be read.</exception>
     public unsafe long RefreshSize()
     {
         if (IsBlockDevice)
         {
             ulong size = 0;
             int result = Libc.Result(Libc.Ioctl(File.Fd, BlkGetSize64, &size));
-            ThrowIfFailed(result, "ask the size of");
+            ThrowIfFailed(result, "read the size of");
             SizeBytes = (long)size;
         }
         else
@@ -125,7 +125,7 @@ public sealed partial class BlockImage : IDisposable
             byte empty = 0;
             int result = Libc.Result(Libc.Statx(
                 File.Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status));
-            ThrowIfFailed(result, "ask the size of");
+            ThrowIfFailed(result, "read the size of");
             SizeBytes = (long)status.Size;
         }
 
@@ -133,12 +133,11 @@ public sealed partial class BlockImage : IDisposable
     }
 
     /// <summary>
-    /// A number that changes when the disk behind an image is another one, or was taken away and has come
-    /// back: its sequence number in the kernel. 0 where the system tells none (network and some virtual
-    /// filesystems).
+    /// The kernel's sequence number of the disk that holds an image. It changes if the disk is replaced, or
+    /// removed and reconnected. 0 if there is none (network and some virtual filesystems).
     /// </summary>
     /// <param name="path">Path of the image.</param>
-    /// <exception cref="BlockImageException">Nothing is there.</exception>
+    /// <exception cref="BlockImageException">The path does not exist.</exception>
     public static ulong BackingInstanceOf(string path)
     {
         FileStatus status = StatusOf(path);
@@ -181,7 +180,7 @@ public sealed partial class BlockImage : IDisposable
 
     /// <summary>Whether a path names a regular file, which can be resized.</summary>
     /// <param name="path">The path.</param>
-    /// <exception cref="BlockImageException">Nothing is there.</exception>
+    /// <exception cref="BlockImageException">The path does not exist.</exception>
     public static bool IsRegularFile(string path) =>
         (StatusOf(path).Mode & FileStatus.TypeMask) == FileStatus.TypeRegular;
 
@@ -219,7 +218,7 @@ public sealed partial class BlockImage : IDisposable
         return Opened(path, access, options);
     }
 
-    // A filesystem may take O_DIRECT and still tell, by an alignment of 0, that this file cannot do it.
+    // A filesystem may accept O_DIRECT and still report, by an alignment of 0, that this file lacks it.
     private static DirectMode Possible(
         string path, DirectMode wanted, in FileStatus status, bool isDevice)
     {
@@ -304,7 +303,7 @@ public sealed partial class BlockImage : IDisposable
         }
         else if (IsDirect)
         {
-            // A filesystem that tells no alignment (before 6.1) works with its logical sectors.
+            // A filesystem that reports no alignment (before 6.1) works with its logical sectors.
             bool isTold = (status.Mask & FileStatus.MaskDirectAlign) != 0;
             DirectAlignBytes = isTold ? (int)status.DirectOffsetAlign : SectorBytes;
             MemoryAlignBytes = isTold ? (int)status.DirectMemoryAlign : SectorBytes;
@@ -314,8 +313,8 @@ public sealed partial class BlockImage : IDisposable
         CanPunchHole = !IsReadOnly && ProbePunchHole();
     }
 
-    // Behind the end of a file there is nothing to punch, so the question changes nothing. A block
-    // device has no such place; sysfs tells there.
+    // Punching beyond the end of a file changes nothing, so it is a safe probe. A block device has no such
+    // range, so read sysfs instead.
     private bool ProbePunchHole()
     {
         if (!IsBlockDevice)
@@ -346,7 +345,7 @@ public sealed partial class BlockImage : IDisposable
 /// <summary>Why an image cannot be used.</summary>
 public enum BlockImageError
 {
-    /// <summary>Another failure; the message has the system's words.</summary>
+    /// <summary>Another failure; the message includes the system's error.</summary>
     Failed,
     /// <summary>No such file.</summary>
     Missing,
@@ -354,24 +353,24 @@ public enum BlockImageError
     WrongType,
     /// <summary>No permission, or read-only.</summary>
     NoPermission,
-    /// <summary>Locked, mounted or held by another.</summary>
+    /// <summary>Locked, mounted or held by another process.</summary>
     Busy,
     /// <summary>O_DIRECT is not possible.</summary>
     NotDirect,
     /// <summary>No space.</summary>
     NoSpace,
-    /// <summary>The size is no whole number of blocks, or zero.</summary>
+    /// <summary>The size is zero or not a whole number of blocks.</summary>
     WrongSize,
 }
 
-/// <summary>An image cannot be used; the message says why and what mends it.</summary>
+/// <summary>An image cannot be used; the message gives the cause and remedy.</summary>
 /// <param name="error">Kind.</param>
-/// <param name="message">For people.</param>
+/// <param name="message">Human-readable message.</param>
 public sealed class BlockImageException(BlockImageError error, string message) : IOException(message)
 {
     /// <summary>Kind.</summary>
     public BlockImageError Error { get; } = error;
 
-    /// <summary>Whether its filesystem takes no writes, as after errors of the disk.</summary>
+    /// <summary>Whether its filesystem is read-only, for example after disk errors.</summary>
     public bool IsReadOnly { get; init; }
 }

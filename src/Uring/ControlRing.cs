@@ -17,7 +17,7 @@ public readonly record struct ControlCommand(uint Opcode, ulong Head, ulong Data
 /// </summary>
 public sealed class ControlRing : IDisposable
 {
-    /// <summary>Most payload of one command.</summary>
+    /// <summary>Maximum payload of one command.</summary>
     public const int MaxPayloadBytes = 4096;
 
     // Rings and memory of commands that never ended. Kept reachable for the life of the process: the
@@ -30,7 +30,7 @@ public sealed class ControlRing : IDisposable
     private MemoryMapping? _payload;
     private ulong _sequence;
 
-    /// <summary>Makes the runner; its ring is made with the first command.</summary>
+    /// <summary>Creates the runner; the first command creates its ring.</summary>
     /// <param name="time">Clock of the time limits.</param>
     public ControlRing(TimeProvider time) => _time = time;
 
@@ -38,14 +38,13 @@ public sealed class ControlRing : IDisposable
     public int AbandonedCount { get; private set; }
 
     /// <summary>
-    /// Runs a command. Answers its result, or −ETIME when the time is over (the driver may still carry
-    /// it out later).
+    /// Runs a command. Returns its result, or −ETIME on timeout (the driver may still execute it later).
     /// </summary>
     /// <param name="device">The control device.</param>
     /// <param name="command">The command; bytes 56 to 63 become the payload's address.</param>
-    /// <param name="payload">Sent to the driver and filled with what it answers; may be empty.</param>
+    /// <param name="payload">Sent to the driver and overwritten with its reply; may be empty.</param>
     /// <param name="limit">Longest wait.</param>
-    /// <exception cref="SystemCallException">No ring could be made.</exception>
+    /// <exception cref="SystemCallException">The ring could not be created.</exception>
     public int Execute(
         FileHandle device, in ControlCommand command, Span<byte> payload, TimeSpan limit)
     {
@@ -94,7 +93,7 @@ public sealed class ControlRing : IDisposable
         }
     }
 
-    // False when the command may still run: its time is over (−ETIME), or the ring failed.
+    // False if the command may still be running: it timed out (−ETIME), or the ring failed.
     private bool TryAwait(TimeSpan limit, out int result)
     {
         long start = _time.GetTimestamp();

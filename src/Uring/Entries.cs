@@ -4,7 +4,7 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A file as entries name it: by descriptor, or by its place in the loop's file table. It owns nothing.
+/// A file reference for entries: a descriptor, or an index in the loop's file table. It owns nothing.
 /// </summary>
 public readonly struct RingFile
 {
@@ -16,7 +16,7 @@ public readonly struct RingFile
 
     internal int Number { get; }
 
-    /// <summary>Whether the file is named by its place in the file table.</summary>
+    /// <summary>Whether this is an index in the file table.</summary>
     public bool IsFixed { get; }
 
     /// <summary>Names an open file by its descriptor.</summary>
@@ -32,8 +32,8 @@ public readonly struct RingFile
 }
 
 /// <summary>
-/// Builders of submission entries: pure functions, one per operation. Buffers that are registered use the
-/// fixed form by themselves.
+/// Builders of submission entries: pure functions, one per operation. Registered buffers automatically use
+/// the fixed form.
 /// </summary>
 public static class Entries
 {
@@ -118,8 +118,8 @@ public static class Entries
         Message(RingOpcode.SendZeroCopy, socket, buffer, messageFlags);
 
     /// <summary>
-    /// Sends what a list gathers, in its order. The list is not changed before the completion; its bytes
-    /// neither.
+    /// Sends the parts of a gather list in order. Neither the list nor its bytes may change before the
+    /// completion.
     /// </summary>
     /// <param name="socket">Connected socket.</param>
     /// <param name="list">What is sent, at least one part.</param>
@@ -135,9 +135,7 @@ public static class Entries
 
     /// <summary>Connects a socket.</summary>
     /// <param name="socket">Socket that is not connected.</param>
-    /// <param name="address">
-    /// The address as the kernel has it, unchanged until the completion.
-    /// </param>
+    /// <param name="address">The address in the kernel's format, unchanged until the completion.</param>
     public static SubmissionEntry Connect(RingFile socket, in IoBuffer address)
     {
         SubmissionEntry entry = Bare(RingOpcode.Connect, socket);
@@ -154,7 +152,7 @@ public static class Entries
         Message(RingOpcode.Receive, socket, buffer, messageFlags);
 
     /// <summary>
-    /// Receives again and again into provided buffers; ends when a completion lacks
+    /// Multishot receive into provided buffers; ends when a completion lacks
     /// <see cref="CompletionFlags.More"/>.
     /// </summary>
     /// <param name="socket">Connected socket.</param>
@@ -168,7 +166,7 @@ public static class Entries
         return entry;
     }
 
-    /// <summary>Accepts connections again and again; each completion is a new descriptor.</summary>
+    /// <summary>Multishot accept; each completion carries a new descriptor.</summary>
     /// <param name="listener">Listening socket.</param>
     public static SubmissionEntry AcceptMany(RingFile listener)
     {

@@ -5,8 +5,8 @@ namespace Ublk.Uring;
 
 /// <summary>
 /// The parts of one gathered send, as the kernel reads them: a <c>struct msghdr</c> and its <c>iovec</c>s in
-/// memory that does not move. Used on one thread; not changed while a send of it is under way. It does not
-/// own the bytes it names.
+/// memory that does not move. Used on one thread; must not change while its send is in flight. It does not
+/// own the bytes that it refers to.
 /// </summary>
 public sealed class GatherList : IDisposable
 {
@@ -28,17 +28,17 @@ public sealed class GatherList : IDisposable
     /// <summary>Bytes of all parts.</summary>
     public long LengthBytes { get; private set; }
 
-    /// <summary>Whether it takes no further part.</summary>
+    /// <summary>Whether the list is full.</summary>
     public bool IsFull => Count == MaxParts;
 
-    /// <summary>Forgets all parts.</summary>
+    /// <summary>Removes all parts.</summary>
     public void Clear()
     {
         Count = 0;
         LengthBytes = 0;
     }
 
-    /// <summary>Adds a part behind the others.</summary>
+    /// <summary>Appends a part.</summary>
     /// <param name="part">Memory of this process, 1 byte or more.</param>
     /// <exception cref="InvalidOperationException">The list is full.</exception>
     public void Add(in IoBuffer part)
@@ -63,7 +63,7 @@ public sealed class GatherList : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _memory.Dispose();
 
-    /// <summary>Completes the header and answers its address.</summary>
+    /// <summary>Completes the header and returns its address.</summary>
     internal unsafe ulong Seal()
     {
         ref MessageHeader header = ref _memory.At<MessageHeader>(0);

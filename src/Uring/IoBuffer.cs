@@ -3,9 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Ublk.Uring;
 
 /// <summary>
-/// Where the bytes of one operation lie: plain memory, memory that is also registered in the loop's
-/// buffer table, or only a registered buffer (a ublk request's own pages, which have no address here).
-/// 16 bytes, passed by value. It owns nothing: who allocated the memory keeps it alive.
+/// The buffer of one operation: plain memory, memory that is also registered in the loop's buffer table, or
+/// only a registered buffer (a ublk request's own pages, which have no address here). 16 bytes, passed by
+/// value. It owns nothing: the owner of the memory must keep it alive.
 /// </summary>
 public readonly unsafe struct IoBuffer
 {
@@ -54,10 +54,10 @@ public readonly unsafe struct IoBuffer
 
     /// <summary>The same memory, known to the loop's table under an index.</summary>
     /// <param name="tableIndex">Index under which the enclosing mapping is registered.</param>
-    /// <exception cref="InvalidOperationException">It is no memory of this process.</exception>
+    /// <exception cref="InvalidOperationException">The buffer is not in this process's memory.</exception>
     public IoBuffer WithTableIndex(ushort tableIndex) => IsMemory
         ? new(_address, _length, RegisteredMemory, tableIndex)
-        : throw new InvalidOperationException("a registered request buffer has a place already");
+        : throw new InvalidOperationException("a registered request buffer already has a table index");
 
     /// <summary>A part of the buffer.</summary>
     /// <param name="offsetBytes">Start of the part.</param>

@@ -3,9 +3,9 @@ using System.Buffers;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A buffer as <see cref="Memory{T}"/>, for interfaces that want one; another buffer each time, with one
-/// object and so without an allocation. It owns nothing: who lends a buffer keeps it alive, and lends the
-/// next when nobody uses the memory of the last. One thread at a time.
+/// Presents a buffer as <see cref="Memory{T}"/> for APIs that need one. One object is reused for every
+/// buffer, so nothing is allocated. It owns nothing: the caller keeps the buffer alive, and lends the next
+/// only when the previous one is no longer in use. One thread at a time.
 /// </summary>
 #pragma warning disable CA1001 // There is nothing to dispose of.
 public sealed class LentMemory
@@ -16,7 +16,7 @@ public sealed class LentMemory
     /// <summary>Lends a buffer.</summary>
     /// <param name="buffer">Memory of this process.</param>
     /// <returns>Its bytes, until the next call.</returns>
-    /// <exception cref="InvalidOperationException">It is no memory of this process.</exception>
+    /// <exception cref="InvalidOperationException">The buffer is not in this process's memory.</exception>
     public Memory<byte> Lend(in IoBuffer buffer)
     {
         _lent.Buffer = buffer;

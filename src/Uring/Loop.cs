@@ -20,11 +20,11 @@ public sealed class Loop : IDisposable
 
     private const uint SubmissionEntries = 512;
 
-    // Rounds in a row that may do without the kernel, because a timer is due: what they start goes to it with
-    // one enter. A timer that always is due must not keep completions away.
+    // Consecutive rounds that may skip the enter call because a timer is due; one enter then submits all
+    // their operations. Limited, so that a timer that is always due cannot starve completions.
     private const int RoundsWithoutEnter = 4;
 
-    // User data of entries whose completion nobody waits for: no slot has the id 0.
+    // User data of entries whose completion is ignored: no slot has the id 0.
     private const ulong NoOperation = 0;
 
     private readonly SlotTable<Operation> _operations;
@@ -57,7 +57,7 @@ public sealed class Loop : IDisposable
         ArmWake();
     }
 
-    /// <summary>The limits it was made with.</summary>
+    /// <summary>The loop's limits.</summary>
     public LoopOptions Options { get; }
 
     /// <summary>The ring.</summary>
@@ -81,9 +81,9 @@ public sealed class Loop : IDisposable
     /// <summary>The loop's clock now, in nanoseconds.</summary>
     public long NowNs => (long)((Int128)Timestamp * 1_000_000_000 / _time.TimestampFrequency);
 
-    /// <summary>Sets aside places for operations; each user of the loop does so when it joins.</summary>
+    /// <summary>Reserves operation slots; each user of the loop calls this when it attaches.</summary>
     /// <param name="operations">How many it may have in flight at once.</param>
-    /// <exception cref="LoopFullException">When the loop has not as many left.</exception>
+    /// <exception cref="LoopFullException">The loop has too few slots left.</exception>
     public void Reserve(int operations)
     {
         if (_reserved + operations > _operations.Capacity)
@@ -96,7 +96,7 @@ public sealed class Loop : IDisposable
         _reserved += operations;
     }
 
-    /// <summary>Gives back what <see cref="Reserve"/> set aside.</summary>
+    /// <summary>Releases slots from <see cref="Reserve"/>.</summary>
     /// <param name="operations">How many.</param>
     public void Unreserve(int operations) => _reserved -= operations;
 
@@ -105,8 +105,8 @@ public sealed class Loop : IDisposable
     /// round. No allocation.
     /// </summary>
     /// <param name="entry">The entry; its user data is set here.</param>
-    /// <param name="handler">Who hears of the completion.</param>
-    /// <param name="token">Handed back with it.</param>
+    /// <param name="handler">Completion callback.</param>
+    /// <param name="token">Passed to the callback.</param>
     /// <exception cref="InvalidOperationException">More are in flight than the loop holds.</exception>
     public OperationId Submit(in SubmissionEntry entry, IRingCompletion handler, ulong token)
     {
@@ -135,8 +135,8 @@ public sealed class Loop : IDisposable
     }
 
     /// <summary>
-    /// Asks the kernel to end an operation; its completion still comes, and tells the outcome. One that
-    /// has ended already is left alone. Needs no reserved place.
+    /// Asks the kernel to cancel an operation; its completion still arrives and gives the outcome. Does
+    /// nothing if the operation has already completed. Needs no reserved slot.
     /// </summary>
     /// <param name="operation">The operation; none (zero) does nothing.</param>
     public void Cancel(OperationId operation)
@@ -168,7 +168,7 @@ public sealed class Loop : IDisposable
     /// <returns>False when the mailbox is full or the loop has ended.</returns>
     public bool Post(Action action) => _mailbox.TryAdd(action, abandon: null);
 
-    /// <summary>Runs an action on the loop's thread; ends and fails as a function does.</summary>
+    /// <summary>Runs an action on the loop's thread; otherwise like the overload for a function.</summary>
     /// <param name="action">The action; it must not block.</param>
     public Task InvokeAsync(Action action) => InvokeAsync(() =>
     {
@@ -215,10 +215,10 @@ public sealed class Loop : IDisposable
     }
 
     /// <summary>
-    /// One round without waiting: submit, reap up to a budget, run posts and timers. Answers how many
-    /// things were done; 0 means there was nothing.
+    /// One round without waiting: submit, reap up to a budget, run posts and timers. Returns the number of
+    /// completions, posts and timers handled.
     /// </summary>
-    /// <param name="budget">Most completions to handle.</param>
+    /// <param name="budget">Maximum completions to handle.</param>
     public int Drain(int budget = DrainBudget)
     {
         AssertOwner();
@@ -361,7 +361,7 @@ public sealed class Loop : IDisposable
         if (Ring.FreeCount < needed)
         {
             throw new InvalidOperationException(
-                $"the kernel leaves {Ring.PendingCount} entries of loop {Options.Name} untaken");
+                $"the kernel did not accept {Ring.PendingCount} entries of loop {Options.Name}");
         }
     }
 

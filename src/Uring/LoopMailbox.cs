@@ -4,9 +4,9 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// What other threads want done on a loop's thread, with the counter that wakes it. One wake-up covers
-/// all posts until the loop looks again: a post is queued first and then asks whether a wake-up is under
-/// way; the loop first forgets the wake-up and then looks, so a post is seen or sends a wake-up of its own.
+/// A queue of actions that other threads post to a loop, with the eventfd that wakes it. One wake-up covers
+/// all posts until the loop next reads the queue. A poster enqueues, then checks the wake-up flag; the loop
+/// clears the flag, then reads the queue. So every post is either seen or sends its own wake-up.
 /// </summary>
 internal sealed class LoopMailbox : IDisposable
 {
@@ -16,19 +16,19 @@ internal sealed class LoopMailbox : IDisposable
     private int _wakeSent;
     private volatile bool _isClosed;
 
-    /// <summary>Makes an empty mailbox.</summary>
-    /// <param name="limit">Letters that may wait.</param>
+    /// <summary>Creates an empty mailbox.</summary>
+    /// <param name="limit">Maximum queued actions.</param>
     public LoopMailbox(int limit) => _limit = limit;
 
-    /// <summary>Readable when there is a letter.</summary>
+    /// <summary>Readable when an action is queued.</summary>
     public FileHandle WakeFile => _wake;
 
-    /// <summary>Whether it takes no more.</summary>
+    /// <summary>Whether new actions are refused.</summary>
     public bool IsClosed => _isClosed;
 
     /// <summary>Queues an action; false when the mailbox is full or closed.</summary>
     /// <param name="action">Runs on the loop's thread.</param>
-    /// <param name="abandon">Runs instead, on any thread, when the loop ends before; may be null.</param>
+    /// <param name="abandon">Runs instead, on any thread, if the loop ends first; may be null.</param>
     public bool TryAdd(Action action, Action? abandon)
     {
         if (_isClosed || _letters.Count >= _limit)
@@ -44,15 +44,15 @@ internal sealed class LoopMailbox : IDisposable
 
         if (_isClosed)
         {
-            Abandon(); // The loop ended meanwhile and may have looked too early.
+            Abandon(); // The loop ended meanwhile and may have missed this action.
         }
 
         return true;
     }
 
     /// <summary>
-    /// Runs what is there now; what these actions post themselves waits for the next round, after the
-    /// completions and timers. Answers how many ran.
+    /// Runs the actions queued so far. Actions that these post wait for the next round, after the completions
+    /// and timers. Returns how many ran.
     /// </summary>
     public int Run()
     {
@@ -74,7 +74,7 @@ internal sealed class LoopMailbox : IDisposable
         return count;
     }
 
-    /// <summary>Takes no more letters and abandons those that wait.</summary>
+    /// <summary>Refuses new actions and abandons the queued ones.</summary>
     public void Dispose()
     {
         _isClosed = true;
@@ -91,8 +91,8 @@ internal sealed class LoopMailbox : IDisposable
         }
     }
 
-    // The reference keeps the descriptor's number from being given to another file, whose bytes would be
-    // overwritten, while the loop is closed on its own thread.
+    // The loop's thread may close the descriptor concurrently. The reference keeps its number from being
+    // reused for another file, which this write would corrupt.
     private unsafe void Wake()
     {
         bool isHeld = false;
@@ -104,7 +104,7 @@ internal sealed class LoopMailbox : IDisposable
         }
         catch (ObjectDisposedException)
         {
-            // Nobody is left to be woken; the caller sees that the mailbox is closed.
+            // There is no loop left to wake; the caller sees that the mailbox is closed.
         }
         finally
         {

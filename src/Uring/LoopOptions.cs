@@ -18,7 +18,7 @@ public sealed record LoopOptions
     /// <summary>Places in the registered file table.</summary>
     public int FileTableSlots { get; init; } = 64;
 
-    /// <summary>Processor to stay on; null leaves it to the scheduler.</summary>
+    /// <summary>Processor to pin the thread to; null leaves it to the scheduler.</summary>
     public int? Processor { get; init; }
 }
 

@@ -3,9 +3,9 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// The thread that turns a loop. It lives as long as the loop: a ublk tag belongs to the thread that
-/// fetched it, and when that thread ends its devices hang until recovery. So an exception at the top is
-/// reported to the owner of the process, who must end it: then recovery can take the devices over.
+/// The thread that runs a loop. It lives as long as the loop: a ublk tag belongs to the thread that fetched
+/// it, and if that thread ends, its devices hang until recovery. So an unhandled exception is reported to a
+/// callback, which must end the process so that recovery can take the devices over.
 /// </summary>
 public sealed class LoopThread : IDisposable
 {
@@ -31,10 +31,10 @@ public sealed class LoopThread : IDisposable
     public Loop Loop { get; private set; } = null!;
 
     /// <summary>Starts a thread and its loop.</summary>
-    /// <param name="options">Limits; the processor to stay on.</param>
+    /// <param name="options">Limits, and the processor to pin the thread to.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="onFault">Told once, on the loop's thread, when the loop cannot go on.</param>
-    /// <exception cref="SystemCallException">The loop could not be made.</exception>
+    /// <param name="onFault">Called once, on the loop's thread, if the loop cannot continue.</param>
+    /// <exception cref="SystemCallException">The loop could not be created.</exception>
     public static async Task<LoopThread> StartAsync(
         LoopOptions options, TimeProvider time, Action<Exception> onFault)
     {

@@ -1,6 +1,6 @@
 namespace Ublk.Uring;
 
-/// <summary>A callback at a time on a loop; one object may be scheduled again and again.</summary>
+/// <summary>A timed callback on a loop; one object may be scheduled repeatedly.</summary>
 /// <param name="callback">Runs on the loop's thread.</param>
 public sealed class LoopTimer(Action callback)
 {
@@ -9,7 +9,7 @@ public sealed class LoopTimer(Action callback)
 
     internal Action Callback { get; } = callback;
 
-    /// <summary>The queue it stands in; null when it is not scheduled.</summary>
+    /// <summary>The queue that holds it; null if it is not scheduled.</summary>
     internal TimerQueue? Queue { get; set; }
 
     /// <summary>Its place in the queue.</summary>
@@ -18,16 +18,16 @@ public sealed class LoopTimer(Action callback)
     /// <summary>When it fires, in ticks of the loop's clock.</summary>
     internal long Due { get; set; }
 
-    /// <summary>Order of scheduling: timers of the same time fire in it.</summary>
+    /// <summary>Scheduling order; timers with the same due time fire in this order.</summary>
     internal ulong Order { get; set; }
 
-    /// <summary>Makes it not fire. On the loop's thread.</summary>
+    /// <summary>Cancels the timer. On the loop's thread.</summary>
     public void Cancel() => Queue?.Remove(this);
 }
 
 /// <summary>
-/// The timers of one loop, the next one first: a binary heap in which every timer knows its place, so
-/// that one moved or cancelled a million times, as request time limits are, leaves nothing behind.
+/// The timers of one loop, earliest first. A binary heap in which every timer stores its index, so that
+/// frequent rescheduling or cancelling, as of request timeouts, leaves no stale entries.
 /// </summary>
 internal sealed class TimerQueue
 {
@@ -37,7 +37,9 @@ internal sealed class TimerQueue
     /// <summary>Timers that will fire.</summary>
     public int Count { get; private set; }
 
-    /// <summary>The order the next scheduled timer gets: timers below it were there before.</summary>
+    /// <summary>
+    /// The order number of the next timer to be scheduled; existing timers have lower ones.
+    /// </summary>
     public ulong NextOrder => _order;
 
     /// <summary>The timer that fires next; null when there is none.</summary>

@@ -4,8 +4,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A mapping as <see cref="Memory{T}"/>, for interfaces that want one. It owns nothing; what was handed out
-/// fails once the mapping is closed, instead of reading what lies there then.
+/// A mapping as <see cref="Memory{T}"/>, for APIs that need one. It owns nothing. Once the mapping is closed,
+/// access throws instead of reading whatever is at that address.
 /// </summary>
 /// <param name="mapping">The mapping, below 2 GiB; its owner keeps it open.</param>
 public sealed class MappedMemory(MemoryMapping mapping) : MemoryManager<byte>

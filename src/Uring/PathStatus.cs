@@ -2,11 +2,12 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Uring;
 
-/// <summary>What a path names, found out without opening it.</summary>
+/// <summary>Inspects a path without opening it.</summary>
 public static class PathStatus
 {
     /// <summary>
-    /// Whether it is a unix socket. To connect does not tell: any file refuses that as a dead socket does.
+    /// Whether the path is a unix socket. Connecting cannot show this: any other file refuses the connection
+    /// just as a stale socket does.
     /// </summary>
     /// <param name="path">The path.</param>
     public static bool IsSocket(string path) =>

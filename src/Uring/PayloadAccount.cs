@@ -1,8 +1,8 @@
 namespace Ublk.Uring;
 
 /// <summary>
-/// What one holder has of a pool's blocks, so that all of it can be given back when the holder is given up
-/// in the middle of its work. Owned by the loop's thread; no allocation per block.
+/// Tracks the pool blocks of one holder, so that all can be returned if the holder is abandoned in the middle
+/// of its work. Owned by the loop's thread; no allocation per block.
 /// </summary>
 /// <param name="pool">The pool; lives longer than the account.</param>
 public sealed class PayloadAccount(PayloadPool pool)
@@ -12,7 +12,7 @@ public sealed class PayloadAccount(PayloadPool pool)
     /// <summary>Blocks held; one that is held twice counts twice.</summary>
     public int Count { get; private set; }
 
-    /// <summary>The holder has one more share of a block; who had it before has it no longer.</summary>
+    /// <summary>Records that the holder has taken over a share of a block.</summary>
     /// <param name="buffer">The block, from its beginning.</param>
     public void Add(in IoBuffer buffer)
     {
@@ -28,14 +28,14 @@ public sealed class PayloadAccount(PayloadPool pool)
         int page = pool.RentedPageOf(buffer);
         if (_counts[page] == 0)
         {
-            throw new InvalidOperationException("a payload block was passed on by who does not hold it");
+            throw new InvalidOperationException("this account does not hold the payload block");
         }
 
         _counts[page]--;
         Count--;
     }
 
-    /// <summary>Gives everything back.</summary>
+    /// <summary>Returns all held blocks to the pool.</summary>
     public void ReturnAll()
     {
         for (int page = 0; page < _counts.Length && Count > 0; page++)

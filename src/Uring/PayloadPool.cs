@@ -6,16 +6,16 @@ namespace Ublk.Uring;
 /// <summary>Waits for memory of a pool.</summary>
 public interface IPayloadWaiter
 {
-    /// <summary>Memory came back. Answers whether the waiter has all it wanted.</summary>
+    /// <summary>Called when memory was freed. Returns whether the waiter now has all that it needs.</summary>
     bool TryContinue();
 }
 
 /// <summary>
-/// Memory for payload: one locked, registered arena, cut into blocks of 4 KiB to 1 MiB by the buddy
-/// method, so that any mix of sizes is served from contiguous memory without an allocation. Who gets
-/// none waits in line and is called in turn; nobody overtakes. A block may have several holders, each of
-/// which returns it once. The arena is there from the beginning, or from the first block on, until
-/// <see cref="Trim"/>. Owned by the loop's thread.
+/// Payload memory: one locked, registered arena, split into blocks of 4 KiB to 1 MiB by a buddy allocator, so
+/// that any mix of sizes is served from contiguous memory without an allocation. Callers that get no block
+/// wait in FIFO order. A block may have several holders, each of which returns it once. The arena is
+/// allocated at once or, in a lazy pool, from the first rent until <see cref="Trim"/>. Owned by the loop's
+/// thread.
 /// </summary>
 public sealed class PayloadPool : IDisposable
 {
@@ -43,12 +43,12 @@ public sealed class PayloadPool : IDisposable
     private bool _isDisposed;
     private bool _isNotifying;
 
-    /// <summary>Makes a pool.</summary>
+    /// <summary>Creates a pool.</summary>
     /// <param name="arenaBytes">Size, rounded up to whole largest blocks; at most 1 GiB.</param>
     /// <param name="table">
     /// The loop's table, where the arena is registered; null leaves it unregistered.
     /// </param>
-    /// <param name="isLazy">Whether the arena is made with the first block.</param>
+    /// <param name="isLazy">Whether the arena is allocated only when the first block is rented.</param>
     public PayloadPool(long arenaBytes, BufferTable? table, bool isLazy = false)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(arenaBytes, 1);
@@ -80,15 +80,15 @@ public sealed class PayloadPool : IDisposable
     /// <summary>Size of the arena in bytes.</summary>
     public long CapacityBytes { get; }
 
-    /// <summary>Bytes not given out.</summary>
+    /// <summary>Bytes not rented.</summary>
     public long FreeBytes { get; private set; }
 
     /// <summary>0, or −errno when the arena could not be locked (it works, but may be paged out).</summary>
     public int LockResult { get; private set; }
 
     /// <summary>
-    /// Brings a pool to a loop that was made on another thread, because that takes some milliseconds, and
-    /// without a table. On the loop's thread, before its first use.
+    /// Attaches the pool to a loop. For a pool that was created without a table on another thread, because
+    /// creation takes some milliseconds. Call on the loop's thread, before first use.
     /// </summary>
     /// <param name="table">The loop's table.</param>
     public void Join(BufferTable table)
@@ -134,8 +134,8 @@ public sealed class PayloadPool : IDisposable
     }
 
     /// <summary>
-    /// One more holder of a block: it is free again when every holder has returned it. Meanwhile nobody
-    /// changes its bytes.
+    /// Adds a holder to a block. The block is free again when every holder has returned it; until then its
+    /// bytes must not change.
     /// </summary>
     /// <param name="buffer">A rented block, from its beginning.</param>
     public void Share(in IoBuffer buffer) => _shares[RentedPageOf(buffer)]++;
@@ -145,10 +145,8 @@ public sealed class PayloadPool : IDisposable
     public unsafe bool Owns(in IoBuffer buffer) => _arena is { } arena &&
         buffer.IsMemory && buffer.Address - (ulong)arena.Pointer < (ulong)CapacityBytes;
 
-    /// <summary>
-    /// Gives a block back; when no other holder is left, those who wait may have it.
-    /// </summary>
-    /// <param name="buffer">As rented; giving it back once more than it has holders is an error.</param>
+    /// <summary>Returns a block; after its last holder, it becomes available to waiters.</summary>
+    /// <param name="buffer">As rented; each holder may return it only once.</param>
     public void Return(in IoBuffer buffer) => ReturnPage(RentedPageOf(buffer));
 
     /// <summary>Blocks of the smallest size in the arena.</summary>
@@ -191,17 +189,17 @@ public sealed class PayloadPool : IDisposable
         NotifyWaiters();
     }
 
-    /// <summary>Stands in line for memory.</summary>
+    /// <summary>Queues a waiter for memory.</summary>
     /// <param name="waiter">Called when memory comes back, until it has enough.</param>
     public void Wait(IPayloadWaiter waiter) => _waiters.Enqueue(waiter);
 
     /// <summary>
-    /// Calls those who stand in line although no memory came back: one of them gave up, and who is behind
-    /// may need less.
+    /// Calls the waiters although no memory was freed: one of them gave up, and those behind it may need
+    /// less.
     /// </summary>
     public void LookAgain() => NotifyWaiters();
 
-    /// <summary>Gives the arena back, of a lazy pool of which nobody has a block.</summary>
+    /// <summary>Frees the arena of a lazy pool if no block is rented.</summary>
     public void Trim()
     {
         if (_isLazy && _arena is not null && FreeBytes == CapacityBytes)
@@ -248,8 +246,8 @@ public sealed class PayloadPool : IDisposable
         return BitOperations.Log2(BitOperations.RoundUpToPowerOf2(pages));
     }
 
-    // A waiter that is served at once may return its block inside the call: the loop, not recursion,
-    // carries on from there.
+    // A waiter may return its block inside the callback. The while loop then continues, which avoids
+    // recursion.
     private void NotifyWaiters()
     {
         if (_isNotifying)

@@ -1,23 +1,23 @@
 namespace Ublk.Uring;
 
 /// <summary>
-/// Asks again and again, for what the system tells nobody when it happens: a node that appears, a process
-/// that is entirely gone. Not on a loop's thread.
+/// Polls for events that have no notification, such as a device node appearing or a process being entirely
+/// gone. Do not use on a loop's thread.
 /// </summary>
 public static class Polling
 {
     /// <summary>
-    /// Time between two questions: each costs a system call or a post to a loop, and people wait for some.
+    /// Time between polls. Each costs a system call or a post to a loop, but an operator may be waiting.
     /// </summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Asks until the answer is final or the time is over, at least once.</summary>
-    /// <typeparam name="T">Answer.</typeparam>
-    /// <param name="ask">The question; what it throws ends the polling.</param>
-    /// <param name="isPending">Whether the answer may change by waiting.</param>
+    /// <summary>Polls at least once, until the result is final or the time limit expires.</summary>
+    /// <typeparam name="T">The result type.</typeparam>
+    /// <param name="ask">Polls once; an exception ends the polling.</param>
+    /// <param name="isPending">Whether the result may still change.</param>
     /// <param name="limit">Longest time.</param>
     /// <param name="time">Clock.</param>
-    /// <returns>The last answer, still pending when the time was over.</returns>
+    /// <returns>The last result; still pending on timeout.</returns>
     public static async Task<T> AskAsync<T>(
         Func<Task<T>> ask, Func<T, bool> isPending, TimeSpan limit, TimeProvider time)
     {
@@ -34,10 +34,10 @@ public static class Polling
         }
     }
 
-    /// <summary>Tries until it succeeds, fails for good, or the time is over; at least once.</summary>
-    /// <typeparam name="T">What it comes to.</typeparam>
+    /// <summary>Tries at least once, until success, a permanent failure or the time limit.</summary>
+    /// <typeparam name="T">The result type.</typeparam>
     /// <param name="attempt">The attempt.</param>
-    /// <param name="isPending">Whether a failure may go away by waiting.</param>
+    /// <param name="isPending">Whether a failure is temporary.</param>
     /// <param name="limit">Longest time; then the last failure is thrown.</param>
     /// <param name="time">Clock.</param>
     public static async Task<T> TryAsync<T>(
@@ -57,13 +57,13 @@ public static class Polling
         }
     }
 
-    /// <summary>As the other, for a question that is answered at once.</summary>
-    /// <typeparam name="T">Answer.</typeparam>
-    /// <param name="ask">The question; what it throws ends the polling.</param>
-    /// <param name="isPending">Whether the answer may change by waiting.</param>
+    /// <summary>Like the other overload, for a synchronous poll.</summary>
+    /// <typeparam name="T">The result type.</typeparam>
+    /// <param name="ask">Polls once; an exception ends the polling.</param>
+    /// <param name="isPending">Whether the result may still change.</param>
     /// <param name="limit">Longest time.</param>
     /// <param name="time">Clock.</param>
-    /// <returns>The last answer, still pending when the time was over.</returns>
+    /// <returns>The last result; still pending on timeout.</returns>
     public static Task<T> AskAsync<T>(
         Func<T> ask, Func<T, bool> isPending, TimeSpan limit, TimeProvider time) =>
         AskAsync(() => Task.FromResult(ask()), isPending, limit, time);

@@ -4,9 +4,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// What a process that stands behind a block device does to itself. Memory pressure makes the kernel
-/// write dirty pages to our device; if serving that write needed memory that only such a write can free,
-/// both would wait for ever.
+/// Settings for a process that serves a block device. Memory pressure makes the kernel write dirty pages to
+/// our device; if serving that write needed memory that only such a write can free, the two would deadlock.
 /// </summary>
 public static unsafe class ProcessSetup
 {
@@ -33,7 +32,7 @@ public static unsafe class ProcessSetup
     public static int LockMemory() =>
         Libc.Result(Libc.LockAll(LockCurrent | LockFuture | LockOnFault));
 
-    /// <summary>Lowers the chance of being chosen by the out-of-memory killer; false without right.</summary>
+    /// <summary>Lowers the process's out-of-memory score; false without permission.</summary>
     /// <param name="score">−1000 (never) to 1000.</param>
     public static bool TrySetOomScore(int score)
     {
@@ -51,7 +50,7 @@ public static unsafe class ProcessSetup
     /// <summary>Whether the process runs as root.</summary>
     public static bool IsRoot => Libc.EffectiveUser() == 0;
 
-    /// <summary>Whether the host knows it by another number. Source: PROC_PID_INIT_INO.</summary>
+    /// <summary>Whether the process has a different PID on the host. Source: PROC_PID_INIT_INO.</summary>
     public static bool HasOwnPidNamespace =>
         new FileInfo("/proc/self/ns/pid").LinkTarget is not (null or "pid:[4026531836]");
 
@@ -59,14 +58,14 @@ public static unsafe class ProcessSetup
     public static void LeaveTerminal() => _ = Libc.NewSession();
 
     /// <summary>
-    /// Sets a variable of the environment for the native libraries of this process alone; programs that it
-    /// starts do not get it. Only safe before there are other threads that ask for variables.
+    /// Sets an environment variable only for the native libraries of this process; child processes do not
+    /// inherit it. Safe only before other threads read the environment.
     /// </summary>
     /// <param name="name">The variable.</param>
     /// <param name="value">Its value.</param>
     public static void SetLibraryVariable(string name, string value)
     {
-        // The runtime keeps a copy for itself and for programs that it starts, from when all are read first.
+        // Reading all variables makes the runtime take the copy that it and its child processes use.
         _ = Environment.GetEnvironmentVariables();
         _ = Libc.SetVariable(name, value, 1);
     }
@@ -89,7 +88,7 @@ public static unsafe class ProcessSetup
         }
     }
 
-    /// <summary>Replaces this process by a program; answers −errno, or does not return.</summary>
+    /// <summary>Replaces this process by a program; returns −errno, or does not return.</summary>
     /// <param name="path">The program.</param>
     /// <param name="arguments">Its arguments, the first being its name.</param>
     /// <param name="environment">NAME=VALUE strings.</param>

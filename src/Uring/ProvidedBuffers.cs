@@ -5,9 +5,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A ring of equal buffers from which multishot receives take what they need (5.19). The kernel takes
-/// them in order; who received one gives it back. Owned by the loop's thread.
-/// Source: <c>struct io_uring_buf_ring</c>.
+/// A ring of equal-sized buffers for multishot receives (5.19). The kernel takes them in order, and the
+/// receiver returns each one. Owned by the loop's thread. Source: <c>struct io_uring_buf_ring</c>.
 /// </summary>
 public sealed class ProvidedBuffers : IDisposable
 {

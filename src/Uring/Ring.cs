@@ -12,7 +12,7 @@ namespace Ublk.Uring;
 /// </param>
 public readonly record struct RingOptions(uint Entries = 256, uint CompletionEntries = 4096)
 {
-    /// <summary>128-byte entries for control commands, usable from any thread that takes turns.</summary>
+    /// <summary>128-byte entries for control commands; usable from any thread, one at a time.</summary>
     public bool IsControl { get; init; }
 }
 
@@ -31,7 +31,7 @@ public sealed unsafe class Ring : IDisposable
     private const uint FeatureSingleMap = 1 << 0;
     private const uint FeatureExtArg = 1 << 8;
 
-    // Best first. Each rung drops what an older kernel does not know.
+    // Best first. Each step drops flags that an older kernel does not support.
     private static readonly SetupFlags[] s_ladder =
     [
         SetupFlags.SingleIssuer | SetupFlags.DeferTaskRun | SetupFlags.SubmitAll | SetupFlags.NoSqArray,
@@ -209,10 +209,10 @@ public sealed unsafe class Ring : IDisposable
     }
 
     /// <summary>
-    /// Gives pending entries to the kernel, runs completion work, and waits until a number of completions
-    /// are there or the time is over. Answers 0, or −ETIME when the time ran out, or another −errno.
-    /// A call that also gave entries answers 0 whether or not the time ran out, and so does one that a
-    /// signal or a lack of kernel memory ended early: what counts is what can be reaped.
+    /// Submits pending entries, runs completion work, and waits for a number of completions or the timeout.
+    /// Returns 0, −ETIME on timeout, or another −errno. A call that submitted entries returns 0 even on
+    /// timeout, and so does one that a signal or a lack of kernel memory ended early, so callers must check
+    /// what can be reaped.
     /// </summary>
     /// <param name="waitCount">Completions to wait for; 0 returns at once.</param>
     /// <param name="timeout">Longest wait; null waits for ever.</param>
@@ -282,7 +282,7 @@ public sealed unsafe class Ring : IDisposable
     /// <summary>Whether completions wait in the kernel because the queue overflowed.</summary>
     public bool HasOverflow => (Volatile.Read(ref *_sqFlags) & SqFlagCqOverflow) != 0;
 
-    /// <summary>Registers an empty buffer table; answers 0 or −errno.</summary>
+    /// <summary>Registers an empty buffer table; returns 0 or −errno.</summary>
     /// <param name="slots">Number of places, at most <see cref="BufferTableLimit"/>.</param>
     internal int RegisterSparseBuffers(int slots)
     {
@@ -302,7 +302,7 @@ public sealed unsafe class Ring : IDisposable
         return Update(RegisterOpcode.BuffersUpdate, index, &vector);
     }
 
-    /// <summary>Registers an empty file table; answers 0 or −errno.</summary>
+    /// <summary>Registers an empty file table; returns 0 or −errno.</summary>
     /// <param name="slots">Number of places.</param>
     internal int RegisterSparseFiles(int slots)
     {

@@ -3,12 +3,12 @@ using System.Runtime.CompilerServices;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A fixed number of slots for what is under way: given out and taken back without an allocation, the last
-/// one returned first, so that it is still in the processor's cache. A slot is named by its index, or by
-/// an id that is not given out again when the slot is, so that what comes late or twice is noticed.
-/// Used on one thread.
+/// A fixed number of slots for operations in flight, rented and returned without allocation. The slot
+/// returned last is reused first, while it is still in the CPU cache. A slot is identified by its index, or
+/// by an id that changes with each reuse, so that late or duplicate completions are detected. Used on one
+/// thread.
 /// </summary>
-/// <typeparam name="T">What a slot holds; all zero when the slot is given out.</typeparam>
+/// <typeparam name="T">What a slot holds; all zero when the slot is rented.</typeparam>
 public sealed class SlotTable<T> where T : struct
 {
     private const int None = -1;
@@ -16,9 +16,9 @@ public sealed class SlotTable<T> where T : struct
     private readonly Entry[] _entries;
     private readonly string _content;
     private int _freeHead = None;
-    private int _usedCount; // Behind these nothing was ever touched: a large table costs what is used of it.
+    private int _usedCount; // Later slots are untouched, so unused capacity costs no memory.
 
-    /// <summary>Makes the slots.</summary>
+    /// <summary>Creates the slots.</summary>
     /// <param name="capacity">How many, 0 or more.</param>
     /// <param name="content">What they hold, in the plural; for messages.</param>
     public SlotTable(int capacity, string content)
@@ -27,13 +27,13 @@ public sealed class SlotTable<T> where T : struct
         _content = content;
     }
 
-    /// <summary>Slots in all.</summary>
+    /// <summary>Total slots.</summary>
     public int Capacity => _entries.Length;
 
-    /// <summary>Slots given out.</summary>
+    /// <summary>Slots rented.</summary>
     public int RentedCount { get; private set; }
 
-    /// <summary>The content of a slot; only for who has rented it.</summary>
+    /// <summary>The content of a slot; only for its renter.</summary>
     /// <param name="index">The slot.</param>
     public ref T this[int index]
     {
@@ -41,7 +41,7 @@ public sealed class SlotTable<T> where T : struct
         get => ref _entries[index].Value;
     }
 
-    /// <summary>Whether a slot is given out; for who looks at all of them.</summary>
+    /// <summary>Whether a slot is rented; for iterating over all slots.</summary>
     /// <param name="index">The slot.</param>
     public bool IsRented(int index) => _entries[index].IsRented;
 
@@ -49,7 +49,7 @@ public sealed class SlotTable<T> where T : struct
     /// <param name="index">The slot, until <see cref="Return"/>.</param>
     /// <returns>Its content, all zero.</returns>
     /// <exception cref="InvalidOperationException">
-    /// All are given out: more is under way than was agreed.
+    /// All slots are rented: more operations are in flight than were reserved.
     /// </exception>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ref T Rent(out int index)
@@ -70,7 +70,7 @@ public sealed class SlotTable<T> where T : struct
     /// <summary>Gives a slot back and clears it.</summary>
     /// <param name="index">The slot.</param>
     /// <exception cref="InvalidOperationException">
-    /// It was not given out: what it held has ended before.
+    /// The slot is not rented: its operation has already ended.
     /// </exception>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Return(int index)
@@ -89,13 +89,13 @@ public sealed class SlotTable<T> where T : struct
     }
 
     /// <summary>
-    /// The id of a slot that is given out: the index in the lower half, the generation in the upper; never 0.
+    /// The id of a slot that is rented: the index in the lower half, the generation in the upper; never 0.
     /// </summary>
     /// <param name="index">The slot.</param>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ulong IdOf(int index) => (ulong)_entries[index].Generation << 32 | (uint)index;
 
-    /// <summary>Finds the slot of an id; false when it was returned, or never given out.</summary>
+    /// <summary>Finds the slot of an id; false when it was returned, or never rented.</summary>
     /// <param name="id">From <see cref="IdOf"/>, or anything else.</param>
     /// <param name="index">The slot.</param>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -127,7 +127,9 @@ public sealed class SlotTable<T> where T : struct
         public T Value;
         public int Next;
 
-        /// <summary>Counts both ways: odd while the slot is given out, and so never 0 then.</summary>
+        /// <summary>
+        /// Incremented on rent and on return: odd, and so never 0, while the slot is rented.
+        /// </summary>
         public uint Generation;
 
         public readonly bool IsRented => (Generation & 1) != 0;

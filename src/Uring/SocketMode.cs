@@ -3,13 +3,13 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Uring;
 
-/// <summary>What a socket must be before a ring may use it.</summary>
+/// <summary>Prepares a socket for use by a ring.</summary>
 public static class SocketMode
 {
     /// <summary>
-    /// Takes the mark O_NONBLOCK from a socket, which the runtime sets with the first asynchronous call. An
-    /// entry must wait, not be answered EAGAIN or EINPROGRESS. Sends and receives wait with the mark, too, on
-    /// the kernels seen, but connecting does not, and nothing promises it.
+    /// Clears O_NONBLOCK, which the runtime sets on the first asynchronous call. An entry must wait instead
+    /// of completing with EAGAIN or EINPROGRESS. On the kernels tested, sends and receives wait even with the
+    /// flag, but that is not guaranteed, and connect does not wait.
     /// </summary>
     /// <param name="socket">The open socket.</param>
     /// <exception cref="SystemCallException">When the kernel refuses.</exception>

@@ -4,12 +4,12 @@ namespace Ublk.Uring;
 
 /// <summary>
 /// The loop's table of registered buffers: ublk requests and our own memory share it, so places are
-/// given out here, not computed from tags. The kernel fills and empties the places of ublk requests by
+/// rented here, not computed from tags. The kernel fills and empties the places of ublk requests by
 /// itself. Owned by the loop's thread.
 /// </summary>
 public sealed class BufferTable
 {
-    /// <summary>Largest piece of own memory one place can name (kernel limit).</summary>
+    /// <summary>Largest memory range that one place can hold (kernel limit).</summary>
     public const long MaxRegisteredBytes = 1L << 30;
 
     private readonly Ring _ring;
@@ -30,13 +30,13 @@ public sealed class BufferTable
         }
     }
 
-    /// <summary>Places in the table; 0 where the kernel refused one.</summary>
+    /// <summary>Places in the table; 0 if the kernel refused the table.</summary>
     public int Capacity { get; }
 
     /// <summary>0, or −errno of the registration.</summary>
     public int RegisterResult { get; }
 
-    /// <summary>Places not given out.</summary>
+    /// <summary>Places not rented.</summary>
     public int FreeCount => _free.Count;
 
     /// <summary>Takes a place; false when all are in use.</summary>
@@ -55,13 +55,13 @@ public sealed class BufferTable
     /// <summary>Gives a place back; it must be empty, or be emptied with <see cref="Clear"/>.</summary>
     /// <param name="index">The place.</param>
     /// <exception cref="InvalidOperationException">
-    /// It was not given out: a place with two owners would move one's bytes into the other's memory.
+    /// It was not rented: a place with two owners would move one's bytes into the other's memory.
     /// </exception>
     public void Return(ushort index)
     {
         if (index >= Capacity || !_isRented[index])
         {
-            throw new InvalidOperationException($"buffer place {index} is not given out");
+            throw new InvalidOperationException($"buffer place {index} is not in use");
         }
 
         _isRented[index] = false;
@@ -91,7 +91,7 @@ public sealed class BufferTable
         return false;
     }
 
-    /// <summary>Empties a place whatever is in it; operations under way keep what they use.</summary>
+    /// <summary>Clears a place; operations in flight keep their buffers.</summary>
     /// <param name="index">The place.</param>
     /// <returns>0 or −errno.</returns>
     public int Clear(ushort index) => _ring.IsClosed ? 0 : _ring.UpdateBuffer(index, 0, 0);
@@ -117,7 +117,7 @@ public sealed class FileTable
         }
     }
 
-    /// <summary>Registers a file; without room it is named by descriptor, which always works.</summary>
+    /// <summary>Registers a file; if the table is full, falls back to its descriptor.</summary>
     /// <param name="file">The open file.</param>
     public RingFile Register(FileHandle file)
     {
@@ -136,8 +136,8 @@ public sealed class FileTable
         return RingFile.Of(file);
     }
 
-    /// <summary>Removes a file: the table held it open, whatever became of its descriptor.</summary>
-    /// <param name="file">As answered by <see cref="Register"/>.</param>
+    /// <summary>Removes a file, which the table keeps open even after its descriptor is closed.</summary>
+    /// <param name="file">As returned by <see cref="Register"/>.</param>
     /// <exception cref="InvalidOperationException">
     /// It was removed already: a place with two files would send one's blocks to the other.
     /// </exception>

@@ -7,24 +7,24 @@ using System.Runtime.Intrinsics.X86;
 namespace Ublk.Wire;
 
 /// <summary>
-/// CRC32C (Castagnoli) of payloads, as in iSCSI, SCTP and ext4: reflected polynomial 0x82f63b78, begins and
-/// ends inverted. At the speed of memory: the processor's instruction has to wait for its own result, so
-/// three stretches are computed at once and put together.
+/// CRC32C (Castagnoli) of payloads, as in iSCSI, SCTP and ext4: reflected polynomial 0x82f63b78, with the
+/// initial and final value inverted. Each CRC instruction must wait for the previous result, so three
+/// stretches are computed in parallel and combined, which reaches memory speed.
 /// </summary>
 public static class Crc32C
 {
-    // Length of one of three stretches: three make up all but 64 bytes of a 4 KiB block, and so also the part
-    // of a record of metadata that lies behind its own checksum.
+    // Length of one stretch. Three cover all but 64 bytes of a 4 KiB block, so they also fit the part of a
+    // metadata record that follows its checksum.
     internal const int StretchBytes = 1344;
 
     // x to the power of (8 × bytes − 33) modulo the polynomial: moves a checksum over that many bytes.
     internal const uint OverOneStretch = 0xc9c8b782, OverTwoStretches = 0x889774e1;
 
     /// <summary>The checksum.</summary>
-    /// <param name="bytes">The payload; 0 comes out of none.</param>
+    /// <param name="bytes">The payload; an empty one has the checksum 0.</param>
     public static uint Compute(ReadOnlySpan<byte> bytes) => Append(0, bytes);
 
-    /// <summary>The checksum of bytes that lie in pieces.</summary>
+    /// <summary>The checksum of a segmented payload.</summary>
     /// <param name="bytes">The payload.</param>
     public static uint Compute(in ReadOnlySequence<byte> bytes)
     {
@@ -37,9 +37,9 @@ public static class Crc32C
         return checksum;
     }
 
-    /// <summary>The checksum of what was before and more bytes.</summary>
-    /// <param name="checksum">Checksum of what was before; 0 at the beginning.</param>
-    /// <param name="bytes">More.</param>
+    /// <summary>Extends a checksum with more bytes.</summary>
+    /// <param name="checksum">Checksum of the preceding bytes; 0 at the beginning.</param>
+    /// <param name="bytes">The next bytes.</param>
     public static uint Append(uint checksum, ReadOnlySpan<byte> bytes)
     {
         uint state = ~checksum;
@@ -56,7 +56,7 @@ public static class Crc32C
     }
 
     /// <summary>
-    /// The plain way: the processor's instruction where there is one, else a table, as BitOperations does it.
+    /// The sequential version: BitOperations uses the CPU instruction if there is one, otherwise a table.
     /// </summary>
     internal static uint OneByOne(uint state, ReadOnlySpan<byte> bytes)
     {

@@ -4,8 +4,7 @@ using Microsoft.AspNetCore.Connections;
 namespace Ublk.Frontend.Nbd;
 
 /// <summary>
-/// The life of one connection: negotiation, maybe TLS in the middle of it, requests, the end. On the loop's
-/// thread.
+/// Runs one connection: negotiation with optional TLS, requests, then close. Used on the loop's thread.
 /// </summary>
 internal sealed class NbdConnection
 {
@@ -18,7 +17,7 @@ internal sealed class NbdConnection
     private bool _isTimed;
 
     /// <summary>Nothing happens before <see cref="RunAsync"/>.</summary>
-    /// <param name="server">Whose client this is.</param>
+    /// <param name="server">The server that accepted the connection.</param>
     /// <param name="connection">The connection; owned from now on.</param>
     public NbdConnection(NbdServer server, ConnectionContext connection)
     {
@@ -34,35 +33,35 @@ internal sealed class NbdConnection
         Closing,
     }
 
-    /// <summary>Ends with the connection, whose socket is closed then; never fails.</summary>
+    /// <summary>Completes when the connection's socket is closed; never fails.</summary>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
-    /// <summary>Why the client was hung up on; null where nobody complained.</summary>
+    /// <summary>Why the client was disconnected; null after a normal close.</summary>
     public string? Complaint { get; private set; }
 
-    /// <summary>Begins.</summary>
+    /// <summary>Starts the negotiation.</summary>
     public void Start() => Ended = RunAsync();
 
-    /// <summary>The server goes: what is in hand is finished, then it is hung up.</summary>
+    /// <summary>Server shutdown: finishes the requests in flight, then disconnects.</summary>
     public void Stop()
     {
         _negotiation.IsStopping = true;
         _transmission?.Stop();
         if (_phase == Phase.Negotiating)
         {
-            Abort("the server stops");
+            Abort("the server is stopping");
         }
     }
 
-    /// <summary>Hangs up at once.</summary>
-    /// <param name="complaint">Why.</param>
+    /// <summary>Disconnects at once.</summary>
+    /// <param name="complaint">The reason.</param>
     public void Abort(string complaint)
     {
         Complaint ??= complaint;
         _connection.Abort(new ConnectionAbortedException(complaint));
     }
 
-    /// <summary>Time passes.</summary>
+    /// <summary>Checks the time limits.</summary>
     /// <param name="nowNs">The clock, in nanoseconds.</param>
     public void OnTick(long nowNs)
     {
@@ -74,7 +73,7 @@ internal sealed class NbdConnection
             Phase.Negotiating => spent > _server.Options.NegotiationLimit
                 ? "the client has not chosen an export in time" : null,
             Phase.Serving => _transmission!.OnTick(nowNs),
-            _ => spent > _server.Options.CloseLimit ? "the client does not hang up" : null,
+            _ => spent > _server.Options.CloseLimit ? "the client did not disconnect in time" : null,
         };
         if (complaint is not null)
         {
@@ -132,8 +131,8 @@ internal sealed class NbdConnection
         return _negotiation.Stage == NbdNegotiationStage.Agreed;
     }
 
-    // What one message is answered with is sent before the next one is looked at: so nobody makes us keep
-    // answers that they do not take.
+    // Each reply is sent before the next message is parsed, so a client that does not read cannot make
+    // replies pile up here.
     private async ValueTask<bool> TakeMessageAsync(IDuplexPipe pipes)
     {
         ReadResult read = await pipes.Input.ReadAsync().ConfigureAwait(false);
@@ -141,14 +140,14 @@ internal sealed class NbdConnection
         long taken = _negotiation.ParseInput(read.Buffer, pipes.Output);
         bool isWaiting = taken == 0 && _negotiation.Stage == stage;
 
-        // Said in the clear, it must not be taken for something that came through TLS.
+        // Bytes sent in plain text must not be mistaken for bytes that came through TLS.
         bool isInjected = _negotiation.Stage == NbdNegotiationStage.Securing && taken < read.Buffer.Length;
         SequencePosition consumed = read.Buffer.GetPosition(taken);
         pipes.Input.AdvanceTo(consumed, isWaiting ? read.Buffer.End : consumed);
         await pipes.Output.FlushAsync().ConfigureAwait(false);
         if (isInjected)
         {
-            Complaint ??= "something follows STARTTLS that is not secured";
+            Complaint ??= "the client sent unencrypted data after STARTTLS";
             return false;
         }
 
@@ -170,7 +169,7 @@ internal sealed class NbdConnection
         Complaint ??= _transmission.Complaint;
     }
 
-    // What the client has not read is lost if it still sends: so what it sends is read until it hangs up.
+    // Closing while the client still sends would lose its unread replies, so read until the client closes.
     private async Task HangUpAsync()
     {
         IDuplexPipe pipes = _connection.Transport;

@@ -14,15 +14,15 @@ public sealed class NbdExport
     private readonly byte[] _name;
     private readonly byte[] _description;
 
-    /// <summary>Makes an export.</summary>
+    /// <summary>Creates an export.</summary>
     /// <param name="name">Its name; clients may ask for the first export by an empty name, too.</param>
-    /// <param name="description">A line for people; may be empty.</param>
-    /// <param name="target">Where requests go; stays the caller's.</param>
+    /// <param name="description">A human-readable line; may be empty.</param>
+    /// <param name="target">Serves the requests; the caller keeps ownership.</param>
     /// <param name="maxRequests">
-    /// Requests that all clients together give to the target at once; with what others give it no more than
-    /// <see cref="BlockLimits.MaxRequests"/>.
+    /// Maximum requests in flight at the target, over all clients. Together with those of the target's other
+    /// users, at most <see cref="BlockLimits.MaxRequests"/>.
     /// </param>
-    /// <param name="isReadOnly">Whether no client may write, whatever the target takes.</param>
+    /// <param name="isReadOnly">Whether writes are refused even if the target is writable.</param>
     /// <exception cref="ArgumentException">Name or description is too long.</exception>
     public NbdExport(
         string name, string description, IBlockTarget target, int maxRequests, bool isReadOnly = false)
@@ -32,7 +32,7 @@ public sealed class NbdExport
         if (_name.Length > MaxTextBytes || _description.Length > MaxTextBytes)
         {
             throw new ArgumentException(
-                $"name and description of an export have at most {MaxTextBytes} bytes", nameof(name));
+                $"an export's name and description are limited to {MaxTextBytes} bytes", nameof(name));
         }
 
         Name = name;
@@ -66,10 +66,10 @@ public sealed class NbdExport
 
     internal bool CanTrim => !IsReadOnly && Limits.MaxDiscardBytes > 0;
 
-    // Every flag is true whatever the target is: what it lacks itself is made of what it has.
+    // These flags hold for any target: an operation that it lacks is emulated with those that it has.
     internal NbdTransmissionFlags FlagsFor(NbdReplyStyle style)
     {
-        // One target on one loop: a flush covers what any connection was told before.
+        // One target on one loop: a flush covers the writes acknowledged on any connection.
         NbdTransmissionFlags flags = NbdTransmissionFlags.HasFlags | NbdTransmissionFlags.SendFlush |
             NbdTransmissionFlags.SendFua | NbdTransmissionFlags.SendCache | NbdTransmissionFlags.CanMultiConn;
         flags |= IsReadOnly ? NbdTransmissionFlags.ReadOnly

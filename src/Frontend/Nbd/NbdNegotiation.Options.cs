@@ -9,7 +9,7 @@ internal sealed partial class NbdNegotiation
     /// <summary>Our number for base:allocation. In a list it means nothing and is 0.</summary>
     internal const uint AllocationContextId = 1;
 
-    private const string NoSuchExport = "the client asks for an export that is not there";
+    private const string NoSuchExport = "the client requested an export that does not exist";
 
     private void Answer(NbdOption option, ReadOnlySpan<byte> data, IBufferWriter<byte> output)
     {
@@ -17,7 +17,7 @@ internal sealed partial class NbdNegotiation
         {
             if (option == NbdOption.ExportName)
             {
-                Refuse("an export was asked for when it may not be"); // This option has no error reply.
+                Refuse("NBD_OPT_EXPORT_NAME is not allowed now"); // This option has no error reply.
                 return;
             }
 
@@ -55,7 +55,7 @@ internal sealed partial class NbdNegotiation
                 break;
             case NbdOption.List or NbdOption.StartTls or NbdOption.StructuredReply or
                 NbdOption.ExtendedHeaders:
-                NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "this option has no data"u8);
+                NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "this option takes no data"u8);
                 break;
             default:
                 NbdOptionReplies.End(output, option, NbdOptionReply.Unsupported, "unknown option"u8);
@@ -63,7 +63,7 @@ internal sealed partial class NbdNegotiation
         }
     }
 
-    // What is answered whatever the option says.
+    // The error to reply with regardless of the option's data; null if the option is allowed.
     private NbdOptionReply? Forbid(NbdOption option)
     {
         if (option == NbdOption.Abort)
@@ -76,7 +76,7 @@ internal sealed partial class NbdNegotiation
             return NbdOptionReply.Shutdown;
         }
 
-        // Whoever does not speak the fixed newstyle knows one option only.
+        // A client without fixed newstyle may only send EXPORT_NAME.
         if (!_clientFlags.HasFlag(NbdHandshakeFlags.FixedNewstyle) && option != NbdOption.ExportName)
         {
             return NbdOptionReply.Policy;
@@ -91,7 +91,7 @@ internal sealed partial class NbdNegotiation
         if (Find(name) is not { } export || _style == NbdReplyStyle.Extended)
         {
             Refuse(_style == NbdReplyStyle.Extended
-                ? "extended headers do not go with NBD_OPT_EXPORT_NAME" : NoSuchExport);
+                ? "extended headers cannot be used with NBD_OPT_EXPORT_NAME" : NoSuchExport);
             return;
         }
 
@@ -143,7 +143,7 @@ internal sealed partial class NbdNegotiation
         if (!TryTakeText(ref data, out ReadOnlySpan<byte> name) || data.Length < sizeof(ushort) ||
             data.Length != sizeof(ushort) * (1 + BinaryPrimitives.ReadUInt16BigEndian(data)))
         {
-            NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "the lengths do not fit"u8);
+            NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "inconsistent lengths"u8);
             return;
         }
 
@@ -156,8 +156,8 @@ internal sealed partial class NbdNegotiation
         if (!TellInfo(option, export, data[sizeof(ushort)..], output) &&
             export.Limits.LogicalBlockBytes > DefaultBlockBytes)
         {
-            // The client may know it from whoever started it, as with 'nbd-client -b'. One that does not is
-            // told, and its requests for parts of blocks get EINVAL ("Size constraints").
+            // The client may be configured with the block size, as with 'nbd-client -b'. Send it anyway;
+            // requests for partial blocks get EINVAL ("Size constraints").
             NbdOptionReplies.InfoBlockSize(output, option, export, _options.MaxPayloadBytes);
         }
 
@@ -170,15 +170,15 @@ internal sealed partial class NbdNegotiation
     }
 
     /// <summary>
-    /// Sectors: what clients keep to that do not ask. The protocol's own default is 1 byte, but no client in
-    /// use that does without asking reads or writes less than a sector.
+    /// The block size assumed for clients that do not ask: one sector. The protocol's default is 1 byte, but
+    /// in practice no such client reads or writes less than a sector.
     /// </summary>
     private const int DefaultBlockBytes = 512;
 
     private bool TellInfo(
         NbdOption option, NbdExport export, ReadOnlySpan<byte> wanted, IBufferWriter<byte> output)
     {
-        // A client names each once; one that does not is still told once.
+        // Each item is sent once, even if the client requests it repeatedly.
         Span<bool> isTold = stackalloc bool[(int)NbdInfo.BlockSize + 1];
         for (; !wanted.IsEmpty; wanted = wanted[sizeof(ushort)..])
         {
@@ -210,7 +210,7 @@ internal sealed partial class NbdNegotiation
     private void AnswerMetaContext(NbdOption option, ReadOnlySpan<byte> data, IBufferWriter<byte> output)
     {
         bool isSet = option == NbdOption.SetMetaContext;
-        _contextExport = isSet ? null : _contextExport; // Also where it fails.
+        _contextExport = isSet ? null : _contextExport; // Cleared even if the option fails.
         if (_style == NbdReplyStyle.Simple)
         {
             NbdOptionReplies.End(
@@ -221,7 +221,7 @@ internal sealed partial class NbdNegotiation
         if (!TryTakeText(ref data, out ReadOnlySpan<byte> name) ||
             !TryFindContext(isSet, data, out bool isWanted))
         {
-            NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "the lengths do not fit"u8);
+            NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "inconsistent lengths"u8);
             return;
         }
 
@@ -241,7 +241,7 @@ internal sealed partial class NbdNegotiation
         NbdOptionReplies.End(output, option, NbdOptionReply.Ack);
     }
 
-    // Queries for other contexts are not ours and say nothing. None at all asks a list for everything.
+    // Queries for other contexts are ignored. A list request without queries asks for every context.
     private static bool TryFindContext(bool isSet, ReadOnlySpan<byte> data, out bool isWanted)
     {
         isWanted = false;

@@ -6,62 +6,64 @@ namespace Ublk.Frontend.Nbd;
 /// <summary>Whether clients secure the connection.</summary>
 public enum NbdTlsPolicy
 {
-    /// <summary>They cannot.</summary>
+    /// <summary>TLS is not available.</summary>
     None,
-    /// <summary>They may.</summary>
+    /// <summary>TLS is optional.</summary>
     Offered,
-    /// <summary>Before that they are told nothing.</summary>
+    /// <summary>Clients get no information before they start TLS.</summary>
     Required,
 }
 
-/// <summary>How far a negotiation is.</summary>
+/// <summary>The stage of a negotiation.</summary>
 internal enum NbdNegotiationStage : byte
 {
-    /// <summary>The client has not said yet what it understands of the greeting.</summary>
+    /// <summary>Waiting for the client's flags in reply to the greeting.</summary>
     Greeting,
-    /// <summary>The client asks, one option after the other.</summary>
+    /// <summary>The client sends options, one at a time.</summary>
     Options,
     /// <summary>
-    /// STARTTLS was granted. What follows is the handshake of TLS; then
-    /// <see cref="NbdNegotiation.OnSecured"/>.
+    /// STARTTLS was accepted. The TLS handshake follows, then <see cref="NbdNegotiation.OnSecured"/>.
     /// </summary>
     Securing,
-    /// <summary>An export was chosen: what follows are requests.</summary>
+    /// <summary>An export was chosen; requests follow.</summary>
     Agreed,
-    /// <summary>The client wants no more, or is to be hung up on.</summary>
+    /// <summary>The client aborted, or must be disconnected.</summary>
     Ended,
 }
 
-/// <summary>What came out of a negotiation.</summary>
+/// <summary>The result of a negotiation.</summary>
 /// <param name="Export">The export.</param>
-/// <param name="Style">How requests come and are answered.</param>
+/// <param name="Style">The format of requests and replies.</param>
 /// <param name="HasContext">Whether BLOCK_STATUS may ask for base:allocation.</param>
 internal readonly record struct NbdAgreement(NbdExport Export, NbdReplyStyle Style, bool HasContext);
 
-/// <summary>What a negotiation puts up with.</summary>
+/// <summary>The policy and limits of a negotiation.</summary>
 internal sealed record NbdNegotiationOptions
 {
     /// <summary>Whether clients secure the connection.</summary>
     public NbdTlsPolicy Tls { get; init; }
 
-    /// <summary>Longest read or write in bytes that clients are told of.</summary>
+    /// <summary>Longest read or write in bytes, as advertised to clients.</summary>
     public int MaxPayloadBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 
-    /// <summary>Longest data of an option in bytes that is looked at: several of the longest names.</summary>
+    /// <summary>
+    /// Longest option data in bytes that is parsed; enough for several maximum-length names.
+    /// </summary>
     public int MaxDataBytes { get; init; } = 4 * NbdProtocol.MaxStringBytes;
 
-    /// <summary>Longest data of an option that is skipped with an error; beyond it the client is hung up on.
+    /// <summary>
+    /// Longest option data that is skipped with an error reply. A client that sends more is disconnected.
     /// </summary>
     public int MaxSkippedBytes { get; init; } = 1 << 20;
 
-    /// <summary>Options after which a client that still chose nothing is hung up on.</summary>
+    /// <summary>A client that sends this many options without choosing an export is disconnected.</summary>
     public int MaxOptions { get; init; } = 1024;
 }
 
 /// <summary>
-/// The server's side of the fixed newstyle handshake: bytes in, bytes out, and in the end an agreement or
-/// none. No sockets, no clock. Takes one message at a time, so that what it answers can be sent before the
-/// next.
+/// The server side of the fixed newstyle handshake. It parses input, writes replies and ends with or without
+/// an agreement; it uses no sockets or clock. It handles one message at a time, so that each reply can be
+/// sent before the next message is parsed.
 /// </summary>
 internal sealed partial class NbdNegotiation
 {
@@ -78,7 +80,7 @@ internal sealed partial class NbdNegotiation
     private bool _isSecured;
 
     /// <summary>Begins with <see cref="Greet"/>.</summary>
-    /// <param name="options">What it puts up with.</param>
+    /// <param name="options">Policy and limits.</param>
     /// <param name="exports">What clients may choose from, one or more.</param>
     public NbdNegotiation(NbdNegotiationOptions options, IReadOnlyList<NbdExport> exports)
     {
@@ -86,24 +88,24 @@ internal sealed partial class NbdNegotiation
         _exports = exports;
     }
 
-    /// <summary>How far it is.</summary>
+    /// <summary>The current stage.</summary>
     public NbdNegotiationStage Stage { get; private set; }
 
-    /// <summary>What was agreed, once the stage says so.</summary>
+    /// <summary>What was agreed; valid in the stage Agreed.</summary>
     public NbdAgreement Agreement { get; private set; }
 
-    /// <summary>Why the client is hung up on; null where it wanted that itself.</summary>
+    /// <summary>Why the client is disconnected; null if the client itself aborted.</summary>
     public string? Complaint { get; private set; }
 
-    /// <summary>The server goes: every further option gets an error.</summary>
+    /// <summary>The server is stopping: every further option gets an error.</summary>
     public bool IsStopping { get; set; }
 
-    /// <summary>Says the first word.</summary>
-    /// <param name="output">Takes what is to be sent.</param>
+    /// <summary>Writes the server's greeting.</summary>
+    /// <param name="output">Receives the bytes to send.</param>
     public static void Greet(IBufferWriter<byte> output) => NbdOptionReplies.Greeting(output, Offered);
 
     /// <summary>
-    /// The connection is secure now. Nothing that was said before counts, and options go on without a new
+    /// Called when TLS is established. Earlier options are discarded, and negotiation continues without a new
     /// greeting ("NBD_OPT_STARTTLS").
     /// </summary>
     public void OnSecured()
@@ -114,11 +116,11 @@ internal sealed partial class NbdNegotiation
         Stage = NbdNegotiationStage.Options;
     }
 
-    /// <summary>Takes the next message as far as it is there, and answers it.</summary>
-    /// <param name="input">What has come and was not taken.</param>
-    /// <param name="output">Takes what is to be sent.</param>
+    /// <summary>Parses the next message as far as it has arrived, and replies to it.</summary>
+    /// <param name="input">Bytes received and not yet consumed.</param>
+    /// <param name="output">Receives the bytes to send.</param>
     /// <returns>
-    /// How many bytes were taken; with 0 and an unchanged stage more have to come first.
+    /// The number of bytes consumed; 0 with an unchanged stage means that more input is needed.
     /// </returns>
     public long ParseInput(in ReadOnlySequence<byte> input, IBufferWriter<byte> output)
     {
@@ -234,7 +236,7 @@ internal sealed partial class NbdNegotiation
         Stage = NbdNegotiationStage.Agreed;
     }
 
-    // An empty name is the default: the first.
+    // An empty name selects the default export, which is the first.
     private NbdExport? Find(ReadOnlySpan<byte> name)
     {
         foreach (NbdExport export in _exports)

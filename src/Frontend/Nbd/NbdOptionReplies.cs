@@ -3,12 +3,10 @@ using System.Buffers.Binary;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <summary>
-/// Writes what options are answered with ("Fixed newstyle negotiation", "Option reply types").
-/// </summary>
+/// <summary>Writes replies to options ("Fixed newstyle negotiation", "Option reply types").</summary>
 internal static class NbdOptionReplies
 {
-    /// <summary>Longest part of a reply with two texts in it.</summary>
+    /// <summary>Maximum length of a reply without its texts.</summary>
     private const int FixedBytes = NbdProtocol.OptionReplyHeadBytes + 16;
 
     /// <summary>The first bytes of a connection.</summary>
@@ -21,7 +19,7 @@ internal static class NbdOptionReplies
         output.Advance(NbdProtocol.GreetingBytes);
     }
 
-    /// <summary>A reply that ends an option; an error may have words for people.</summary>
+    /// <summary>The final reply to an option; an error may carry a human-readable message.</summary>
     public static void End(
         IBufferWriter<byte> output, NbdOption option, NbdOptionReply reply, ReadOnlySpan<byte> text = default)
     {
@@ -90,7 +88,7 @@ internal static class NbdOptionReplies
         output.Advance(at + sizeof(uint) + name.Length);
     }
 
-    /// <summary>The answer to EXPORT_NAME, which has no head.</summary>
+    /// <summary>The reply to EXPORT_NAME, which has no header.</summary>
     public static void ExportName(
         IBufferWriter<byte> output, long sizeBytes, NbdTransmissionFlags flags, bool withPadding)
     {

@@ -2,7 +2,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <summary>What becomes of a request.</summary>
+/// <summary>The outcome of a request.</summary>
 internal enum NbdOutcome : byte
 {
     Done,
@@ -21,11 +21,11 @@ internal enum NbdOutcome : byte
     IoError,
     NoSpace,
 
-    /// <summary>Nobody is here any more who could do it: no answer, the client is hung up on.</summary>
+    /// <summary>The target has shut down: the client gets no reply and is disconnected.</summary>
     TargetGone,
 }
 
-/// <summary>The one place where outcomes become errors and words for NBD clients.</summary>
+/// <summary>Maps outcomes to error codes and messages for NBD clients.</summary>
 internal static class NbdOutcomes
 {
     /// <summary>What the outcome of a target means to a client.</summary>
@@ -56,15 +56,15 @@ internal static class NbdOutcomes
         _ => NbdError.Invalid,
     };
 
-    /// <summary>The same for people; at most <see cref="NbdReplyWriter.MaxTextBytes"/>.</summary>
+    /// <summary>The human-readable message; at most <see cref="NbdReplyWriter.MaxTextBytes"/>.</summary>
     /// <param name="outcome">The outcome.</param>
     public static ReadOnlySpan<byte> TextOf(NbdOutcome outcome) => outcome switch
     {
-        NbdOutcome.UnknownCommand => "the server does not know this command, or not for this export"u8,
-        NbdOutcome.UnknownFlags => "the command does not have one of these flags"u8,
-        NbdOutcome.UnexpectedPayload => "the command has no payload"u8,
+        NbdOutcome.UnknownCommand => "this command is unknown or not supported by this export"u8,
+        NbdOutcome.UnknownFlags => "a flag is not valid for this command"u8,
+        NbdOutcome.UnexpectedPayload => "this command takes no payload"u8,
         NbdOutcome.ReadOnly => "the export is read-only"u8,
-        NbdOutcome.NoLength => "the length of the range is 0 where it must not be, or not 0 where it must"u8,
+        NbdOutcome.NoLength => "a flush needs offset and length 0; block status needs a length above 0"u8,
         NbdOutcome.Misaligned => "offset or length is not a multiple of the minimum block size"u8,
         NbdOutcome.BeyondEnd or NbdOutcome.WriteBeyondEnd => "the range goes beyond the end of the export"u8,
         NbdOutcome.TooLong or NbdOutcome.TooLongToAnswer =>

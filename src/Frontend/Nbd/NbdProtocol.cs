@@ -32,14 +32,14 @@ internal static class NbdProtocol
     /// <summary>Magic, option, kind of reply, length.</summary>
     public const int OptionReplyHeadBytes = 8 + 4 + 4 + 4;
 
-    /// <summary>Zeros behind the answer to EXPORT_NAME, unless both sides can do without.</summary>
+    /// <summary>Zeros after the reply to EXPORT_NAME, unless both sides set NO_ZEROES.</summary>
     public const int ExportNamePaddingBytes = 124;
 
     /// <summary>Longest name or text in bytes ("Strings").</summary>
     public const int MaxStringBytes = 4096;
 
     /// <summary>
-    /// Payload in bytes up to which no client may be hung up on for its length alone ("Size constraints").
+    /// A payload of up to this many bytes is no reason to disconnect a client ("Size constraints").
     /// </summary>
     public const int MaxPayloadBytes = 32 << 20;
 
@@ -50,7 +50,7 @@ internal static class NbdProtocol
     public static ReadOnlySpan<byte> BaseContexts => "base:"u8;
 }
 
-/// <summary>Flags of the greeting; the client answers those it knows.</summary>
+/// <summary>Flags of the greeting; the client replies with those that it supports.</summary>
 [Flags]
 internal enum NbdHandshakeFlags : ushort
 {
@@ -94,7 +94,7 @@ internal enum NbdOption : uint
     ExtendedHeaders = 11,
 }
 
-/// <summary>What an option is answered with.</summary>
+/// <summary>Types of option replies.</summary>
 internal enum NbdOptionReply : uint
 {
     None = 0,
@@ -114,7 +114,7 @@ internal enum NbdOptionReply : uint
     ExtendedHeadersRequired = 0x8000000a,
 }
 
-/// <summary>Aspects of an export that INFO and GO tell.</summary>
+/// <summary>Properties of an export that INFO and GO report.</summary>
 internal enum NbdInfo : ushort
 {
     Export = 0,
@@ -187,10 +187,10 @@ internal enum NbdExtentFlags : uint
 /// <summary>How requests are answered; negotiated once for a connection.</summary>
 internal enum NbdReplyStyle : byte
 {
-    /// <summary>A number for the outcome, then the bytes of a read.</summary>
+    /// <summary>An error code, then the data of a read.</summary>
     Simple,
     /// <summary>Chunks, each with its kind and length.</summary>
     Structured,
-    /// <summary>The same with heads of 32 bytes, and 64 bits for the length of requests.</summary>
+    /// <summary>Like structured, with 32-byte headers and 64-bit request lengths.</summary>
     Extended,
 }

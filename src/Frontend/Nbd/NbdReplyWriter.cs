@@ -2,18 +2,18 @@ using System.Buffers.Binary;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <summary>A range of an export and what is known of it.</summary>
+/// <summary>A range of an export and its allocation state.</summary>
 /// <param name="LengthBytes">Length, above 0; it begins where the one before ends.</param>
-/// <param name="Flags">What is known.</param>
+/// <param name="Flags">The allocation state.</param>
 internal readonly record struct NbdExtent(long LengthBytes, NbdExtentFlags Flags);
 
 /// <summary>
-/// Writes replies, each as one message that ends its request. Answers how many bytes were written; the room
-/// given has to suffice (<see cref="MaxHeadBytes"/>, <see cref="ExtentsBytes"/>).
+/// Writes replies, each as one message that completes its request. Methods return the number of bytes
+/// written; the buffer must be large enough (<see cref="MaxHeadBytes"/>, <see cref="ExtentsBytes"/>).
 /// </summary>
 internal static class NbdReplyWriter
 {
-    /// <summary>Longest text in an error, in bytes: ours, far below what the protocol allows.</summary>
+    /// <summary>Our limit for an error message in bytes, far below the protocol's.</summary>
     public const int MaxTextBytes = 128;
 
     /// <summary>Longest reply without extents and without the payload of a read.</summary>
@@ -26,13 +26,13 @@ internal static class NbdReplyWriter
     /// <summary>NBD_REPLY_FLAG_DONE: no further chunk for this request.</summary>
     private const ushort DoneFlag = 1;
 
-    /// <summary>The request was done, and there is nothing to tell.</summary>
+    /// <summary>A success reply without data.</summary>
     public static int Done(Span<byte> room, NbdReplyStyle style, in NbdRequest request) =>
         style == NbdReplyStyle.Simple
             ? Simple(room, request, NbdError.None)
             : Head(room, style, request, NbdChunk.None, 0);
 
-    /// <summary>What stands before the bytes of a read, all of which follow as they lie.</summary>
+    /// <summary>The header of a read reply; all of the data follows it unchanged.</summary>
     public static int Data(Span<byte> room, NbdReplyStyle style, in NbdRequest request)
     {
         if (style == NbdReplyStyle.Simple)
@@ -55,9 +55,7 @@ internal static class NbdReplyWriter
         return length + HoleBytes;
     }
 
-    /// <summary>
-    /// The request was not done. The text is for people; simple replies have no place for it.
-    /// </summary>
+    /// <summary>An error reply. Simple replies omit the human-readable text.</summary>
     public static int Error(
         Span<byte> room, NbdReplyStyle style, in NbdRequest request, NbdError error, ReadOnlySpan<byte> text)
     {
@@ -141,7 +139,7 @@ internal static class NbdReplyWriter
             return StructuredBytes;
         }
 
-        // The offset of the request, also where the payload begins with another one.
+        // Always the offset of the request, even if the payload begins with its own offset.
         BinaryPrimitives.WriteUInt64BigEndian(room[16..], request.OffsetBytes);
         BinaryPrimitives.WriteUInt64BigEndian(room[24..], payloadBytes);
         return ExtendedBytes;

@@ -5,27 +5,27 @@ namespace Ublk.Frontend.Nbd;
 /// <summary>
 /// One request as the client wrote it; nothing of it has been checked but the magic number.
 /// </summary>
-/// <param name="Command">What it asks for, maybe unknown.</param>
-/// <param name="Flags">How, maybe unknown.</param>
-/// <param name="Cookie">The client's name for it, repeated in the reply.</param>
+/// <param name="Command">The command; may be unknown.</param>
+/// <param name="Flags">The flags; may be unknown.</param>
+/// <param name="Cookie">The client's request ID, repeated in the reply.</param>
 /// <param name="OffsetBytes">Start of its range.</param>
 /// <param name="LengthBytes">Length of its range, or of its payload.</param>
 internal readonly record struct NbdRequest(
     NbdCommand Command, NbdCommandFlags Flags, ulong Cookie, ulong OffsetBytes, ulong LengthBytes)
 {
-    /// <summary>Length of the head without extended headers ("Request message").</summary>
+    /// <summary>Length of a compact header ("Request message").</summary>
     public const int CompactBytes = 4 + 2 + 2 + 8 + 8 + 4;
 
-    /// <summary>Length of the head with extended headers.</summary>
+    /// <summary>Length of an extended header.</summary>
     public const int ExtendedBytes = 4 + 2 + 2 + 8 + 8 + 8;
 
-    /// <summary>Length of the head of a request.</summary>
+    /// <summary>Length of a request header.</summary>
     /// <param name="style">What was negotiated.</param>
     public static int HeadBytes(NbdReplyStyle style) =>
         style == NbdReplyStyle.Extended ? ExtendedBytes : CompactBytes;
 
     /// <summary>
-    /// Reads a head. False when it begins with another magic number: then nothing more is known.
+    /// Parses a header. Returns false if the magic number is wrong; the request is then invalid.
     /// </summary>
     /// <param name="head">As long as <see cref="HeadBytes"/>.</param>
     /// <param name="style">What was negotiated.</param>
@@ -45,8 +45,9 @@ internal readonly record struct NbdRequest(
     }
 
     /// <summary>
-    /// Bytes that follow the head, whatever the request is: those of a write, and with extended headers of
-    /// whatever has the flag. A write has to have it there, too, but QEMU's do not (seen with 11.1).
+    /// Payload bytes after the header, even of an invalid request. Writes have a payload, and with extended
+    /// headers so does any request with the payload flag. Writes must set that flag too, but QEMU's do not
+    /// (seen with 11.1).
     /// </summary>
     /// <param name="style">What was negotiated.</param>
     public ulong PayloadBytes(NbdReplyStyle style)

@@ -3,20 +3,21 @@ using System.Numerics;
 namespace Ublk.Frontend.Nbd;
 
 /// <summary>
-/// What of an export decides whether a request can be served; constant for a connection, except for the size.
+/// The properties of an export that decide whether a request is valid. They are constant for a connection;
+/// only the size can change.
 /// </summary>
-/// <param name="Style">How requests come and are answered.</param>
+/// <param name="Style">The format of requests and replies.</param>
 /// <param name="BlockBytes">Minimum block size, a power of two.</param>
 /// <param name="MaxPayloadBytes">Longest read or write.</param>
-/// <param name="IsReadOnly">Takes no writes.</param>
-/// <param name="CanTrim">Knows TRIM.</param>
+/// <param name="IsReadOnly">Writes are refused.</param>
+/// <param name="CanTrim">TRIM is supported.</param>
 /// <param name="HasContext">The context base:allocation was negotiated for this export.</param>
 internal readonly record struct NbdRequestRules(
     NbdReplyStyle Style, int BlockBytes, int MaxPayloadBytes, bool IsReadOnly, bool CanTrim, bool HasContext)
 {
     /// <summary>
-    /// Whether a request can be served, before anything of it was done. Order of the answers: is it known,
-    /// may it be, is its range sound.
+    /// Validates a request before it starts. Checks, in this order, that it is known, that it is allowed and
+    /// that its range is valid.
     /// </summary>
     /// <param name="request">Any request but a disconnect.</param>
     /// <param name="sizeBytes">Size of the export now.</param>
@@ -59,8 +60,8 @@ internal readonly record struct NbdRequestRules(
 
     private NbdOutcome CheckRange(in NbdRequest request, long sizeBytes)
     {
-        // The protocol leaves an empty range open; qemu-nbd and nbd-server do nothing and succeed. But
-        // there is no empty list of extents.
+        // The protocol leaves empty ranges unspecified; qemu-nbd and nbd-server do nothing and succeed. But a
+        // list of extents cannot be empty.
         if (request.LengthBytes == 0 && request.Command == NbdCommand.BlockStatus)
         {
             return NbdOutcome.NoLength;
@@ -91,12 +92,12 @@ internal readonly record struct NbdRequestRules(
 
     private bool IsKnown(NbdCommand command) => command switch
     {
-        NbdCommand.Trim => CanTrim || IsReadOnly, // Where nothing may be written that is what is said.
+        NbdCommand.Trim => CanTrim || IsReadOnly, // A read-only export reports ReadOnly instead.
         NbdCommand.Disconnect => false,
         _ => command <= NbdCommand.BlockStatus,
     };
 
-    // Source: "Command flags". FUA is taken with every command, as the protocol asks for.
+    // Source: "Command flags". FUA is accepted with every command, as the protocol requires.
     private NbdCommandFlags FlagsOf(NbdCommand command) => NbdCommandFlags.Fua | command switch
     {
         NbdCommand.Read when Style != NbdReplyStyle.Simple => NbdCommandFlags.DontFragment,

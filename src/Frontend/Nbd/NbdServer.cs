@@ -5,21 +5,21 @@ using Ublk.Uring;
 namespace Ublk.Frontend.Nbd;
 
 /// <summary>
-/// Serves exports to NBD clients. Connections may come from any listener whose connections belong to the
-/// loop; everything about them happens on its thread. Requests of all connections to an export meet in its
-/// target, in the order in which they were read.
+/// Serves exports to NBD clients. Accepts from any listener whose connections belong to the loop, and handles
+/// them on the loop's thread. Requests from all connections to an export reach its target in the order in
+/// which they were read.
 /// </summary>
 public sealed class NbdServer
 {
-    /// <summary>Most exports of a server.</summary>
+    /// <summary>Maximum number of exports.</summary>
     public const int MaxExports = 256;
 
-    /// <summary>Zeros for targets that have no other way of writing them; so many bytes at a time.</summary>
+    /// <summary>Size in bytes of the buffer of zeros for targets without write-zeroes.</summary>
     private const int ZeroBytes = 256 << 10;
 
     private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Pause where the system has no descriptors for another connection.</summary>
+    /// <summary>Pause before the next accept if the system is out of file descriptors.</summary>
     private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
 
     private readonly Loop _loop;
@@ -28,11 +28,11 @@ public sealed class NbdServer
     private readonly LoopTimer _timer;
     private bool _isStopping;
 
-    /// <summary>Makes a server that has no connection yet; on the loop's thread.</summary>
+    /// <summary>Creates a server without connections; call on the loop's thread.</summary>
     /// <param name="loop">The loop of the targets.</param>
     /// <param name="pool">
-    /// Memory for payload, 2 MiB or more, shared by all connections; where a target keeps what is written,
-    /// the pool it needs. Lives longer than the server.
+    /// Payload memory, 2 MiB or more, shared by all connections. If a target retains write buffers, this must
+    /// be that target's pool. It must outlive the server.
     /// </param>
     /// <param name="exports">
     /// 1 to <see cref="MaxExports"/>; the first is the default. All on this loop.
@@ -40,7 +40,7 @@ public sealed class NbdServer
     /// <param name="options">Limits.</param>
     /// <param name="time">Clock of the pause between attempts to accept.</param>
     /// <exception cref="ArgumentException">
-    /// The exports are too many, two have one name, or memory or TLS lacks.
+    /// There are too many exports, two have the same name, memory is too small or TLS is not configured.
     /// </exception>
     public NbdServer(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdServerOptions options,
@@ -55,7 +55,7 @@ public sealed class NbdServer
 
         if (options.TlsPolicy != NbdTlsPolicy.None && options.Tls is null)
         {
-            throw new ArgumentException("clients are offered TLS, and there is none", nameof(options));
+            throw new ArgumentException("TLS is offered to clients but not configured", nameof(options));
         }
 
         if (!pool.TryRent(ZeroBytes, out IoBuffer zeros))
@@ -72,7 +72,7 @@ public sealed class NbdServer
         Exports = exports;
         Options = options;
 
-        // The zeros lie in one of the largest blocks, which so is not there for payload.
+        // The zeros occupy one of the largest blocks, which is therefore not available for payload.
         long usable = Math.Min(options.MaxPayloadMemoryBytes, pool.CapacityBytes - PayloadPool.MaxBlockBytes);
         int longest = (int)Math.Min(NbdProtocol.MaxPayloadBytes,
             usable / PayloadPool.MaxBlockBytes * PayloadPool.MaxBlockBytes);
@@ -87,19 +87,19 @@ public sealed class NbdServer
         };
     }
 
-    /// <summary>Connections that are open, as of a moment.</summary>
+    /// <summary>A snapshot of the number of open connections.</summary>
     public int ConnectionCount => _connections.Count;
 
     /// <summary>Connections so far.</summary>
     public long AcceptedCount { get; private set; }
 
-    /// <summary>Connections hung up on because there were too many.</summary>
+    /// <summary>Connections refused because there were too many.</summary>
     public long RefusedCount { get; private set; }
 
-    /// <summary>Connections that broke, or were ended because of what the client did or did not do.</summary>
+    /// <summary>Connections that broke, or were closed after a client error or timeout.</summary>
     public long FaultCount { get; private set; }
 
-    /// <summary>Why the last of these was ended; null before any.</summary>
+    /// <summary>The reason for the last fault; null if there was none.</summary>
     public string? LastFault { get; private set; }
 
     internal NbdServerOptions Options { get; }
@@ -115,7 +115,7 @@ public sealed class NbdServer
     internal NbdTransmissionOptions TransmissionOptions { get; }
 
     /// <summary>
-    /// Takes what a listener accepts, until it is unbound. From any thread; once for each listener.
+    /// Accepts connections until the listener is unbound. Call from any thread, once per listener.
     /// </summary>
     /// <param name="listener">Its connections belong to the loop.</param>
     public async Task ListenAsync(IConnectionListener listener)
@@ -143,17 +143,17 @@ public sealed class NbdServer
     }
 
     /// <summary>
-    /// No more requests are taken, and no client hears of a failure: for a target that ends before its
-    /// server, where another one follows. Then <see cref="StopAsync"/>.
+    /// Stops accepting requests and reporting failures to clients. Use it if the target shuts down before the
+    /// server and another server will take over. Then call <see cref="StopAsync"/>.
     /// </summary>
     public Task BeginStopAsync() => _loop.InvokeAsync(() => Stop());
 
     /// <summary>
-    /// Ends all connections: no more requests are taken, what is in hand is finished and answered, then
-    /// they are hung up on. From any thread; the listeners were unbound before.
+    /// Stops accepting requests, finishes and answers those in flight, then closes all connections. Call from
+    /// any thread, after the listeners are unbound.
     /// </summary>
     /// <param name="limit">
-    /// After that, connections are aborted; the target's requests still end first.
+    /// After this time connections are aborted; requests at the target still complete first.
     /// </param>
     public async Task StopAsync(TimeSpan limit)
     {
@@ -164,7 +164,7 @@ public sealed class NbdServer
         await _loop.InvokeAsync(End).ConfigureAwait(false);
     }
 
-    /// <summary>The connection is closed.</summary>
+    /// <summary>Removes a closed connection.</summary>
     internal Task ForgetAsync(NbdConnection connection) => _loop.InvokeAsync(() =>
     {
         if (connection.Complaint is { } complaint)
@@ -180,7 +180,7 @@ public sealed class NbdServer
     {
         if (exports.Count is < 1 or > MaxExports)
         {
-            throw new ArgumentException($"{exports.Count} exports; 1 to {MaxExports}", nameof(exports));
+            throw new ArgumentException($"{exports.Count} exports; use 1 to {MaxExports}", nameof(exports));
         }
 
         var names = new HashSet<string>(StringComparer.Ordinal);
@@ -200,7 +200,7 @@ public sealed class NbdServer
         if (_isStopping || _connections.Count >= Options.MaxConnections)
         {
             RefusedCount++;
-            connection.Abort(new ConnectionAbortedException("too many connections, or the server stops"));
+            connection.Abort(new ConnectionAbortedException("too many connections, or server shutdown"));
             _ = connection.DisposeAsync().AsTask();
             return false;
         }
@@ -248,7 +248,7 @@ public sealed class NbdServer
     {
         foreach (NbdConnection connection in _connections)
         {
-            connection.Abort("the server stops");
+            connection.Abort("the server is stopping");
         }
 
         return true;

@@ -6,11 +6,11 @@ namespace Ublk.Frontend.Nbd;
 public interface INbdTls
 {
     /// <summary>
-    /// Does the handshake of TLS as the server, and checks the client. On the loop's thread, where it also
-    /// has to answer, and where the pipes of what it answers have to continue.
+    /// Runs the server side of the TLS handshake and verifies the client. Called on the loop's thread. The
+    /// task must complete on that thread, and the returned pipes must run their continuations there.
     /// </summary>
-    /// <param name="connection">The connection; what is answered owns it.</param>
-    /// <returns>The connection to go on with.</returns>
+    /// <param name="connection">The connection; the returned connection owns it.</param>
+    /// <returns>The secured connection.</returns>
     /// <exception cref="IOException">The handshake failed; the connection is closed.</exception>
     ValueTask<ConnectionContext> SecureAsync(ConnectionContext connection);
 }
@@ -21,16 +21,16 @@ public sealed record NbdServerOptions
     /// <summary>Whether clients secure the connection; anything but none needs <see cref="Tls"/>.</summary>
     public NbdTlsPolicy TlsPolicy { get; init; }
 
-    /// <summary>Secures connections; null where they are not.</summary>
+    /// <summary>Secures connections; null without TLS.</summary>
     public INbdTls? Tls { get; init; }
 
     /// <summary>
-    /// Connections at once, over all listeners; one more is hung up on. Those that have not chosen an export
-    /// count, too, but only until <see cref="NegotiationLimit"/>.
+    /// Maximum open connections over all listeners; further ones are closed. Connections that have not chosen
+    /// an export count too, but only until <see cref="NegotiationLimit"/>.
     /// </summary>
     public int MaxConnections { get; init; } = 256;
 
-    /// <summary>Requests in hand: 1 or more. The next is read when one is answered.</summary>
+    /// <summary>Maximum requests in flight, 1 or more. The next is read when one is answered.</summary>
     public int MaxRequests { get; init; } = 128;
 
     /// <summary>
@@ -42,14 +42,14 @@ public sealed record NbdServerOptions
     /// <summary>Longest time until a client has chosen an export.</summary>
     public TimeSpan NegotiationLimit { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>Longest time in which a client that owes bytes, or should take some, does neither.</summary>
+    /// <summary>Longest time that a client may stall while it sends a request or reads replies.</summary>
     public TimeSpan StallLimit { get; init; } = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// Longest time without a request; zero for any. A mounted filesystem may be quiet for days.
+    /// Longest time without a request; zero for no limit. A mounted filesystem may be idle for days.
     /// </summary>
     public TimeSpan IdleLimit { get; init; }
 
-    /// <summary>Longest time a client has to hang up after the end.</summary>
+    /// <summary>Longest wait for the client to close after the server has closed its side.</summary>
     public TimeSpan CloseLimit { get; init; } = TimeSpan.FromSeconds(1);
 }

@@ -4,27 +4,26 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Frontend.Nbd;
 
 /// <summary>
-/// The requests of all clients of one export on their way to its target, which takes only so many at once:
-/// what is more waits in line. On the target's loop; no allocation per request once the line was as long
-/// before.
+/// Passes the requests of all clients of one export to its target, and queues those beyond the target's
+/// limit. Used on the target's loop; allocates only when the queue grows beyond its earlier maximum.
 /// </summary>
 /// <param name="target">The target.</param>
-/// <param name="maxRequests">Requests that it is given at once.</param>
+/// <param name="maxRequests">Maximum requests in flight at the target.</param>
 internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IBlockCompletion
 {
     private readonly SlotTable<Asked> _submitted = new(maxRequests, "requests of NBD clients");
     private readonly Queue<(BlockRequest Request, IBlockCompletion Completion)> _waiting = new();
     private bool _isSubmitting;
 
-    /// <summary>Requests with the target.</summary>
+    /// <summary>Requests in flight at the target.</summary>
     public int SubmittedCount => _submitted.RentedCount;
 
-    /// <summary>Requests in line.</summary>
+    /// <summary>Queued requests.</summary>
     public int WaitingCount => _waiting.Count;
 
-    /// <summary>Asks the target, now or as soon as it may be asked.</summary>
-    /// <param name="request">In range and aligned; its token is what the completion is told.</param>
-    /// <param name="completion">Hears of the end, maybe before this returns.</param>
+    /// <summary>Submits a request to the target, now or as soon as it has a free slot.</summary>
+    /// <param name="request">In range and aligned; its token is passed to the completion.</param>
+    /// <param name="completion">Completion callback; may run before this returns.</param>
     public void Submit(in BlockRequest request, IBlockCompletion completion)
     {
         _waiting.Enqueue((request, completion));
@@ -45,7 +44,7 @@ internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IBl
         SubmitWaiting();
     }
 
-    // A target may complete inside of Submit: the loop, not recursion, goes on from there.
+    // A target may complete inside Submit. The while loop then continues, which avoids recursion.
     private void SubmitWaiting()
     {
         if (_isSubmitting)

@@ -3,7 +3,7 @@ using Ublk.Uring;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <content>Replies. What was read goes out from where it lies if the transport can do that.</content>
+/// <content>Replies. Read data is sent without a copy if the transport supports that.</content>
 internal sealed partial class NbdTransmission
 {
     private int _unsentPayloads;
@@ -17,7 +17,7 @@ internal sealed partial class NbdTransmission
         GoOn();
     }
 
-    // The only way a request that was accepted leaves our hands.
+    // The only place where an accepted request completes.
     private void Finish(int slot)
     {
         Operation operation = _operations[slot];
@@ -32,7 +32,7 @@ internal sealed partial class NbdTransmission
             ReturnParts(slot);
             _operations.Return(slot);
 
-            // A client that comes back finds who has the volume now; an error would go to its filesystem.
+            // A client that reconnects finds the volume's new server; an error would reach its filesystem.
             _isStopping |= operation.Outcome == NbdOutcome.TargetGone;
             if (operation.Outcome == NbdOutcome.Done || !_isStopping)
             {
@@ -44,8 +44,8 @@ internal sealed partial class NbdTransmission
         GoOn();
     }
 
-    // By the bytes, not by the filesystem: that is true of every target, and data mostly ends the look at
-    // once. Who forbids fragments expects a chunk of data from other servers.
+    // Scans the bytes instead of asking the filesystem: this works for every target, and real data usually
+    // ends the scan at once. A client that forbids fragments expects a data chunk, as other servers send.
     private bool IsHole(in Operation read)
     {
         bool isHole = _rules.Style != NbdReplyStyle.Simple && !read.Request.Has(NbdCommandFlags.DontFragment);

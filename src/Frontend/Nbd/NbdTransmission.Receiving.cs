@@ -6,12 +6,12 @@ using Ublk.Uring;
 namespace Ublk.Frontend.Nbd;
 
 /// <content>
-/// What comes: heads, and the payload of writes, which is received into the memory it is written from.
-/// Nothing more is read while requests, memory, or room for replies lack.
+/// Receives request headers and write payloads. A payload is received into the memory that it is written
+/// from. Reading pauses while there is no request slot, no memory or no space for replies.
 /// </content>
 internal sealed partial class NbdTransmission
 {
-    // Below that the copy costs less than two receives in place of one that goes on by itself.
+    // Below this size, a copy costs less than two separate receives instead of one multishot receive.
     private const int LongPayloadBytes = 128 << 10;
 
     private Stage _stage;
@@ -26,7 +26,7 @@ internal sealed partial class NbdTransmission
 
     private enum Stage : byte
     {
-        /// <summary>The next bytes are a head.</summary>
+        /// <summary>The next bytes are a header.</summary>
         Head,
         /// <summary>The current request waits for memory.</summary>
         Memory,
@@ -45,12 +45,12 @@ internal sealed partial class NbdTransmission
     {
         if (_stage != Stage.Memory)
         {
-            _isInLine = false; // It has ended meanwhile.
+            _isInLine = false; // The connection has ended meanwhile.
             return true;
         }
 
-        // Whoever is first in line keeps what it gets, and nobody else keeps a part: so it gets all in the
-        // end.
+        // Only the first waiter in the queue keeps a partial allocation, so it eventually gets all that it
+        // needs.
         if (!TryRentAll(_current))
         {
             return false;
@@ -130,8 +130,8 @@ internal sealed partial class NbdTransmission
 
     private bool TryTakeHead(scoped ref ReadOnlySequence<byte> left)
     {
-        // An error would go to the client's filesystem. What has no answer is sent once more by a client that
-        // comes back, as the kernel's and QEMU do.
+        // An error would reach the client's filesystem. Clients such as the kernel and QEMU resend unanswered
+        // requests when they reconnect.
         if (_isStopping)
         {
             _stage = Stage.Ended;
@@ -224,7 +224,7 @@ internal sealed partial class NbdTransmission
             _readBytes + length > _mostReadBytes;
         if (isTooMuch || isTooFar)
         {
-            return; // What this connection has comes back first.
+            return; // Wait until this connection frees some of its memory.
         }
 
         if (TryRentAll(_current))
@@ -236,7 +236,7 @@ internal sealed partial class NbdTransmission
         _isInLine = true;
         ReturnParts(_current);
         _pool.Wait(this);
-        _pool.LookAgain(); // What was returned may be all that will ever come back.
+        _pool.LookAgain(); // No other memory may ever be freed, so retry now.
     }
 
     private void UseMemory()
@@ -264,7 +264,7 @@ internal sealed partial class NbdTransmission
         return _stage != Stage.Payload || !left.IsEmpty;
     }
 
-    // A write is begun when all of it has come: what is cut short changes nothing.
+    // A write starts only after its whole payload has arrived, so a truncated write changes nothing.
     private void Filled(int bytes)
     {
         _filledBytes += bytes;
@@ -319,7 +319,7 @@ internal sealed partial class NbdTransmission
         _stage = Stage.Ended;
     }
 
-    // A write whose payload has not come as a whole was not begun.
+    // A write with an incomplete payload was never started.
     private void End()
     {
         bool isCutShort = _stage == Stage.Payload;

@@ -3,12 +3,12 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <content>Requests on their way through the target.</content>
+/// <content>Runs requests on the target.</content>
 internal sealed partial class NbdTransmission
 {
     private const int NoPart = -1;
 
-    /// <summary>Extents in one reply: so many look-ups hold the loop up for so long.</summary>
+    /// <summary>Maximum extents in one reply; limits how long the look-ups block the loop.</summary>
     private const int MaxExtents = 256;
 
     private readonly SlotTable<Operation> _operations;
@@ -18,11 +18,11 @@ internal sealed partial class NbdTransmission
     {
         /// <summary>A read, a write or a flush: all of it at once.</summary>
         Whole,
-        /// <summary>A range, as much at a time as the target takes.</summary>
+        /// <summary>A range, in steps of the target's maximum length.</summary>
         Range,
         /// <summary>Zeros, written as data because the target has no other way.</summary>
         Zeros,
-        /// <summary>A flush behind what was done, in place of FUA.</summary>
+        /// <summary>A flush after the operation, instead of FUA.</summary>
         Sync,
     }
 
@@ -111,7 +111,7 @@ internal sealed partial class NbdTransmission
             operation.PartsLeft++;
         }
 
-        // The last one may end the request inside of the call.
+        // The last part may complete the request inside the call.
         for (int part = operation.FirstPart; part != NoPart;)
         {
             IoBuffer memory = _parts[part].Memory;
@@ -278,7 +278,7 @@ internal sealed partial class NbdTransmission
     {
         HeldBytes -= memory.LengthBytes;
         _readBytes -= isOfRead ? memory.LengthBytes : 0;
-        _pool.Return(memory); // Last: who waits for memory goes on inside.
+        _pool.Return(memory); // Last, because memory waiters run inside this call.
     }
 
     private struct Operation
@@ -288,7 +288,7 @@ internal sealed partial class NbdTransmission
         public NbdOutcome Outcome;
         public bool NeedsSync;
 
-        /// <summary>Calls of the target that have not ended.</summary>
+        /// <summary>Requests in flight at the target.</summary>
         public int PartsLeft;
 
         /// <summary>Memory of its payload, in order.</summary>

@@ -8,15 +8,15 @@ using Ublk.Wire.Transport;
 
 namespace Ublk.Frontend.Nbd;
 
-/// <summary>What one connection may have of the server.</summary>
+/// <summary>The resource limits of one connection.</summary>
 internal sealed record NbdTransmissionOptions
 {
-    /// <summary>Requests in hand; the next one is read when one of them is answered.</summary>
+    /// <summary>Maximum requests in flight; the next is read when one is answered.</summary>
     public int MaxRequests { get; init; } = 128;
 
     /// <summary>
-    /// Memory for payload in bytes, of requests and of replies that are not sent; more is read when some of
-    /// it came back. A single request may have more.
+    /// Payload memory in bytes for requests and unsent replies. At the limit, reading pauses until some is
+    /// freed. A single request may exceed it.
     /// </summary>
     public long MaxHeldBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 
@@ -24,25 +24,25 @@ internal sealed record NbdTransmissionOptions
     public int MaxPayloadBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 
     /// <summary>
-    /// Longest time in nanoseconds in which a client that owes us bytes, or to take some, does neither.
+    /// Longest time in nanoseconds that a client may stall while it sends a request or reads replies.
     /// </summary>
     public long StallLimitNs { get; init; } = 60_000_000_000;
 
-    /// <summary>Longest time in nanoseconds without a request; 0 for any.</summary>
+    /// <summary>Longest time in nanoseconds without a request; 0 for no limit.</summary>
     public long IdleLimitNs { get; init; }
 }
 
 /// <summary>
-/// The transmission phase of one connection: requests come one behind the other, go to the target many at
-/// once, and are answered as they end. It knows no sockets and no clock. On the loop's thread; no allocation
-/// per request. Requests that were taken are carried out and answered whatever comes then; only a connection
-/// that broke gets no answers, and one that is being ended gets no errors.
+/// The transmission phase of one connection. Requests are read in order, run concurrently on the target and
+/// are answered as they complete. Uses no sockets or clock, runs on the loop's thread and does not allocate
+/// per request. Accepted requests are always executed and answered, except that a broken connection gets no
+/// replies and a stopping one gets no error replies.
 /// </summary>
 internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner, IPayloadWaiter
 {
     /// <summary>
-    /// Bytes of reads that were begun and are not sent, where the target copies them from the host's memory:
-    /// so much stays in the processor's caches until it is sent. A single read may be longer.
+    /// Maximum bytes of started but unsent reads if the target copies them from host memory: this much stays
+    /// in the CPU caches until it is sent. A single read may be longer.
     /// </summary>
     private const int CachedReadBytes = 1 << 20;
 
@@ -69,13 +69,13 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
 
     /// <summary>Nothing happens before <see cref="RunAsync"/>.</summary>
     /// <param name="pipes">
-    /// The connection, whose continuations run on the loop's thread; it stays the caller's, and is closed
-    /// only after the end.
+    /// The connection, whose continuations run on the loop's thread. The caller keeps ownership and closes it
+    /// only after the transmission has ended.
     /// </param>
     /// <param name="agreement">What was negotiated.</param>
     /// <param name="options">Limits.</param>
     /// <param name="pool">Memory for payload.</param>
-    /// <param name="zeros">A block of it that holds zeros and is changed by nobody.</param>
+    /// <param name="zeros">A block of the pool that holds zeros and is never changed.</param>
     public NbdTransmission(
         IDuplexPipe pipes, in NbdAgreement agreement, NbdTransmissionOptions options, PayloadPool pool,
         in IoBuffer zeros)
@@ -94,16 +94,16 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
             _export.CanTrim, agreement.HasContext);
         _operations = new SlotTable<Operation>(options.MaxRequests, "requests of an NBD client");
 
-        // Each request has one part, and one more for every block that its memory goes beyond one.
+        // Each request has one part, plus one for each additional block of its memory.
         long mostBytes = Math.Max(options.MaxHeldBytes, options.MaxPayloadBytes);
         int blocks = (int)(mostBytes / PayloadPool.MaxBlockBytes);
         _parts = new SlotTable<Part>(options.MaxRequests + blocks + 1, "payload blocks of an NBD client");
     }
 
-    /// <summary>Why it has ended; null where the client or a stop wanted that.</summary>
+    /// <summary>Why the transmission failed; null after a normal disconnect or a stop.</summary>
     public string? Complaint { get; private set; }
 
-    /// <summary>Requests taken and not answered.</summary>
+    /// <summary>Requests accepted and not yet answered.</summary>
     public int InFlightCount => _operations.RentedCount;
 
     /// <summary>Bytes of memory for payload.</summary>
@@ -113,8 +113,8 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     public long AnsweredCount { get; private set; }
 
     /// <summary>
-    /// Serves until the client goes, or the stop; ends when everything that was taken is answered and
-    /// flushed.
+    /// Serves until the client disconnects or the server stops. Completes when every accepted request is
+    /// answered and the replies are flushed.
     /// </summary>
     public async Task RunAsync()
     {
@@ -140,7 +140,7 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     }
 
     /// <summary>
-    /// The server goes: no more requests are taken, what was begun is finished and answered, then it ends.
+    /// Server shutdown: accepts no more requests, finishes and answers those in flight, then ends.
     /// </summary>
     public void Stop()
     {
@@ -148,7 +148,7 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         LeaveIfStopping();
     }
 
-    /// <summary>Time passes; to be called about once a second.</summary>
+    /// <summary>Checks the time limits; call about once a second.</summary>
     /// <param name="nowNs">The clock, in nanoseconds.</param>
     /// <returns>Why the connection is to be aborted; null while all is well.</returns>
     public string? OnTick(long nowNs)
@@ -159,22 +159,22 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         if (IsClientsTurn)
         {
             return quietNs > _options.StallLimitNs
-                ? "the client neither finishes its request nor takes what it is sent" : null;
+                ? "the client stalled while sending a request or reading replies" : null;
         }
 
         bool isIdle = InFlightCount == 0 && _options.IdleLimitNs > 0 && quietNs > _options.IdleLimitNs;
-        return isIdle ? "the client asked for nothing for too long" : null;
+        return isIdle ? "the client was idle for too long" : null;
     }
 
     private static bool IsBreak(Exception failure) => failure is IOException or ConnectionAbortedException;
 
-    // What can only go on when the client sends or takes something.
+    // Whether progress depends on the client sending or reading.
     private bool IsClientsTurn => _isFlushing || _unsentPayloads > 0 || IsInRequest;
 
     private void MadeProgress() => _progressAt = _now;
 
-    // Not in the middle of a request: its rest still comes. Called from where the reader does not wait: by
-    // the end of a request, or by the server.
+    // Not in the middle of a request, whose rest is still to come. Called from outside the reader's wait:
+    // when a request completes, or by the server.
     private void LeaveIfStopping()
     {
         if (_isStopping && _stage == Stage.Head)
@@ -189,7 +189,7 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         Complaint ??= failure.Message;
     }
 
-    // As soon as something is to be sent and the transport takes it.
+    // Flushes as soon as there is output and the transport accepts it.
     private async Task SendAsync()
     {
         while (!_isEnding || _hasUnflushed)
@@ -238,7 +238,7 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         }
     }
 
-    // Something came back that the reader may wait for, or the end does.
+    // A resource was freed: wakes the reader, or the shutdown, which may be waiting for it.
     private void GoOn()
     {
         if (_stage == Stage.Memory && !_isInLine)

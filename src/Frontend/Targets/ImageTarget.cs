@@ -4,9 +4,9 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Frontend.Targets;
 
 /// <summary>
-/// A single raw image, unreplicated: byte x of the device is byte x of the image. Reads and writes go
-/// past the page cache where the filesystem can, registered request pages included; discards punch holes.
-/// It has a volatile cache as the disk below has one: a flush is an fdatasync, a FUA write is RWF_DSYNC.
+/// A single raw image, unreplicated: byte x of the device is byte x of the image. Reads and writes, also of
+/// registered request pages, bypass the page cache if the filesystem supports it; discards punch holes. Like
+/// the disk below, it has a volatile cache: a flush is an fdatasync, a FUA write is RWF_DSYNC.
 /// </summary>
 public sealed class ImageTarget : IBlockTarget, IBlockExtents
 {
@@ -32,13 +32,13 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
     /// <inheritdoc/>
     public long SizeBytes => _image.SizeBytes;
 
-    /// <summary>Transfers that the kernel did in part and that were carried on.</summary>
+    /// <summary>Short transfers that had to be continued.</summary>
     public long ShortTransferCount => _file.ShortTransferCount;
 
     /// <summary>What a device over an image can do.</summary>
     /// <param name="image">The opened image.</param>
     /// <param name="logicalBlockBytes">Wanted block size; 0 takes the image's own.</param>
-    /// <param name="maxRequests">Requests at once.</param>
+    /// <param name="maxRequests">Maximum requests in flight.</param>
     /// <exception cref="BlockImageException">The size does not fit the block size.</exception>
     public static BlockLimits LimitsOf(BlockImage image, int logicalBlockBytes, int maxRequests)
     {
@@ -57,7 +57,7 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
             long rounded = Math.Max(image.SizeBytes / block * block, 1L << 30);
             throw new BlockImageException(BlockImageError.WrongSize,
                 $"{image.Path} has {image.SizeBytes} bytes, which is not a whole number of blocks of " +
-                $"{block} bytes above 0; resize it, for example: truncate -s {rounded} {image.Path}");
+                $"{block} bytes (at least one); resize it, for example: truncate -s {rounded} {image.Path}");
         }
 
         bool canPunch = image.CanPunchHole;
@@ -148,7 +148,7 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
     /// <inheritdoc/>
     public void Dispose() => _file.Dispose();
 
-    // For a device that has no zeros of its own the kernel writes them. A filesystem refuses.
+    // If a device cannot zero a range itself, the kernel writes the zeros. A filesystem refuses instead.
     private bool IsTooSlow(in BlockRequest request) =>
         request.Flags.HasFlag(BlockRequestFlags.OnlyFast) && _image.IsBlockDevice && !_image.CanPunchHole;
 

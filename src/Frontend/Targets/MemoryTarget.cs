@@ -11,9 +11,9 @@ public sealed class MemoryTarget : IBlockTarget
 {
     private readonly MemoryMapping _memory;
 
-    /// <summary>Makes a disk of zeros.</summary>
+    /// <summary>Creates a zero-filled disk.</summary>
     /// <param name="sizeBytes">Size, a multiple of 4096.</param>
-    /// <param name="maxRequests">Requests at once.</param>
+    /// <param name="maxRequests">Maximum requests in flight.</param>
     public MemoryTarget(long sizeBytes, int maxRequests)
     {
         const int BlockBytes = 512;

@@ -5,19 +5,19 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Frontend.Targets;
 
 /// <summary>
-/// Forgets what is written and reads as zeros: measures everything but storage. Reads are real: the
-/// request's pages are filled from /dev/zero through the ring, because pages left as they are would show
-/// the client stale kernel memory. That device stops early when another task wants the processor; such
-/// reads are carried on like those of an image.
+/// Drops writes and reads as zeros, to measure everything but storage. Reads are real: the request's pages
+/// are filled from /dev/zero through the ring, because untouched pages would show the client stale kernel
+/// memory. /dev/zero returns a short read when another task needs the CPU; such reads are continued like
+/// those of an image.
 /// </summary>
 public sealed class NullTarget : IBlockTarget
 {
     private readonly BlockFile<TargetRequest> _zero;
 
-    /// <summary>Makes a target.</summary>
+    /// <summary>Creates a target.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="sizeBytes">Size the device shows.</param>
-    /// <param name="maxRequests">Requests at once.</param>
+    /// <param name="maxRequests">Maximum requests in flight.</param>
     /// <exception cref="LoopFullException">The loop has no room.</exception>
     public NullTarget(Loop loop, long sizeBytes, int maxRequests)
     {

@@ -4,10 +4,10 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Targets;
 
-/// <summary>A request to a target while a file carries it out: who asked, and what they call it.</summary>
-/// <param name="completion">Hears of the end.</param>
+/// <summary>The callback and token of a target request while a file executes it.</summary>
+/// <param name="completion">Completion callback.</param>
 /// <param name="token">From the request.</param>
-/// <param name="hasClientPages">Whether its bytes lie where the client has put them.</param>
+/// <param name="hasClientPages">Whether the payload is in the client's own pages.</param>
 internal readonly struct TargetRequest(IBlockCompletion completion, ulong token, bool hasClientPages = false)
     : IFileCompletion
 {

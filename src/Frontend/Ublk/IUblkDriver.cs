@@ -1,18 +1,18 @@
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
-/// The ublk driver as devices see it: control commands, each bounded in time, and the character device.
-/// Control members answer 0 or −errno, −ETIME when the time was over. The real one is
-/// <see cref="KernelUblkDriver"/>; tests have a fake one.
+/// The ublk driver as devices see it: control commands, each with a timeout, and the character device.
+/// Control methods return 0 or −errno, −ETIME on timeout. The real driver is <see cref="KernelUblkDriver"/>;
+/// tests use a fake.
 /// </summary>
 public interface IUblkDriver : IDisposable
 {
-    /// <summary>What the driver can do; its own result on kernels before 6.5.</summary>
+    /// <summary>Reads the driver's features; kernels before 6.5 return an error.</summary>
     /// <param name="features">The features.</param>
     int GetFeatures(out UblkFeatures features);
 
     /// <summary>Adds a device; granted flags and limits come back in the structure.</summary>
-    /// <param name="info">Wanted in, granted out.</param>
+    /// <param name="info">Requested values on input, granted values on output.</param>
     int Add(ref UblkDeviceInfo info);
 
     /// <summary>Sets the block-layer parameters of a device that is not started.</summary>
@@ -35,7 +35,7 @@ public interface IUblkDriver : IDisposable
     /// <param name="serverPid">This process.</param>
     int Start(int deviceId, int serverPid);
 
-    /// <summary>Removes the block device; waits for requests in our hands.</summary>
+    /// <summary>Removes the block device; waits for requests in flight.</summary>
     /// <param name="deviceId">Device.</param>
     int Stop(int deviceId);
 
@@ -83,7 +83,7 @@ public interface IUblkDriver : IDisposable
 /// <summary>An open character device.</summary>
 public interface IUblkCharDevice : IDisposable
 {
-    /// <summary>Joins a queue to the calling loop thread, which becomes the owner of its tags.</summary>
+    /// <summary>Attaches a queue to the calling loop thread, which becomes the owner of its tags.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="queueId">Queue.</param>
     /// <param name="depth">Depth.</param>
@@ -93,7 +93,7 @@ public interface IUblkCharDevice : IDisposable
 /// <summary>Data commands of one queue; used on the loop's thread only.</summary>
 public interface IUblkQueueDriver : IDisposable
 {
-    /// <summary>Who hears of command completions; set before the first command.</summary>
+    /// <summary>Receives command completions; set before the first command.</summary>
     IUblkCommandSink? Sink { get; set; }
 
     /// <summary>The request of a tag; stable from the completion of its fetch to its commit.</summary>
@@ -107,7 +107,7 @@ public interface IUblkQueueDriver : IDisposable
 
     /// <summary>Answers the tag's request and offers the tag again.</summary>
     /// <param name="tag">Tag.</param>
-    /// <param name="result">Full length, 0, or −errno; nothing between.</param>
+    /// <param name="result">Full length, 0, or −errno; never a partial length.</param>
     /// <param name="bufferWord">Auto-buffer word for the next request.</param>
     void Commit(int tag, int result, ulong bufferWord);
 
@@ -122,11 +122,11 @@ public interface IUblkQueueDriver : IDisposable
     int CopyToRequest(int tag, ReadOnlySpan<byte> source);
 }
 
-/// <summary>Hears of completed fetch and commit commands.</summary>
+/// <summary>Receives the completions of fetch and commit commands.</summary>
 public interface IUblkCommandSink
 {
     /// <summary>A command of a tag completed.</summary>
     /// <param name="tag">Tag.</param>
-    /// <param name="result">0: a request is there; −ENODEV: the end; other: refused.</param>
+    /// <param name="result">0: a request arrived; −ENODEV: the tag has ended; other: refused.</param>
     void OnCommandCompleted(int tag, int result);
 }

@@ -6,8 +6,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
-/// The driver of the running kernel, through <c>/dev/ublk-control</c>. Callable from any thread; commands
-/// that wait for somebody have a ring of their own, so that no other command waits behind them.
+/// The driver of the running kernel, through <c>/dev/ublk-control</c>. Callable from any thread. Each
+/// blocking command uses its own ring, so that it does not delay other commands.
 /// </summary>
 public sealed class KernelUblkDriver : IUblkDriver
 {
@@ -15,12 +15,12 @@ public sealed class KernelUblkDriver : IUblkDriver
     public const string ControlPath = "/dev/ublk-control";
 
     /// <summary>
-    /// Limit of commands that the driver answers without waiting for anybody. Generous, because a
-    /// loaded host may schedule late; a driver that needs longer is stuck.
+    /// Timeout of non-blocking commands. It is generous because a loaded host may schedule late; a driver
+    /// that needs longer is stuck.
     /// </summary>
     public static readonly TimeSpan ShortLimit = TimeSpan.FromSeconds(10);
 
-    /// <summary>Limit of commands that wait for requests or servers (start, stop, delete).</summary>
+    /// <summary>Timeout of commands that wait for requests or servers (start, stop, delete).</summary>
     public static readonly TimeSpan LongLimit = TimeSpan.FromSeconds(60);
 
     private readonly FileHandle _control;
@@ -40,7 +40,7 @@ public sealed class KernelUblkDriver : IUblkDriver
     /// <summary>Opens the control device.</summary>
     /// <param name="time">Clock of the time limits.</param>
     /// <param name="longLimit">Instead of <see cref="LongLimit"/>.</param>
-    /// <exception cref="UblkException">No module, no permission.</exception>
+    /// <exception cref="UblkException">The module is not loaded, or permission is denied.</exception>
     public static KernelUblkDriver Open(TimeProvider time, TimeSpan? longLimit = null)
     {
         int result = FileHandle.TryOpen(
@@ -208,7 +208,8 @@ public sealed class KernelUblkDriver : IUblkDriver
             _queueId = queueId;
             _depth = depth;
 
-            // Room first: up to Linux 6.12 a mapping ties the device to this process until it has served it.
+            // Reserve first: up to Linux 6.12 a mapping ties the device to this process until the process has
+            // served it.
             loop.Reserve(depth);
             try
             {
@@ -221,8 +222,8 @@ public sealed class KernelUblkDriver : IUblkDriver
                 throw;
             }
 
-            // Not in the loop's table: up to Linux 6.12 a waiting command on a file of the table keeps every
-            // file open that leaves the table after it, so another device could not be removed.
+            // Not in the loop's file table: up to Linux 6.12, a pending command on a registered file keeps
+            // open every file that is unregistered later, so another device could not be removed.
             _ringFile = RingFile.Of(file);
         }
 

@@ -16,7 +16,7 @@ public enum UblkFeatures : ulong
     NeedGetData = 1UL << 2,
     /// <summary>The device outlives its server (6.1).</summary>
     UserRecovery = 1UL << 3,
-    /// <summary>Requests in a dead server's hands are given to the next one (6.1).</summary>
+    /// <summary>Requests in flight when a server dies are reissued to the next one (6.1).</summary>
     UserRecoveryReissue = 1UL << 4,
     /// <summary>Devices of ordinary users (6.3).</summary>
     UnprivilegedDevice = 1UL << 5,
@@ -32,7 +32,7 @@ public enum UblkFeatures : ulong
     UpdateSize = 1UL << 10,
     /// <summary>Request pages are registered in the ring by the kernel (6.16).</summary>
     AutoBufferRegistration = 1UL << 11,
-    /// <summary>The device can be held still for an upgrade of its server (6.16).</summary>
+    /// <summary>The device can be paused for an upgrade of its server (6.16).</summary>
     Quiesce = 1UL << 12,
     /// <summary>Tags of one queue may belong to several threads (6.16).</summary>
     PerIoDaemon = 1UL << 13,
@@ -118,7 +118,8 @@ internal static class UblkAbi
     public const uint DescriptorNeedRegistration = 1u << 17;
 
     /// <summary>
-    /// Place of a queue's descriptors in the character device: room for the deepest queue, in pages.
+    /// Offset of a queue's descriptors in the character device. Each queue has space for the maximum depth,
+    /// rounded up to pages.
     /// </summary>
     public static long DescriptorOffset(int queue) =>
         queue * RoundUp((long)MaxQueueDepth * UblkIoDescriptor.SizeBytes, Environment.SystemPageSize);
@@ -130,8 +131,8 @@ internal static class UblkAbi
 }
 
 /// <summary>
-/// <c>struct ublksrv_ctrl_dev_info</c>, 64 bytes. Wanted flags go in, granted flags come out; what the
-/// kernel does not know is cleared without an error.
+/// <c>struct ublksrv_ctrl_dev_info</c>, 64 bytes. Holds the requested flags on input and the granted flags on
+/// output; the kernel clears unknown flags without an error.
 /// </summary>
 [StructLayout(LayoutKind.Explicit, Size = 64)]
 public struct UblkDeviceInfo
@@ -152,7 +153,7 @@ public struct UblkDeviceInfo
     [FieldOffset(16)] public int ServerPid;
     /// <summary>Flags.</summary>
     [FieldOffset(24)] public UblkFeatures Flags;
-    /// <summary>Kept by the driver for us: our mark.</summary>
+    /// <summary>Stored by the driver for the server; holds this program's mark.</summary>
     [FieldOffset(32)] public ulong ServerFlags;
     /// <summary>Owner, from the driver.</summary>
     [FieldOffset(40)] public uint OwnerUid;
@@ -213,7 +214,7 @@ public struct UblkParameters
 
     /// <summary>Bytes filled.</summary>
     [FieldOffset(0)] public uint Length;
-    /// <summary>Parts that count, TypeBasic and so on.</summary>
+    /// <summary>The valid parts: TypeBasic and so on.</summary>
     [FieldOffset(4)] public uint Types;
     /// <summary>Attribute bits.</summary>
     [FieldOffset(8)] public uint Attributes;

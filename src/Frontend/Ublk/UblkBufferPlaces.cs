@@ -3,7 +3,7 @@ using Ublk.Uring;
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
-/// What a queue takes of the loop's buffer table: a place is named in a fetch or a commit, and the kernel
+/// The places that a queue uses in the loop's buffer table. A fetch or commit names a place, and the kernel
 /// registers the pages of the tag's next request there. Used on the loop's thread.
 /// </summary>
 internal sealed class UblkBufferPlaces
@@ -17,9 +17,9 @@ internal sealed class UblkBufferPlaces
     private readonly List<ushort> _withheld;
     private bool _isClosed;
 
-    /// <summary>Takes nothing yet.</summary>
+    /// <summary>Starts without any places.</summary>
     /// <param name="options">Whether the device has auto buffers, and whether requests fall back.</param>
-    /// <param name="table">The loop's table; null where registered pages are not wanted.</param>
+    /// <param name="table">The loop's table; null if registered pages are not used.</param>
     /// <param name="counters">Counters.</param>
     public UblkBufferPlaces(UblkQueueOptions options, BufferTable? table, UblkCounters counters)
     {
@@ -43,8 +43,8 @@ internal sealed class UblkBufferPlaces
     }
 
     /// <summary>
-    /// Keeps a place out of use until the device is closed, because the kernel never took the answer to
-    /// the request whose pages it has there.
+    /// Keeps a place out of use until the device is closed, because the kernel never accepted the commit of
+    /// the request whose pages are registered there.
     /// </summary>
     /// <param name="place">A place, or none.</param>
     public void Withhold(ushort place)
@@ -62,7 +62,7 @@ internal sealed class UblkBufferPlaces
         }
     }
 
-    /// <summary>The device is closed, and what the kernel had in withheld places has ended.</summary>
+    /// <summary>Called when the device is closed, so the requests in withheld places have ended.</summary>
     public void Close()
     {
         _isClosed = true;
@@ -75,8 +75,8 @@ internal sealed class UblkBufferPlaces
         ? place | (_options.FallsBack ? UblkAbi.AutoBufferFallback : 0)
         : 0;
 
-    // The table may hold pages longer than the device was open, so each place is emptied first; one that
-    // cannot be is never used again.
+    // The table may still hold pages after the device is closed, so each place is cleared first. A place that
+    // cannot be cleared is never reused.
     private void ReturnWithheld()
     {
         foreach (ushort place in _withheld)

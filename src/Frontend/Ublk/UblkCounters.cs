@@ -36,27 +36,27 @@ public enum UblkCounter
     Errors,
     /// <summary>Requests given up after their time limit.</summary>
     Timeouts,
-    /// <summary>Requests now in our hands.</summary>
+    /// <summary>Requests now in flight.</summary>
     InFlight,
     /// <summary>Commits the driver refused.</summary>
     RefusedCommits,
     /// <summary>
-    /// Bytes the loop's thread has allocated on the managed heap since it started; as of the last answer
-    /// when no request is in hand, otherwise at most <see cref="UblkCounters.AllocationInterval"/> answers
-    /// old.
+    /// Bytes that the loop's thread has allocated on the managed heap since it started. Current as of the
+    /// last reply if no request is in flight, otherwise at most <see cref="UblkCounters.AllocationInterval"/>
+    /// replies old.
     /// </summary>
     LoopAllocatedBytes,
     /// <summary>
-    /// Places of the buffer table now out of use until the device is closed: the driver refused the commit
-    /// of the request that has its pages there, for good.
+    /// Places of the buffer table that are unusable until the device is closed, because the driver
+    /// permanently refused the commit of the request whose pages are registered there.
     /// </summary>
     WithheldPlaces,
 }
 
 /// <summary>
-/// Counters of one device in a page of 64-bit numbers: one store per event on the loop's thread, readable
-/// by any process at any time where the page is a file.
-/// Layout: 8 bytes magic, then one number per <see cref="UblkCounter"/>.
+/// Counters of one device in a page of 64-bit numbers: one store per event on the loop's thread. If the page
+/// is a file, any process can read it at any time. Layout: 8 bytes magic, then one number per
+/// <see cref="UblkCounter"/>.
 /// </summary>
 public sealed class UblkCounters : IDisposable
 {
@@ -67,8 +67,8 @@ public sealed class UblkCounters : IDisposable
     public const long Magic = 0x016E636B6C627571;
 
     /// <summary>
-    /// Answers between two looks at what the loop's thread has allocated: asking the runtime is a call that
-    /// not every request has to pay for. Any allocation per request still shows, a little later.
+    /// Replies between two samples of the loop thread's allocations, so that not every request pays for a
+    /// call into the runtime. Any allocation per request still shows, a little later.
     /// </summary>
     public const int AllocationInterval = 256;
 
@@ -87,11 +87,11 @@ public sealed class UblkCounters : IDisposable
     }
 
     /// <summary>One counter.</summary>
-    /// <param name="counter">Which.</param>
+    /// <param name="counter">The counter.</param>
     public ref long this[UblkCounter counter] =>
         ref _page.At<long>(sizeof(long) * (1 + (int)counter));
 
-    /// <summary>Counters in a file, made or emptied first.</summary>
+    /// <summary>Counters in a file, which is created or cleared first.</summary>
     /// <param name="path">The file; best on a memory filesystem.</param>
     public static UblkCounters Create(string path)
     {
@@ -100,7 +100,7 @@ public sealed class UblkCounters : IDisposable
         return new UblkCounters(MemoryMapping.Open(file, 0, PageBytes, writable: true));
     }
 
-    /// <summary>Reads another process's counters; null when the file is none.</summary>
+    /// <summary>Reads another process's counters; null if the file is missing or invalid.</summary>
     /// <param name="path">The file.</param>
     public static long[]? Read(string path)
     {
@@ -124,15 +124,15 @@ public sealed class UblkCounters : IDisposable
         return values;
     }
 
-    /// <summary>Counts a request that came into our hands. On the loop's thread.</summary>
+    /// <summary>Counts a request as in flight. On the loop's thread.</summary>
     internal void CountArrival() => this[UblkCounter.InFlight]++;
 
-    /// <summary>Counts a request that left our hands. On the loop's thread.</summary>
+    /// <summary>Counts a request as no longer in flight. On the loop's thread.</summary>
     internal void CountDeparture()
     {
         long left = --this[UblkCounter.InFlight];
         _sinceAllocationLook++;
-        // The last one looks too: who reads the counters of a device at rest reads them as they are.
+        // Also sample after the last request, so that the counters of an idle device are exact.
         if (left == 0 || _sinceAllocationLook >= AllocationInterval)
         {
             _sinceAllocationLook = 0;
@@ -141,8 +141,8 @@ public sealed class UblkCounters : IDisposable
     }
 
     /// <summary>Counts how a request ended. On the loop's thread.</summary>
-    /// <param name="operation">What it was.</param>
-    /// <param name="lengthBytes">Its payload.</param>
+    /// <param name="operation">Its operation.</param>
+    /// <param name="lengthBytes">Its payload length.</param>
     /// <param name="status">How it ended.</param>
     internal void CountEnd(BlockOperation operation, int lengthBytes, BlockStatus status)
     {

@@ -6,11 +6,10 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
-/// One ublk device that this process serves: made new or taken over, then stopped or left for the next
-/// server. Control commands block, so its methods run on the thread pool; the queues run on the loop, see
-/// <see cref="UblkQueueSet"/>.
-/// Release order: stop, all tags back, descriptors unmapped, character device closed, places of the buffer
-/// table that waited for that returned, deleted.
+/// One ublk device that this process serves: created or taken over, then stopped or left for the next server.
+/// Control commands block, so its methods run on the thread pool; the queues run on the loop, see
+/// <see cref="UblkQueueSet"/>. Release order: stop, wait for all tags, unmap the descriptors, close the
+/// character device, return the withheld places of the buffer table, delete.
 /// </summary>
 public sealed class UblkDevice
 {
@@ -56,24 +55,24 @@ public sealed class UblkDevice
     /// <summary>Counters.</summary>
     public UblkCounters Counters { get; }
 
-    // On such a device every command names a place in the table, also when we want none.
+    // On such a device every command must name a place in the table, even if we do not use one.
     private bool HasAutoBuffers => _info.Flags.HasFlag(UblkFeatures.AutoBufferRegistration);
 
-    /// <summary>Ends when the last tag came back, with how.</summary>
+    /// <summary>Completes when the last tag has ended, and gives the reason.</summary>
     public Task<UblkEnd> Ended => _queues.Ended;
 
     /// <summary>Why the device faulted; null otherwise.</summary>
     public string? Fault => _queues.Fault;
 
-    /// <summary>Makes a new device and starts it.</summary>
+    /// <summary>Creates a device and starts it.</summary>
     /// <param name="driver">The driver.</param>
     /// <param name="loop">The loop that will own the queues; the caller is not its thread.</param>
-    /// <param name="target">The target, on that loop; stays the caller's.</param>
+    /// <param name="target">The target, on that loop; the caller keeps ownership.</param>
     /// <param name="pool">Payload memory of that loop.</param>
     /// <param name="options">Options.</param>
-    /// <param name="counters">Counters; stay the caller's.</param>
+    /// <param name="counters">Counters; the caller keeps ownership.</param>
     /// <param name="time">Clock.</param>
-    /// <exception cref="UblkException">With cause and mend; nothing is left behind.</exception>
+    /// <exception cref="UblkException">Gives the cause and remedy; nothing is left behind.</exception>
     public static async Task<UblkDevice> CreateAsync(
         IUblkDriver driver, Loop loop, IBlockTarget target, PayloadPool pool,
         UblkDeviceOptions options, UblkCounters counters, TimeProvider time)
@@ -147,7 +146,7 @@ public sealed class UblkDevice
     }
 
     /// <summary>Stops and deletes the device.</summary>
-    /// <param name="force">Also while it is open: its users get errors.</param>
+    /// <param name="force">Stop even while the device is open: its users get errors.</param>
     /// <exception cref="UblkException">Busy, without force; or the driver does not answer.</exception>
     public async Task StopAsync(bool force)
     {
@@ -157,17 +156,18 @@ public sealed class UblkDevice
     }
 
     /// <summary>
-    /// The target is about to end, and another server follows: who uses the device hears of no failure from
-    /// now on, as that server is given the request once more. To be followed by <see cref="QuiesceAsync"/>.
+    /// Call when the target is about to shut down and another server will take over. From now on, failed
+    /// requests are reissued to that server instead of being reported to the device's users. Then call
+    /// <see cref="QuiesceAsync"/>.
     /// </summary>
     public Task LeaveFailuresAsync() => _queues.LeaveFailuresAsync();
 
     /// <summary>
-    /// Holds new requests back and answers those in hand; afterwards the process ends, and the next
-    /// server takes the device over. Without the feature (before 6.16) requests in hand are given to the
-    /// next server by the driver.
+    /// Holds new requests back and answers those in flight; afterwards the process exits and the next server
+    /// takes the device over. Without the feature (before 6.16) the driver reissues requests in flight to the
+    /// next server.
     /// </summary>
-    /// <returns>Whether every request in hand was answered in time.</returns>
+    /// <returns>Whether every request in flight was answered in time.</returns>
     public async Task<bool> QuiesceAsync()
     {
         if (!_info.Flags.HasFlag(UblkFeatures.Quiesce))
@@ -179,7 +179,7 @@ public sealed class UblkDevice
         int result = await Task.Run(() => _driver.Quiesce(Id, s_drainLimit)).ConfigureAwait(false);
         _queues.IsQuiescing = result >= 0;
         Check(result, $"quiesce device {Id}");
-        // With every tag busy the driver says nothing, so we count ourselves.
+        // If every tag is busy the driver sends no notification, so poll our own count.
         int inFlight = await Polling.AskAsync(
             _queues.InFlightAsync, static count => count > 0, s_drainLimit, _time).ConfigureAwait(false);
         if (inFlight > 0)
@@ -192,8 +192,8 @@ public sealed class UblkDevice
     }
 
     /// <summary>
-    /// Lets the device go without stopping it, for the next server; it waits for that one as soon as the
-    /// loop is disposed as well.
+    /// Releases the device without stopping it. Once the loop is disposed as well, the device waits for the
+    /// next server.
     /// </summary>
     public Task LetGoAsync() => CloseAsync();
 
@@ -239,7 +239,7 @@ public sealed class UblkDevice
         }
     }
 
-    // The node may appear late, and after a kill the old opener may still be on its way out.
+    // The device node may appear late, and a killed server may still have it open.
     private async Task OpenAsync()
     {
         int result = await Polling.AskAsync(
@@ -268,20 +268,21 @@ public sealed class UblkDevice
             options, driver, _target, _pool, table, Counters, _queues, _time));
     }
 
-    // The driver says busy until the old server is entirely gone.
+    // The driver returns EBUSY until the old server is entirely gone.
     private async Task StartRecoveryAsync()
     {
         int result = await Polling.AskAsync(
             () => _driver.StartRecovery(Id), static result => result == -Errno.EBUSY,
             _options.RecoveryLimit, _time).ConfigureAwait(false);
 
-        // Up to Linux 6.12 this is the answer where an attempt before this one has begun and not fetched.
+        // Up to Linux 6.12, EINVAL means that an earlier attempt started recovery but did not fetch.
         bool isBegun = result == -Errno.EINVAL && _info.State == UblkDeviceState.Quiesced;
         Check(isBegun ? 0 : result, $"take over device {Id}");
     }
 
-    // Fetches keep the device open, and busy for every later attempt. The ring cannot cancel them; the driver
-    // gives them back when it quiesces. Kernels without that refuse no take-over once all tags are fetched.
+    // Pending fetches keep the device open, and busy for every later attempt. The ring cannot cancel them,
+    // but the driver completes them when it quiesces. Kernels without quiesce never refuse a take-over once
+    // all tags are fetched.
     private async Task DisarmAsync()
     {
         if (_charDevice is not null && _info.Flags.HasFlag(UblkFeatures.Quiesce) &&
@@ -308,7 +309,7 @@ public sealed class UblkDevice
         await _queues.ReturnWithheldPlacesAsync().ConfigureAwait(false);
     }
 
-    // A device that never went live: whatever exists of it is removed; the first error is the one told.
+    // Removes what exists of a device that never went live. The caller reports the original error.
     private async Task AbandonAsync()
     {
         try
@@ -318,14 +319,14 @@ public sealed class UblkDevice
         }
         catch (UblkException)
         {
-            // Deleting below does what can still be done.
+            // The delete below cleans up as far as possible.
         }
 
         await CloseAsync().ConfigureAwait(false);
         _ = await Task.Run(() => UblkSupport.Delete(_driver, Id)).ConfigureAwait(false);
     }
 
-    // The driver waits until every tag is fetched; one that it refused would make it wait for nothing.
+    // The driver waits until every tag is fetched, which never happens if it refused a fetch.
     private async Task GoLiveAsync(string what, Func<int, int, int> command)
     {
         Task<int> live = Task.Run(() => command(Id, _options.ServerPid));

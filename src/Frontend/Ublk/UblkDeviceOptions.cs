@@ -1,6 +1,6 @@
 namespace Ublk.Frontend.Ublk;
 
-/// <summary>How a device is made.</summary>
+/// <summary>Options for creating a device.</summary>
 public sealed record UblkDeviceOptions
 {
     /// <summary>Our mark in the device's server flags: "qubl" and version 1.</summary>
@@ -18,7 +18,7 @@ public sealed record UblkDeviceOptions
     /// <summary>Longest read or write in bytes: 4096 to 1 MiB, a multiple of the page.</summary>
     public int MaxTransferBytes { get; init; } = 1 << 20;
 
-    /// <summary>Use registered request pages where the kernel has them (6.16).</summary>
+    /// <summary>Use registered request pages if the kernel supports them (6.16).</summary>
     public bool UsesAutoBuffers { get; init; } = true;
 
     /// <summary>See <see cref="UblkQueueOptions.FallsBack"/>.</summary>
@@ -30,15 +30,15 @@ public sealed record UblkDeviceOptions
     /// <summary>See <see cref="UblkQueueOptions.RequestTimeout"/>.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.Zero;
 
-    /// <summary>The process that the driver is told serves the device.</summary>
+    /// <summary>The server's process ID, as reported to the driver.</summary>
     public int ServerPid { get; init; } = Environment.ProcessId;
 
-    /// <summary>How long a take-over waits for the old server's last traces to go.</summary>
+    /// <summary>How long a take-over waits for the old server to release the device.</summary>
     public TimeSpan RecoveryLimit { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Requests the target must take at once: every tag, and as many again where requests can be given
-    /// up while the target still has them.
+    /// Concurrent requests that the target must accept: one per tag, or two if requests can time out while
+    /// still in flight at the target.
     /// </summary>
     public int RequiredTargetRequests =>
         QueueCount * QueueDepth * (RequestTimeout > TimeSpan.Zero ? 2 : 1);
@@ -51,8 +51,8 @@ public sealed record UblkDeviceOptions
         Check(QueueDepth is >= 1 and <= UblkAbi.MaxQueueDepth,
             $"queue depth {QueueDepth}: 1 to {UblkAbi.MaxQueueDepth} is possible");
         Check(MaxTransferBytes is >= 4096 and <= 1 << 20 && MaxTransferBytes % 4096 == 0,
-            $"longest transfer {MaxTransferBytes}: 4096 to 1048576 bytes in whole pages");
-        Check(DeviceId >= -1, $"device number {DeviceId}: 0 or higher");
+            $"longest transfer {MaxTransferBytes}: must be 4096 to 1048576 bytes in whole pages");
+        Check(DeviceId >= -1, $"device number {DeviceId}: must be 0 or higher");
     }
 
     private static void Check(bool isValid, string message)

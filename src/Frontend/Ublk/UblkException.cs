@@ -5,11 +5,11 @@ namespace Ublk.Frontend.Ublk;
 /// <summary>What went wrong with a device, for exit codes and advice.</summary>
 public enum UblkError
 {
-    /// <summary>Another failure; the message has the kernel's words.</summary>
+    /// <summary>Another failure; the message includes the kernel's error.</summary>
     Failed,
     /// <summary>No ublk in this kernel, or the module is not loaded.</summary>
     NoDriver,
-    /// <summary>The caller may not.</summary>
+    /// <summary>Permission is denied.</summary>
     NoPermission,
     /// <summary>The kernel lacks a feature that is needed.</summary>
     KernelTooOld,
@@ -19,7 +19,7 @@ public enum UblkError
     NoSuchDevice,
     /// <summary>The device is mounted or open, or its server is alive.</summary>
     Busy,
-    /// <summary>The device is not ours.</summary>
+    /// <summary>Another program created the device.</summary>
     Foreign,
     /// <summary>The device and the image do not fit together.</summary>
     Mismatch,
@@ -27,9 +27,9 @@ public enum UblkError
     TimedOut,
 }
 
-/// <summary>A device cannot be made, changed or removed; the message says why and what mends it.</summary>
+/// <summary>A device cannot be created, changed or removed; the message gives the cause and remedy.</summary>
 /// <param name="error">Kind.</param>
-/// <param name="message">For people.</param>
+/// <param name="message">Human-readable message.</param>
 public sealed class UblkException(UblkError error, string message) : IOException(message)
 {
     /// <summary>Kind.</summary>
@@ -47,8 +47,8 @@ public sealed class UblkException(UblkError error, string message) : IOException
         _ => new(UblkError.Failed, $"cannot open /dev/ublk-control: {Errno.Describe(result)}"),
     };
 
-    /// <summary>The driver adds no device.</summary>
-    /// <param name="name">Which: "device 3".</param>
+    /// <summary>The driver refused to add a device.</summary>
+    /// <param name="name">The device, for example "device 3".</param>
     /// <param name="result">−errno; missing rights are EPERM here.</param>
     public static UblkException ForAdd(string name, int result) => result == -Errno.EACCES
         ? new(UblkError.Failed,
@@ -64,18 +64,18 @@ public sealed class UblkException(UblkError error, string message) : IOException
         Errno.ENOENT => new(UblkError.Failed,
             $"{path} does not appear; a container needs the host's /dev mounted, not single devices"),
         Errno.EPERM or Errno.EACCES => new(UblkError.NoPermission,
-            $"no permission to open {path}; run as root, and allow a container the ublk character devices"),
+            $"no permission to open {path}; run as root, and let a container access ublk character devices"),
         _ => ForCommand($"open {path}", result),
     };
 
-    /// <summary>The driver does not take this process as a device's server.</summary>
+    /// <summary>The driver does not accept this process as a device's server.</summary>
     /// <param name="what">As for <see cref="ForCommand"/>.</param>
     /// <param name="result">−errno.</param>
-    /// <param name="hasOwnPidNamespace">Whether the host knows this process by another number.</param>
+    /// <param name="hasOwnPidNamespace">Whether this process has a different PID on the host.</param>
     public static UblkException ForStart(string what, int result, bool hasOwnPidNamespace) =>
         result == -Errno.EINVAL && hasOwnPidNamespace
             ? new(UblkError.KernelTooOld,
-                $"cannot {what}: this kernel takes servers in the host's PID namespace only; start the " +
+                $"cannot {what}: this kernel accepts servers only in the host's PID namespace; start the " +
                 "container with --pid=host (hostPID: true), or use Linux 7.0 or later")
             : ForCommand(what, result);
 
@@ -85,7 +85,7 @@ public sealed class UblkException(UblkError error, string message) : IOException
     public static UblkException ForCommand(string what, int result) => -result switch
     {
         Errno.EPERM or Errno.EACCES => new(UblkError.NoPermission,
-            $"cannot {what}: the kernel wants CAP_SYS_ADMIN in the initial user namespace; run as " +
+            $"cannot {what}: the kernel requires CAP_SYS_ADMIN in the initial user namespace; run as " +
             "root outside of a user namespace"),
         Errno.ENODEV => new(UblkError.NoSuchDevice, $"cannot {what}: no such device"),
         Errno.EEXIST => new(UblkError.IdTaken,
@@ -93,7 +93,7 @@ public sealed class UblkException(UblkError error, string message) : IOException
         Errno.EBUSY => new(UblkError.Busy, $"cannot {what}: it is in use"),
         Errno.ETIME => new(UblkError.TimedOut,
             $"cannot {what}: the driver did not answer in time; see 'dmesg' for stuck tasks"),
-        Errno.EOPNOTSUPP => new(UblkError.KernelTooOld, $"cannot {what}: this kernel's driver cannot"),
+        Errno.EOPNOTSUPP => new(UblkError.KernelTooOld, $"cannot {what}: this kernel does not support it"),
         _ => new(UblkError.Failed, $"cannot {what}: {Errno.Describe(result)}"),
     };
 }

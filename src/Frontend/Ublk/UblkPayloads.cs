@@ -3,14 +3,14 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Ublk;
 
-/// <summary>Hears where the bytes of a request are.</summary>
+/// <summary>Is notified when the buffer of a request is ready.</summary>
 internal interface IUblkPayloadOwner
 {
     /// <summary>
-    /// The request can go to the target; maybe told before <see cref="UblkPayloads.Route"/> returns.
+    /// The request can go to the target; may be called before <see cref="UblkPayloads.Route"/> returns.
     /// </summary>
     /// <param name="slot">The request.</param>
-    /// <param name="buffer">Where its bytes are, or go.</param>
+    /// <param name="buffer">The source or destination of its data.</param>
     void OnPayloadReady(int slot, in IoBuffer buffer);
 
     /// <summary>The bytes of a write could not be copied out of the request.</summary>
@@ -19,10 +19,9 @@ internal interface IUblkPayloadOwner
 }
 
 /// <summary>
-/// The bytes of a queue's reads and writes: in the request's own pages when the kernel has registered them
-/// and the target can use them, otherwise in a block of our memory, with a copy from or to the request.
-/// Writes are copied unless told otherwise. Without memory a request waits in line; nobody overtakes.
-/// Used on the loop's thread.
+/// Chooses the buffers for a queue's reads and writes: the request's own pages if the kernel has registered
+/// them and the target can use them, otherwise a pool block, with a copy from or to the request. Writes are
+/// copied by default. Requests wait for memory in FIFO order. Used on the loop's thread.
 /// </summary>
 internal sealed class UblkPayloads : IPayloadWaiter
 {
@@ -36,14 +35,14 @@ internal sealed class UblkPayloads : IPayloadWaiter
     private readonly Queue<int> _waiting;
     private bool _isInLine;
 
-    /// <summary>Makes the router of one queue.</summary>
+    /// <summary>Creates the router of one queue.</summary>
     /// <param name="options">How requests are served.</param>
     /// <param name="driver">Copies from and to requests.</param>
     /// <param name="limits">What the target can do with registered pages.</param>
     /// <param name="pool">Our memory.</param>
     /// <param name="requests">The requests of the queue.</param>
     /// <param name="counters">Counters.</param>
-    /// <param name="owner">Hears of requests that are ready.</param>
+    /// <param name="owner">Is notified of requests that are ready.</param>
     public UblkPayloads(
         UblkQueueOptions options, IUblkQueueDriver driver, BlockLimits limits, PayloadPool pool,
         UblkRequestSlots requests, UblkCounters counters, IUblkPayloadOwner owner)
@@ -63,7 +62,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
         _waiting = new Queue<int>(options.Depth);
     }
 
-    /// <summary>Decides where the bytes of a read or write go; the owner hears when they may.</summary>
+    /// <summary>Chooses the buffer for a read or write, and notifies the owner when it is ready.</summary>
     /// <param name="slot">The request.</param>
     /// <param name="descriptor">As the driver delivered it.</param>
     /// <param name="place">The place in the table that its tag had.</param>
@@ -78,7 +77,8 @@ internal sealed class UblkPayloads : IPayloadWaiter
             _counters[UblkCounter.RegistrationFallbacks]++;
         }
 
-        // The kernel ends no request while a disk has its pages, so one with a time limit keeps them.
+        // The kernel cannot complete a request while a disk uses its pages, so requests with a timeout are
+        // copied.
         bool isDirect = isRegistered && _options.RequestTimeout <= TimeSpan.Zero && (isRead
             ? _limits.ReadsIntoRegistered
             : _limits.WritesFromRegistered && !_options.CopiesWrites);
@@ -93,7 +93,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
     }
 
     /// <summary>
-    /// The target cannot reach the registered pages of a request: it is asked again, with memory.
+    /// Submits a request with pool memory, because the target cannot use its registered pages.
     /// </summary>
     /// <param name="slot">The request; it has no memory yet.</param>
     public void RouteThroughMemory(int slot)
@@ -117,10 +117,10 @@ internal sealed class UblkPayloads : IPayloadWaiter
     }
 
     /// <summary>
-    /// The target is done with a read: brings its bytes into the request if they went into our memory.
+    /// After the target completes a read into pool memory, copies the data into the request.
     /// </summary>
     /// <param name="slot">The request.</param>
-    /// <returns>False when they could not be copied as a whole.</returns>
+    /// <returns>False if the copy was incomplete.</returns>
     public bool TryDeliver(int slot)
     {
         ref UblkRequest request = ref _requests[slot];
@@ -128,7 +128,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
             _driver.CopyToRequest(request.Tag, request.Memory.Span) == request.Memory.LengthBytes;
     }
 
-    /// <summary>Requests were given up; those behind them in the line may need less.</summary>
+    /// <summary>Retries after requests timed out: those queued behind them may need less memory.</summary>
     public void LookAgain()
     {
         if (_waiting.Count > 0)

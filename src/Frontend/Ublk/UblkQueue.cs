@@ -31,17 +31,17 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     private readonly Tag[] _tags;
     private readonly long _timeoutTicks;
 
-    /// <summary>Makes a queue; nothing happens before <see cref="Start"/>.</summary>
+    /// <summary>Creates a queue; nothing happens before <see cref="Start"/>.</summary>
     /// <param name="options">How requests are served.</param>
     /// <param name="driver">The driver's side.</param>
     /// <param name="target">Where requests go.</param>
     /// <param name="pool">Memory for payload.</param>
     /// <param name="table">
-    /// The loop's buffer table; null where registered pages are not wanted: then every request of a
-    /// device with auto buffers falls back to copies.
+    /// The loop's buffer table; null if registered pages are not used. Every request of a device with auto
+    /// buffers then falls back to copies.
     /// </param>
     /// <param name="counters">Counters.</param>
-    /// <param name="owner">Hears of the end.</param>
+    /// <param name="owner">Is notified when the queue ends or faults.</param>
     /// <param name="time">Clock of the request time limit.</param>
     public UblkQueue(
         UblkQueueOptions options, IUblkQueueDriver driver, IBlockTarget target, PayloadPool pool,
@@ -62,7 +62,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         driver.Sink = this;
     }
 
-    /// <summary>Requests in our hands.</summary>
+    /// <summary>Requests in flight.</summary>
     public int InFlightCount { get; private set; }
 
     /// <summary>
@@ -71,7 +71,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// </summary>
     public bool IsLeaving { get; set; }
 
-    /// <summary>Tags the driver has given back for good.</summary>
+    /// <summary>Tags that the driver has ended permanently.</summary>
     public int EndedCount { get; private set; }
 
     /// <summary>Offers every tag to the driver.</summary>
@@ -122,7 +122,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         ref UblkRequest request = ref _requests[slot];
         if (request.IsGivenUp)
         {
-            _requests.Release(slot); // Answered earlier; only the memory was still out.
+            _requests.Release(slot); // Answered earlier; only the memory was still in use.
             return;
         }
 
@@ -142,7 +142,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// <inheritdoc/>
     void IUblkPayloadOwner.OnPayloadFailed(int slot) => Finish(slot, BlockStatus.IoError);
 
-    /// <summary>Gives up requests whose time is over; called now and then by the owner.</summary>
+    /// <summary>Gives up requests that have timed out; the owner calls this periodically.</summary>
     /// <returns>How many were given up.</returns>
     public int GiveUpOverdue()
     {
@@ -182,8 +182,8 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     }
 
     /// <summary>
-    /// The device is closed, and nothing of its requests is left in the kernel: places that were kept back
-    /// for that return to the loop's table.
+    /// Returns the withheld places to the loop's table. Call after the device is closed, when none of its
+    /// requests remain in the kernel.
     /// </summary>
     public void ReturnWithheldPlaces() => _places.Close();
 
@@ -249,13 +249,13 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         Answer(tag, operation, length, status);
     }
 
-    // Full length or an error: a part would be taken for the whole by kernel 7.3, and be asked for again
-    // by older ones.
+    // Report the full length or an error: kernel 7.3 treats a partial length as complete, and older kernels
+    // reissue the rest.
     private void Answer(int tag, BlockOperation operation, int lengthBytes, BlockStatus status)
     {
         if (IsLeaving && status != BlockStatus.Ok)
         {
-            _tags[tag].State = TagState.Left; // Its place in the table, too, as its pages are still there.
+            _tags[tag].State = TagState.Left; // It keeps its place, which still holds its pages.
             InFlightCount--;
             _counters.CountDeparture();
             return;
@@ -268,7 +268,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         Conclude(tag, result);
     }
 
-    // The only way a request leaves our hands.
+    // The only place where a request is completed.
     private void Conclude(int tag, int result)
     {
         ref Tag entry = ref _tags[tag];
@@ -284,8 +284,8 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         _counters.CountDeparture();
     }
 
-    // The tag's place in the table is empty again when the kernel takes this commit, so the next request
-    // may have it. Until then it stays the tag's: a commit that is refused leaves the old pages in it.
+    // The kernel clears the tag's place in the table when it accepts this commit, so the next request can use
+    // it. Until then the tag keeps the place: a refused commit leaves the old pages in it.
     private void SendCommit(int tag)
     {
         ref Tag entry = ref _tags[tag];
@@ -315,7 +315,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
             return;
         }
 
-        // Told first: the end of the last tag must not look like a stop.
+        // Report the fault first: the end of the last tag must not look like a stop.
         _owner.OnQueueFault($"commit of tag {tag} was refused: {Errno.Describe(result)}");
         _places.Withhold(entry.Place); // The request, and with it its pages, stays with the kernel.
         entry.Place = UblkBufferPlaces.None;

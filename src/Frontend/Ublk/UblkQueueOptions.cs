@@ -3,7 +3,7 @@ namespace Ublk.Frontend.Ublk;
 /// <summary>How a queue serves its requests.</summary>
 public sealed record UblkQueueOptions
 {
-    /// <summary>Requests at once.</summary>
+    /// <summary>Maximum requests in flight.</summary>
     public required int Depth { get; init; }
 
     /// <summary>Longest read or write in bytes; at most a block of the payload pool.</summary>
@@ -19,8 +19,8 @@ public sealed record UblkQueueOptions
     public bool FallsBack { get; init; } = true;
 
     /// <summary>
-    /// Writes are copied once before they go to the target. Off, a target that can takes them from the
-    /// request's own pages, which the client may still change: only for an unreplicated image.
+    /// Writes are copied once before they go to the target. If false, a target may write from the request's
+    /// own pages, which the client can still change: safe only for an unreplicated image.
     /// </summary>
     public bool CopiesWrites { get; init; } = true;
 
@@ -28,13 +28,13 @@ public sealed record UblkQueueOptions
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.Zero;
 }
 
-/// <summary>Hears of what happens to a queue as a whole, on the loop's thread.</summary>
+/// <summary>Receives the events of a queue as a whole, on the loop's thread.</summary>
 public interface IUblkQueueOwner
 {
-    /// <summary>The driver gave back the last tag; nothing is in our hands.</summary>
+    /// <summary>The driver ended the last tag; no request is in flight.</summary>
     void OnQueueEnded();
 
-    /// <summary>The driver refused a command for good; the tag is lost.</summary>
+    /// <summary>The driver permanently refused a command; the tag is lost.</summary>
     /// <param name="message">What was refused and why.</param>
     void OnQueueFault(string message);
 }

@@ -10,14 +10,14 @@ public enum UblkEnd
     /// <summary>The device waits for its next server.</summary>
     Quiesced,
     /// <summary>
-    /// The driver refused a command for good; the process should end so that recovery works.
+    /// The driver permanently refused a command; the process should exit so that recovery works.
     /// </summary>
     Faulted,
 }
 
 /// <summary>
-/// The queues of one device on their loop: joined, looked at now and then, drained and left. What is
-/// asynchronous here goes through the loop's mailbox and may be called from any thread.
+/// Attaches the queues of one device to their loop, checks them for timeouts, drains and detaches them. The
+/// asynchronous methods use the loop's mailbox and may be called from any thread.
 /// </summary>
 internal sealed class UblkQueueSet : IUblkQueueOwner
 {
@@ -38,7 +38,7 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
     /// <param name="loop">The loop that will own them.</param>
     public UblkQueueSet(Loop loop) => _loop = loop;
 
-    /// <summary>Ends when the last tag came back, with how.</summary>
+    /// <summary>Completes when the last tag has ended, and gives the reason.</summary>
     public Task<UblkEnd> Ended => _ended.Task;
 
     /// <summary>Why the device faulted; null otherwise.</summary>
@@ -50,11 +50,11 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         set => _isQuiescing = value;
     }
 
-    /// <summary>Joins the queues to the loop and offers all their tags to the driver.</summary>
+    /// <summary>Attaches the queues to the loop and offers all their tags to the driver.</summary>
     /// <param name="charDevice">The open device.</param>
     /// <param name="count">How many queues.</param>
     /// <param name="options">How each serves its requests.</param>
-    /// <param name="create">Makes a queue over its driver.</param>
+    /// <param name="create">Creates a queue over its driver.</param>
     public Task FetchAsync(
         IUblkCharDevice charDevice, int count, UblkQueueOptions options,
         Func<IUblkQueueDriver, UblkQueue> create) => _loop.InvokeAsync(() =>
@@ -83,7 +83,7 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         return true;
     });
 
-    /// <summary>Requests in our hands.</summary>
+    /// <summary>Requests in flight.</summary>
     public Task<int> InFlightAsync() => _loop.InvokeAsync(() =>
     {
         int count = 0;
@@ -95,13 +95,13 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         return count;
     });
 
-    /// <summary>Nothing is in our hands any more, although tags may still be with the driver.</summary>
+    /// <summary>Reports that no request is in flight, although the driver may still hold tags.</summary>
     public void EndQuiesced() => _ended.TrySetResult(UblkEnd.Quiesced);
 
     /// <summary>Waits until the driver gave back every tag that was offered.</summary>
     /// <param name="limit">Longest wait.</param>
     /// <param name="time">Clock.</param>
-    /// <returns>False when the time was over.</returns>
+    /// <returns>False on timeout.</returns>
     public async Task<bool> DrainAsync(TimeSpan limit, TimeProvider time)
     {
         if (!_hasFetched)
@@ -120,7 +120,7 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         }
     }
 
-    /// <summary>Parts the queues from the loop; their descriptors are unmapped then.</summary>
+    /// <summary>Detaches the queues from the loop and unmaps their descriptors.</summary>
     public async Task LeaveAsync()
     {
         if (_drivers.Count == 0)
@@ -141,7 +141,7 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         }).ConfigureAwait(false);
     }
 
-    /// <summary>Gives back what was kept until the device was closed, which it is now.</summary>
+    /// <summary>Returns the withheld buffer places; call after the device is closed.</summary>
     public async Task ReturnWithheldPlacesAsync()
     {
         if (_queues.Count == 0 || _hasReturned)

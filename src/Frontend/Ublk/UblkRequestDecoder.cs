@@ -2,7 +2,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Ublk;
 
-/// <summary>From the driver's words for a request to ours; a pure function.</summary>
+/// <summary>Translates the driver's descriptors to block operations; a pure function.</summary>
 internal static class UblkRequestDecoder
 {
     /// <summary>Decodes a descriptor; false for an operation we do not know.</summary>

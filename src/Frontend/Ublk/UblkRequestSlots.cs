@@ -32,8 +32,8 @@ internal struct UblkRequest
 }
 
 /// <summary>
-/// The requests of one queue, in slots of their own: one that was given up keeps its payload block until the
-/// target is done with it, while its tag goes on. Used on the loop's thread.
+/// The requests of one queue, stored apart from the tags: a request that timed out keeps its payload block
+/// until the target completes it, while its tag is reused. Used on the loop's thread.
 /// </summary>
 internal sealed class UblkRequestSlots
 {
@@ -45,7 +45,7 @@ internal sealed class UblkRequestSlots
     private readonly int _depth;
     private int _givenUpCount;
 
-    /// <summary>Makes the slots.</summary>
+    /// <summary>Creates the slots.</summary>
     /// <param name="depth">Tags of the queue.</param>
     /// <param name="pool">Where payload blocks go back to.</param>
     public UblkRequestSlots(int depth, PayloadPool pool)
@@ -56,7 +56,7 @@ internal sealed class UblkRequestSlots
         _depth = depth;
     }
 
-    /// <summary>Whether another may be given up: without a spare slot its tag could not go on.</summary>
+    /// <summary>Whether another request may be given up: reusing its tag needs a spare slot.</summary>
     public bool CanGiveUp => _givenUpCount < _depth;
 
     /// <summary>A request.</summary>
@@ -67,7 +67,7 @@ internal sealed class UblkRequestSlots
     /// <param name="slot">The slot, until <see cref="Release"/>.</param>
     public ref UblkRequest Rent(out int slot) => ref _slots.Rent(out slot);
 
-    /// <summary>What the target calls a request.</summary>
+    /// <summary>The token that identifies a request to the target.</summary>
     /// <param name="slot">Its slot.</param>
     public ulong TokenOf(int slot) => _slots.IdOf(slot);
 
@@ -76,7 +76,7 @@ internal sealed class UblkRequestSlots
     /// <param name="slot">Its slot.</param>
     public bool TryFind(ulong token, out int slot) => _slots.TryFind(token, out slot);
 
-    /// <summary>Parts a request from its tag: from now on only the target has it.</summary>
+    /// <summary>Detaches a request from its tag: from now on only the target holds it.</summary>
     /// <param name="slot">Its slot.</param>
     public void GiveUp(int slot)
     {
@@ -93,7 +93,7 @@ internal sealed class UblkRequestSlots
         _givenUpCount -= request.IsGivenUp ? 1 : 0;
         if (request.HasMemory)
         {
-            _pool.Return(request.Memory); // Last: who waits for memory goes on inside.
+            _pool.Return(request.Memory); // Last, because memory waiters run inside this call.
         }
     }
 }

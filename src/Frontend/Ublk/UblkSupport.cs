@@ -21,7 +21,7 @@ public enum UblkDataPath
 public static class UblkSupport
 {
     /// <summary>The data path that the features allow.</summary>
-    /// <param name="features">As the driver tells.</param>
+    /// <param name="features">As reported by the driver.</param>
     public static UblkDataPath DataPath(UblkFeatures features)
     {
         if (!features.HasFlag(UblkFeatures.UserCopy))
@@ -41,7 +41,7 @@ public static class UblkSupport
         int result = driver.GetFeatures(out UblkFeatures features);
         if (result is -Errno.EPERM or -Errno.EACCES or -Errno.ETIME)
         {
-            throw UblkException.ForCommand("ask for the features of ublk", result);
+            throw UblkException.ForCommand("read the features of ublk", result);
         }
 
         if (result < 0 || DataPath(features) == UblkDataPath.None)
@@ -125,10 +125,10 @@ public static class UblkSupport
     /// <param name="deviceId">Device.</param>
     public static bool Exists(IUblkDriver driver, int deviceId) => driver.GetInfo(deviceId, out _) >= 0;
 
-    /// <summary>Stops a device, its own server's or another's.</summary>
+    /// <summary>Stops a device, whether this or another process serves it.</summary>
     /// <param name="driver">The driver.</param>
     /// <param name="deviceId">Device.</param>
-    /// <param name="force">Also while it is open.</param>
+    /// <param name="force">Stop even while the device is open.</param>
     /// <exception cref="UblkException">Busy, or the driver does not answer.</exception>
     public static void Stop(IUblkDriver driver, int deviceId, bool force)
     {
@@ -157,7 +157,7 @@ public static class UblkSupport
     }
 
     /// <summary>
-    /// Deletes a stopped device without waiting for foreign references, where the kernel can (6.9).
+    /// Deletes a stopped device, without waiting for other references if the kernel supports that (6.9).
     /// </summary>
     /// <param name="driver">The driver.</param>
     /// <param name="deviceId">Device.</param>
@@ -172,11 +172,11 @@ public static class UblkSupport
     /// <summary>Refuses a device whose size cannot be changed now.</summary>
     /// <param name="driver">The driver.</param>
     /// <param name="deviceId">Device.</param>
-    /// <exception cref="UblkException">Not live, or the kernel cannot.</exception>
+    /// <exception cref="UblkException">The device is not live, or the kernel cannot resize it.</exception>
     public static void RequireResizable(IUblkDriver driver, int deviceId)
     {
         UblkDeviceInfo info = Inspect(driver, deviceId);
-        // Before it is live this command crashes kernels 6.16 to 6.18.
+        // On a device that is not yet live, this command crashes kernels 6.16 to 6.18.
         if (info.State != UblkDeviceState.Live)
         {
             throw new UblkException(UblkError.Busy,
@@ -195,7 +195,7 @@ public static class UblkSupport
     /// <param name="driver">The driver.</param>
     /// <param name="deviceId">Device.</param>
     /// <param name="sizeBytes">New size.</param>
-    /// <exception cref="UblkException">Not live, or the kernel cannot.</exception>
+    /// <exception cref="UblkException">The device is not live, or the kernel cannot resize it.</exception>
     public static void Resize(IUblkDriver driver, int deviceId, long sizeBytes)
     {
         RequireResizable(driver, deviceId);
@@ -206,7 +206,7 @@ public static class UblkSupport
         }
     }
 
-    /// <summary>Name of a state, for people.</summary>
+    /// <summary>The human-readable name of a state.</summary>
     /// <param name="state">State.</param>
     public static string Name(UblkDeviceState state) => state switch
     {

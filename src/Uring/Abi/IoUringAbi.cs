@@ -73,7 +73,7 @@ public enum CompletionFlags : uint
 {
     /// <summary>No flag.</summary>
     None = 0,
-    /// <summary>A provided buffer was used; its id stands in the upper 16 bits.</summary>
+    /// <summary>A provided buffer was used; its id is in the upper 16 bits.</summary>
     Buffer = 1 << 0,
     /// <summary>More completions of the same entry follow.</summary>
     More = 1 << 1,
@@ -145,7 +145,7 @@ public struct SubmissionEntry
     [FieldOffset(4)] internal int Fd;
     /// <summary>Byte offset in the file; second address of some opcodes.</summary>
     [FieldOffset(8)] public ulong Offset;
-    /// <summary>Opcode of a driver command (<c>cmd_op</c>), shares the place of Offset.</summary>
+    /// <summary>Opcode of a driver command (<c>cmd_op</c>); overlaps Offset.</summary>
     [FieldOffset(8)] public uint CommandOpcode;
     /// <summary>Address, or byte offset inside a registered buffer.</summary>
     [FieldOffset(16)] public ulong Address;
@@ -283,7 +283,7 @@ internal struct ProvidedBufferEntry
     [FieldOffset(0)] public ulong Address;
     [FieldOffset(8)] public uint Length;
     [FieldOffset(12)] public ushort Id;
-    /// <summary>In entry 0 of the ring this place is the ring's tail.</summary>
+    /// <summary>In entry 0, this field is the ring's tail.</summary>
     [FieldOffset(14)] public ushort Tail;
 }
 

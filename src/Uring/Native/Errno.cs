@@ -40,13 +40,13 @@ public static class Errno
     public const int ENOSPC = 28;
     /// <summary>Read-only file system.</summary>
     public const int EROFS = 30;
-    /// <summary>Broken pipe: the peer takes no more.</summary>
+    /// <summary>Broken pipe: the peer no longer reads.</summary>
     public const int EPIPE = 32;
     /// <summary>Function not implemented.</summary>
     public const int ENOSYS = 38;
     /// <summary>Timer expired.</summary>
     public const int ETIME = 62;
-    /// <summary>Illegal byte sequence: what is there is not what was written.</summary>
+    /// <summary>Illegal byte sequence: the stored data is corrupt.</summary>
     public const int EILSEQ = 84;
     /// <summary>Operation not supported.</summary>
     public const int EOPNOTSUPP = 95;
@@ -63,7 +63,7 @@ public static class Errno
     /// <summary>Disk quota exceeded.</summary>
     public const int EDQUOT = 122;
 
-    /// <summary>The system's text with the number, for messages to people.</summary>
+    /// <summary>The system's error text with the number, for messages.</summary>
     /// <param name="result">A negative result or a positive error number.</param>
     public static string Describe(int result)
     {

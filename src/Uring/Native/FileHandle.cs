@@ -10,7 +10,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
 {
     internal FileHandle(int fd) : base(ownsHandle: true) => SetHandle(fd);
 
-    /// <summary>The number; never that of a closed handle, which may name another file by now.</summary>
+    /// <summary>The descriptor. Throws once closed, as the number may then belong to another file.</summary>
     internal int Fd
     {
         get
@@ -31,7 +31,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         return file ?? throw new SystemCallException($"open {path}", result);
     }
 
-    /// <summary>Opens a file or device; answers 0 or −errno.</summary>
+    /// <summary>Opens a file or device; returns 0 or −errno.</summary>
     /// <param name="path">Path.</param>
     /// <param name="access">Read only, or read and write.</param>
     /// <param name="options">Open options.</param>
@@ -47,7 +47,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         return Math.Min(fd, 0);
     }
 
-    /// <summary>Reads at an offset into memory; answers bytes or −errno, may be short.</summary>
+    /// <summary>Reads at an offset into memory; returns bytes or −errno, may be short.</summary>
     /// <param name="destination">Where the bytes go.</param>
     /// <param name="offsetBytes">Offset in the file.</param>
     public unsafe int ReadAt(Span<byte> destination, long offsetBytes)
@@ -64,7 +64,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         }
     }
 
-    /// <summary>Writes at an offset from memory; answers bytes or −errno, may be short.</summary>
+    /// <summary>Writes at an offset from memory; returns bytes or −errno, may be short.</summary>
     /// <param name="source">The bytes.</param>
     /// <param name="offsetBytes">Offset in the file.</param>
     public unsafe int WriteAt(ReadOnlySpan<byte> source, long offsetBytes)
@@ -81,26 +81,24 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         }
     }
 
-    /// <summary>
-    /// Brings the file to stable media; of a directory, the names in it. Answers 0 or −errno.
-    /// </summary>
+    /// <summary>Syncs a file, or the entries of a directory, to stable media. Returns 0 or −errno.</summary>
     public int Sync() => Libc.Result(Libc.Sync(Fd));
 
     /// <summary>
-    /// Gives a range of a file its space, and extends the file where it ends before. Answers 0 or −errno.
+    /// Allocates space for a range of a file, and extends the file if needed. Returns 0 or −errno.
     /// </summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     public int Reserve(long offsetBytes, long lengthBytes) =>
         Libc.Fallocate(Fd, 0, offsetBytes, lengthBytes);
 
-    /// <summary>Cuts or extends the file. Answers 0 or −errno.</summary>
+    /// <summary>Truncates or extends the file. Returns 0 or −errno.</summary>
     /// <param name="lengthBytes">New length.</param>
     public int Truncate(long lengthBytes) => Libc.Result(Libc.Truncate(Fd, lengthBytes));
 
     /// <summary>
-    /// Makes a range of a block device read as zeros; where the device cannot do that by itself, the kernel
-    /// writes them, which takes as long as it does. Answers 0 or −errno.
+    /// Makes a range of a block device read as zeros. If the device cannot do that itself, the kernel writes
+    /// the zeros, which may take long. Returns 0 or −errno.
     /// </summary>
     /// <param name="offsetBytes">Start; a multiple of the device's block.</param>
     /// <param name="lengthBytes">Length; likewise.</param>
@@ -123,7 +121,7 @@ public enum OpenOptions
 {
     /// <summary>Through the page cache, shared.</summary>
     None = 0,
-    /// <summary>O_DIRECT: past the page cache.</summary>
+    /// <summary>O_DIRECT: bypass the page cache.</summary>
     Direct = 1,
     /// <summary>O_EXCL on a block device: refused while it is mounted or held exclusively.</summary>
     Exclusive = 2,

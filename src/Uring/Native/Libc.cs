@@ -123,7 +123,7 @@ internal static unsafe partial class Libc
 
     public static int LastError => -Marshal.GetLastPInvokeError();
 
-    /// <summary>Result of a call that answers −1 with errno: the value, or −errno.</summary>
+    /// <summary>Result of a call that returns −1 with errno: the value, or −errno.</summary>
     public static int Result(int value) => value == -1 ? LastError : value;
 
     /// <summary>The value of a call, or an exception with what was tried.</summary>
@@ -140,7 +140,7 @@ internal static unsafe partial class Libc
     public static int RingRegister(int fd, uint opcode, void* argument, uint count) =>
         (int)Checked(SystemCall(SysIoUringRegister, fd, opcode, (long)argument, count, 0, 0));
 
-    /// <summary>fallocate(2), repeated where a signal has interrupted it; 0 or −errno.</summary>
+    /// <summary>fallocate(2), retried if a signal interrupts it; 0 or −errno.</summary>
     public static int Fallocate(int fd, int mode, long offset, long length)
     {
         int result;

@@ -93,7 +93,7 @@ public sealed unsafe class MemoryMapping : SafeHandle
         return IoBuffer.OfMemory(Pointer + offsetBytes, lengthBytes);
     }
 
-    /// <summary>Keeps the pages in memory; answers 0 or −errno (ENOMEM: RLIMIT_MEMLOCK).</summary>
+    /// <summary>Keeps the pages in memory; returns 0 or −errno (ENOMEM: RLIMIT_MEMLOCK).</summary>
     public int Lock() =>
         Libc.Result(Libc.Lock((nint)Pointer, (nuint)LengthBytes));
 

@@ -21,27 +21,27 @@ public enum BlockOperation : byte
 [Flags]
 public enum BlockRequestFlags : byte
 {
-    /// <summary>Nothing special.</summary>
+    /// <summary>No flags.</summary>
     None = 0,
     /// <summary>FUA: complete only when this write is on stable media.</summary>
     ForceUnitAccess = 1,
     /// <summary>Write zeroes must keep the range's space allocated.</summary>
     NoUnmap = 2,
     /// <summary>
-    /// Write zeroes only where that is known to be faster than a write of as many bytes; else the answer is
-    /// <see cref="BlockStatus.NotSupported"/>, at once, and nothing is changed.
+    /// Write zeroes only if that is known to be faster than a normal write of the same length. Otherwise the
+    /// request fails at once with <see cref="BlockStatus.NotSupported"/> and changes nothing.
     /// </summary>
     OnlyFast = 4,
 }
 
 /// <summary>
-/// One request to a volume. For reads and writes the buffer's length is the length; the buffer belongs to
-/// who asks and stays valid until the completion. A write's buffer is a block of the loop's payload pool
-/// unless the target takes writes from registered buffers: a target that needs its bytes for longer shares
-/// the block (<see cref="PayloadPool.Share"/>), and who asks changes them no more once it was submitted.
+/// One request to a volume. For reads and writes, the buffer has the length of the request; the caller owns
+/// it and keeps it valid until completion. A write's buffer is a block of the loop's payload pool, unless the
+/// target accepts writes from registered buffers. A target that needs the bytes for longer shares the block
+/// (<see cref="PayloadPool.Share"/>), so the caller must not change them after submitting.
 /// </summary>
 /// <param name="Operation">What to do.</param>
-/// <param name="Flags">How.</param>
+/// <param name="Flags">Modifiers of the operation.</param>
 /// <param name="OffsetBytes">Start, a multiple of the logical block size; 0 for flush.</param>
 /// <param name="LengthBytes">Length, a multiple of the logical block size; 0 for flush.</param>
 /// <param name="Buffer">Payload of a read or write.</param>
@@ -54,7 +54,7 @@ public readonly record struct BlockRequest(
     IoBuffer Buffer,
     ulong Token);
 
-/// <summary>Hears of the end of requests, on the loop's thread; exactly once for each.</summary>
+/// <summary>Completion callback; called exactly once per request, on the loop's thread.</summary>
 public interface IBlockCompletion
 {
     /// <summary>A request ended.</summary>

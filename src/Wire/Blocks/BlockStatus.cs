@@ -9,30 +9,30 @@ public enum BlockStatus : byte
     Ok,
     /// <summary>The medium or a replica failed; for a write the result is unknown.</summary>
     IoError,
-    /// <summary>No space left behind a thin image.</summary>
+    /// <summary>No free space is left for a thin image.</summary>
     NoSpace,
-    /// <summary>The range or its alignment is not the volume's.</summary>
+    /// <summary>The range is outside the volume or misaligned.</summary>
     InvalidRange,
     /// <summary>The target cannot do this operation.</summary>
     NotSupported,
-    /// <summary>The target takes no writes.</summary>
+    /// <summary>The target is read-only.</summary>
     ReadOnly,
-    /// <summary>No answer within the request's time.</summary>
+    /// <summary>The request timed out.</summary>
     TimedOut,
     /// <summary>The target is gone.</summary>
     Gone,
     /// <summary>
-    /// The request's buffer is registered only, and its bytes have to pass through memory of the process:
-    /// they come from a peer, or the disk refuses pages that are aligned so (EINVAL). Who asked asks again
-    /// with memory; never an outcome for the client.
+    /// The request has only a registered buffer, but its data must pass through process memory: it comes from
+    /// a peer, or the disk refuses the alignment of the pages (EINVAL). The caller resubmits with memory; the
+    /// client never sees this status.
     /// </summary>
     NeedsMemory,
 }
 
-/// <summary>The one place where outcomes meet the numbers of the kernel.</summary>
+/// <summary>Maps between outcomes and the kernel's error numbers.</summary>
 public static class BlockStatusMap
 {
-    /// <summary>Negative errno for a block driver, only such as reach the client unchanged.</summary>
+    /// <summary>Negative errno for a block driver; uses only codes that reach the client unchanged.</summary>
     /// <param name="status">Outcome other than Ok.</param>
     public static int ToErrno(BlockStatus status) => status switch
     {

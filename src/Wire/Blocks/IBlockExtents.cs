@@ -7,7 +7,7 @@ namespace Ublk.Wire.Blocks;
 /// <param name="IsHole">Nothing is stored there, and it reads as zeros.</param>
 public readonly record struct BlockExtent(long LengthBytes, bool IsHole)
 {
-    /// <summary>What an image's filesystem has at an offset of the target that the image holds.</summary>
+    /// <summary>The extent at an offset of a target, according to the filesystem of its image.</summary>
     /// <param name="image">The image.</param>
     /// <param name="target">Gives the size and the logical block.</param>
     /// <param name="offsetBytes">Below the size, a multiple of the logical block size.</param>
@@ -36,12 +36,12 @@ public readonly record struct BlockExtent(long LengthBytes, bool IsHole)
 public interface IBlockExtents
 {
     /// <summary>
-    /// What is at an offset, as of this moment: a write under way may change it. Answers from what the
-    /// filesystem has in memory, mostly; it may have to read a block of its own.
+    /// The current extent at an offset; a write in flight may change it. Usually served from the filesystem's
+    /// cache, but the filesystem may have to read a metadata block.
     /// </summary>
     /// <param name="offsetBytes">Below the size, a multiple of the logical block size.</param>
     /// <returns>
-    /// The extent from there on, not necessarily as long as it is. What is not known counts as data.
+    /// The extent that starts at the offset, possibly only its first part. Unknown ranges count as data.
     /// </returns>
     BlockExtent ExtentAt(long offsetBytes);
 }

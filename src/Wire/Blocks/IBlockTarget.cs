@@ -1,7 +1,7 @@
 namespace Ublk.Wire.Blocks;
 
 /// <summary>
-/// What a frontend (ublk, NBD) stands in front of: a raw image, a replicated volume, memory. A target
+/// The storage that a frontend (ublk, NBD) serves: a raw image, a replicated volume or memory. A target
 /// belongs to one loop; every member is called on its thread, and completions arrive there.
 /// </summary>
 public interface IBlockTarget : IDisposable
@@ -17,10 +17,10 @@ public interface IBlockTarget : IDisposable
     /// <see cref="BlockLimits.MaxRequests"/> at once.
     /// </summary>
     /// <param name="request">In range and aligned; the caller has checked.</param>
-    /// <param name="completion">Hears of the end.</param>
+    /// <param name="completion">Completion callback.</param>
     void Submit(in BlockRequest request, IBlockCompletion completion);
 
-    /// <summary>Looks at the size anew, for a request beyond the known end.</summary>
+    /// <summary>Reads the size again, for a request beyond the known end.</summary>
     /// <returns>The size in bytes.</returns>
     long RefreshSize();
 }
@@ -40,7 +40,7 @@ public sealed record BlockLimits
     /// <summary>Alignment of request memory that registered buffers need; 1 for any.</summary>
     public int MemoryAlignBytes { get; init; } = 1;
 
-    /// <summary>Requests taken at once.</summary>
+    /// <summary>Maximum requests in flight.</summary>
     public int MaxRequests { get; init; } = 128;
 
     /// <summary>
@@ -51,21 +51,21 @@ public sealed record BlockLimits
     /// <summary>Durable single writes are cheaper than write and flush.</summary>
     public bool CanForceUnitAccess { get; init; }
 
-    /// <summary>Takes no writes.</summary>
+    /// <summary>Writes are refused.</summary>
     public bool IsReadOnly { get; init; }
 
-    /// <summary>Unit of discards in bytes; 0 where discards are not supported.</summary>
+    /// <summary>Unit of discards in bytes; 0 if discards are not supported.</summary>
     public int DiscardGranularityBytes { get; init; }
 
     /// <summary>Longest discard in bytes.</summary>
     public long MaxDiscardBytes { get; init; }
 
-    /// <summary>Longest write-zeroes in bytes; 0 where not supported.</summary>
+    /// <summary>Longest write-zeroes in bytes; 0 if not supported.</summary>
     public long MaxWriteZeroesBytes { get; init; }
 
     /// <summary>
-    /// Reads are copied from the host's memory, mostly: many at a time are no faster, and their bytes have
-    /// left the processor's caches when they are used.
+    /// Most reads are copied from host memory. Running many at once is then no faster, and their data leaves
+    /// the CPU caches before it is used.
     /// </summary>
     public bool IsCached { get; init; }
 
@@ -78,7 +78,7 @@ public sealed record BlockLimits
     /// <summary>Writes can come straight from a registered buffer of the loop.</summary>
     public bool WritesFromRegistered { get; init; }
 
-    /// <summary>Whether a range lies in the volume and on its blocks.</summary>
+    /// <summary>Whether a range is inside the volume and block-aligned.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length, above 0.</param>
     /// <param name="sizeBytes">Size of the volume.</param>

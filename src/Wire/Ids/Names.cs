@@ -1,6 +1,6 @@
 namespace Ublk.Wire.Ids;
 
-/// <summary>Names a cluster: 128 random bits, chosen when it is made. All zero is none.</summary>
+/// <summary>Identifies a cluster: 128 random bits, chosen at creation. All zero means none.</summary>
 /// <param name="Value">The bits; the first byte on the wire is the highest.</param>
 public readonly record struct ClusterId(UInt128 Value)
 {
@@ -9,8 +9,8 @@ public readonly record struct ClusterId(UInt128 Value)
 }
 
 /// <summary>
-/// Names a volume: 128 random bits, chosen when it is made, so that a metadata store that lost its past
-/// cannot give out a name a second time. All zero is none.
+/// Identifies a volume: 128 random bits, chosen at creation, so that a metadata store that lost its history
+/// cannot assign an ID twice. All zero means none.
 /// </summary>
 /// <param name="Value">The bits; the first byte on the wire is the highest.</param>
 public readonly record struct VolumeId(UInt128 Value)
@@ -20,8 +20,8 @@ public readonly record struct VolumeId(UInt128 Value)
 }
 
 /// <summary>
-/// One life of a replica's store: 128 random bits, new at every format, so that an empty or replaced disk
-/// never poses as what it was. All zero is none.
+/// Identifies one instance of a replica's store: 128 random bits, new at every format, so that an empty or
+/// replaced disk is never mistaken for the old replica. All zero means none.
 /// </summary>
 /// <param name="Value">The bits; the first byte on the wire is the highest.</param>
 public readonly record struct Incarnation(UInt128 Value)
@@ -48,8 +48,8 @@ public readonly record struct ReplicaId(uint Value)
     public override string ToString() => Value.ToString();
 }
 
-/// <summary>Who writes a volume: one life of a frontend's process on a node.</summary>
-/// <param name="Node">The node; 0 for nobody.</param>
+/// <summary>The writer of a volume: one run of a frontend's process on a node.</summary>
+/// <param name="Node">The node; 0 for none.</param>
 /// <param name="Nonce">Random, new with every start of the process; 0 to 2^63 − 1.</param>
 public readonly record struct Writer(NodeId Node, ulong Nonce)
 {
@@ -57,15 +57,15 @@ public readonly record struct Writer(NodeId Node, ulong Nonce)
     public override string ToString() => $"{Node}/{Nonce:x16}";
 }
 
-/// <summary>Ties an answer to its question; unique among what the asker has under way.</summary>
-/// <param name="Value">0 to 2^32 − 1, chosen by the asker.</param>
+/// <summary>Matches a reply to its request; unique among the sender's requests in flight.</summary>
+/// <param name="Value">0 to 2^32 − 1, chosen by the sender of the request.</param>
 public readonly record struct RequestId(uint Value)
 {
     /// <summary>The number.</summary>
     public override string ToString() => Value.ToString();
 }
 
-/// <summary>A 128-bit digest of bytes; which one is said where it is computed.</summary>
+/// <summary>A 128-bit digest; the code that computes it names the algorithm.</summary>
 /// <param name="Value">The digest; the first byte on the wire is the highest.</param>
 public readonly record struct Digest(UInt128 Value)
 {

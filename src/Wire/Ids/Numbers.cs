@@ -62,8 +62,8 @@ public readonly record struct Sequence(ulong Value) : IComparable<Sequence>
 }
 
 /// <summary>
-/// Number of a view: which replicas count, within an epoch. Rises whenever one counts no
-/// more; 1 to 2^63 − 1, 0 is before the first operation.
+/// Number of a view: the set of replicas that count, within an epoch. Increases whenever a replica stops
+/// counting; 1 to 2^63 − 1, 0 is before the first operation.
 /// </summary>
 /// <param name="Value">The number.</param>
 public readonly record struct View(ulong Value)

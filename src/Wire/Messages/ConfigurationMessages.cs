@@ -16,7 +16,7 @@ public readonly ref struct Configure : IMessage<Configure>
     /// <summary>Which sets count.</summary>
     public ConfigurationKind Stage { get; init; }
 
-    /// <summary>Size of the volume, in sectors of 512 bytes.</summary>
+    /// <summary>Size of the volume in bytes, a multiple of 512.</summary>
     public long SizeBytes { get; init; }
 
     /// <summary>W of the old set; 0 unless joint.</summary>
@@ -77,9 +77,9 @@ public readonly ref struct Configure : IMessage<Configure>
     }
 }
 
-/// <summary>Answer to a <see cref="Configure"/>.</summary>
-/// <param name="Epoch">From the question.</param>
-/// <param name="Number">From the question.</param>
+/// <summary>Reply to a <see cref="Configure"/>.</summary>
+/// <param name="Epoch">From the request.</param>
+/// <param name="Number">From the request.</param>
 /// <param name="Status">Outcome; Ok means durable here.</param>
 public readonly record struct Configured(Epoch Epoch, ConfigurationNumber Number, AnswerStatus Status)
     : IMessage<Configured>

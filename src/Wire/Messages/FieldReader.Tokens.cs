@@ -4,7 +4,7 @@ using static MessagePack.MessagePackPrimitives;
 
 namespace Ublk.Wire.Messages;
 
-// What is no whole number: bits, truth, text, payload and lists.
+// Fields other than integers: 128-bit values, booleans, text, payload and lists.
 public ref partial struct FieldReader
 {
     private const int Bits128Bytes = 16;
@@ -44,8 +44,8 @@ public ref partial struct FieldReader
         return Accept(result, size, ProtocolErrorReason.WrongType) && value;
     }
 
-    /// <summary>Reads a text, which stays where it is.</summary>
-    /// <param name="maxBytes">Longest that is allowed.</param>
+    /// <summary>Reads a text without copying it.</summary>
+    /// <param name="maxBytes">Maximum length.</param>
     public ReadOnlySpan<byte> Text(int maxBytes)
     {
         int start = _position;
@@ -78,9 +78,7 @@ public ref partial struct FieldReader
         return text;
     }
 
-    /// <summary>
-    /// Reads the length of the payload, the last field; the payload itself is not looked at.
-    /// </summary>
+    /// <summary>Reads the length of the payload, the last field, but not the payload itself.</summary>
     /// <returns>Length in bytes.</returns>
     public int Payload()
     {
@@ -88,8 +86,8 @@ public ref partial struct FieldReader
         return PayloadBytes;
     }
 
-    /// <summary>Reads a list; its entries are checked, and stay where they are.</summary>
-    /// <param name="maxCount">Most entries.</param>
+    /// <summary>Reads a list and validates its entries without copying them.</summary>
+    /// <param name="maxCount">Maximum entries.</param>
     public MessageList<T> List<T>(int maxCount)
         where T : struct, IListEntry<T>
     {

@@ -2,7 +2,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Wire.Messages;
 
-// Fields by their meaning. FieldWriter.Typed has the other direction.
+// Reads typed fields. FieldSink writes them.
 public ref partial struct FieldReader
 {
     /// <summary>Reads an epoch.</summary>
@@ -26,7 +26,7 @@ public ref partial struct FieldReader
     /// <summary>Reads a writer: two fields, node and nonce.</summary>
     public Writer Writer() => new(Node(), Integer(MessageLimits.MaxInteger));
 
-    /// <summary>Reads the id of a question.</summary>
+    /// <summary>Reads a request ID.</summary>
     public RequestId Request() => new((uint)Integer(uint.MaxValue));
 
     /// <summary>Reads a digest.</summary>
@@ -35,20 +35,20 @@ public ref partial struct FieldReader
     /// <summary>Reads an incarnation.</summary>
     public Incarnation Incarnation() => new(Bits128());
 
-    /// <summary>Reads a whole number that fits into 32 bits.</summary>
+    /// <summary>Reads an integer that fits into 32 bits.</summary>
     public uint UInt32() => (uint)Integer(uint.MaxValue);
 
-    /// <summary>Reads a whole number of 0 to a largest.</summary>
-    /// <param name="max">The largest.</param>
+    /// <summary>Reads an integer from 0 to a maximum.</summary>
+    /// <param name="max">The maximum.</param>
     public int Int32(int max) => (int)Integer((ulong)max);
 
-    /// <summary>Reads a whole number of 0 to a largest.</summary>
-    /// <param name="max">The largest.</param>
+    /// <summary>Reads an integer from 0 to a maximum.</summary>
+    /// <param name="max">The maximum.</param>
     public long Int64(long max) => (long)Integer((ulong)max);
 
     /// <summary>Reads a power of two.</summary>
-    /// <param name="min">Smallest that is allowed.</param>
-    /// <param name="max">Largest that is allowed.</param>
+    /// <param name="min">Minimum value.</param>
+    /// <param name="max">Maximum value.</param>
     public int PowerOfTwo(int min, int max)
     {
         int start = _position;
@@ -63,7 +63,7 @@ public ref partial struct FieldReader
 
     /// <summary>Reads an offset or a length in bytes: a multiple of a unit.</summary>
     /// <param name="unitBytes">The unit, a power of two.</param>
-    /// <param name="maxBytes">Largest that is allowed.</param>
+    /// <param name="maxBytes">Maximum value.</param>
     public long Bytes(int unitBytes, long maxBytes)
     {
         int start = _position;
@@ -76,11 +76,11 @@ public ref partial struct FieldReader
         return value;
     }
 
-    /// <summary>Reads an offset in sectors' multiples, in bytes.</summary>
+    /// <summary>Reads a sector-aligned offset in bytes.</summary>
     public long Offset() => Bytes(MessageLimits.SectorBytes, MessageLimits.MaxVolumeBytes);
 
-    /// <summary>Reads a length in sectors' multiples, in bytes; not 0.</summary>
-    /// <param name="maxBytes">Longest that is allowed.</param>
+    /// <summary>Reads a sector-aligned length in bytes; not 0.</summary>
+    /// <param name="maxBytes">Maximum length.</param>
     public long Length(long maxBytes)
     {
         int start = _position;
@@ -112,10 +112,10 @@ public ref partial struct FieldReader
     /// <summary>Reads an outcome.</summary>
     public AnswerStatus Status() => (AnswerStatus)OneOf((byte)AnswerStatus.Ok, (byte)AnswerStatus.Corrupt);
 
-    /// <summary>Reads what an operation does.</summary>
+    /// <summary>Reads the kind of an operation.</summary>
     public Mutation Mutation() =>
         (Mutation)OneOf((byte)Messages.Mutation.Write, (byte)Messages.Mutation.WriteZeroes);
 
-    /// <summary>Reads what a replica says of itself.</summary>
+    /// <summary>Reads a replica's status flags.</summary>
     public ReplicaFlags ReplicaFlags() => (ReplicaFlags)OneOf(0, 15);
 }

@@ -4,13 +4,13 @@ using static MessagePack.MessagePackPrimitives;
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// Reads the fields of one message from contiguous bytes. The first field that is cut off, or wrong, ends the
-/// reading; every later one then reads as zero, so a decoder has no branches of its own and asks at the end.
-/// Integers are read here and not by the package, which throws at a negative one.
+/// Reads the fields of one message from contiguous bytes. Reading stops at the first truncated or invalid
+/// field, and every later field reads as zero, so a decoder needs no branches and checks once at the end.
+/// Integers are decoded here because the MessagePack package throws on negative ones.
 /// </summary>
 public ref partial struct FieldReader
 {
-    // First bytes: integers that are their byte, short arrays, uint8 to uint64, int8 to int64, negative ones.
+    // MessagePack type bytes: positive fixint, fixarray, uint8 to uint64, int8 to int64, negative fixint.
     private const byte LastOwn = 0x7f, FirstArray = 0x90, FirstUnsigned = 0xcc, FirstSigned = 0xd0;
     private const byte LastSigned = 0xd3, FirstNegative = 0xe0;
 
@@ -24,7 +24,7 @@ public ref partial struct FieldReader
     private int _readCount, _knownCount;
 
     /// <summary>Begins at the first byte of a message.</summary>
-    /// <param name="bytes">What has come of it, and perhaps more.</param>
+    /// <param name="bytes">The bytes received so far; may extend beyond the message.</param>
     internal FieldReader(ReadOnlySpan<byte> bytes)
     {
         _bytes = bytes;
@@ -32,7 +32,7 @@ public ref partial struct FieldReader
         Kind = MessageKind.None;
     }
 
-    /// <summary>Begins at the first field after the kind of a head that was found good.</summary>
+    /// <summary>Starts at the first field after the kind, in a head that is already validated.</summary>
     internal FieldReader(ReadOnlySpan<byte> head, MessageKind kind, int position)
         : this(head)
     {
@@ -40,24 +40,24 @@ public ref partial struct FieldReader
         _position = position;
     }
 
-    /// <summary>Longest the head may be.</summary>
+    /// <summary>Maximum length of the head.</summary>
     internal int LimitBytes { get; private set; }
 
-    /// <summary>The message; None until it is known.</summary>
+    /// <summary>The message kind; None until it is known.</summary>
     internal MessageKind Kind { get; private set; }
 
-    /// <summary>Where the kind lies.</summary>
+    /// <summary>Offset of the kind field.</summary>
     internal int KindPosition { get; private set; }
 
-    /// <summary>What is wrong; None while nothing is.</summary>
+    /// <summary>The error; None if there is none.</summary>
     internal ProtocolErrorReason Reason { get; private set; }
 
     /// <summary>Where the wrong field begins.</summary>
     internal int ErrorPosition { get; private set; }
 
     /// <summary>
-    /// Bytes from the beginning of the message that must have come before it can be complete; 0 while the
-    /// bytes suffice.
+    /// The minimum number of bytes, from the start of the message, needed to complete it; 0 as long as the
+    /// input is sufficient.
     /// </summary>
     internal int NeededBytes { get; private set; }
 
@@ -73,10 +73,10 @@ public ref partial struct FieldReader
     private readonly bool HasEnded => Reason != ProtocolErrorReason.None || NeededBytes != 0;
 
     /// <summary>Reads how many fields the message has, and its kind.</summary>
-    /// <returns>The fields, with the kind.</returns>
+    /// <returns>The number of fields, including the kind.</returns>
     internal int Begin()
     {
-        // What every peer is expected to write: one byte each.
+        // Fast path for the usual encoding: one byte each for the count and the kind.
         if (_bytes.Length > 1 && _bytes[0] - FirstArray is > 0 and <= MessageLimits.MaxFieldCount &&
             _bytes[1] <= LastOwn)
         {
@@ -97,7 +97,7 @@ public ref partial struct FieldReader
         return count;
     }
 
-    /// <summary>Says how many fields the message has and how long it may be.</summary>
+    /// <summary>Sets the message's field count and maximum length.</summary>
     internal void Expect(int fieldCount, int limitBytes)
     {
         _knownCount = 1 + fieldCount;
@@ -108,11 +108,11 @@ public ref partial struct FieldReader
         }
     }
 
-    /// <summary>Reads a whole number.</summary>
-    /// <param name="max">Largest that is allowed.</param>
+    /// <summary>Reads an integer.</summary>
+    /// <param name="max">Maximum value.</param>
     public ulong Integer(ulong max)
     {
-        // What is nearly always there: one byte, or an unsigned form with enough bytes behind to read eight.
+        // Fast path: one byte, or an unsigned form with enough input left to read eight bytes.
         ReadOnlySpan<byte> rest = _bytes[_position..];
         if (rest.Length > sizeof(ulong))
         {
@@ -137,8 +137,8 @@ public ref partial struct FieldReader
         return Integer(max, ProtocolErrorReason.WrongType);
     }
 
-    /// <summary>Ends the reading, unless it has ended before.</summary>
-    /// <param name="reason">Why.</param>
+    /// <summary>Stops reading with an error, unless reading has already stopped.</summary>
+    /// <param name="reason">The reason.</param>
     /// <param name="position">Where the wrong field begins.</param>
     internal void Fail(ProtocolErrorReason reason, int position)
     {
@@ -151,7 +151,7 @@ public ref partial struct FieldReader
     }
 
     /// <summary>Ends the reading if fields contradict each other.</summary>
-    /// <param name="isConsistent">They do not.</param>
+    /// <param name="isConsistent">Whether the fields are consistent.</param>
     public void Require(bool isConsistent)
     {
         if (!isConsistent)
@@ -173,7 +173,7 @@ public ref partial struct FieldReader
         int size = 1;
         if (value is >= FirstUnsigned and <= LastSigned)
         {
-            // Both families lie in a row: 1, 2, 4 and 8 bytes, big-endian.
+            // Signed and unsigned types each have consecutive codes: 1, 2, 4 and 8 bytes, big-endian.
             size += 1 << (int)(value & 3);
             if (_bytes.Length - start < size)
             {

@@ -3,7 +3,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Wire.Messages;
 
-/// <summary>Fields by their meaning. FieldReader.Typed has the other direction.</summary>
+/// <summary>Writes typed fields. FieldReader.Typed reads them.</summary>
 public static class FieldSink
 {
     /// <summary>Puts an epoch.</summary>
@@ -43,19 +43,19 @@ public static class FieldSink
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.Integer(value.Value, uint.MaxValue, name);
 
-    /// <summary>Puts the id of a question.</summary>
+    /// <summary>Puts a request ID.</summary>
     public static void Put<TSink>(
         this ref TSink fields, RequestId value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.Integer(value.Value, uint.MaxValue, name);
 
-    /// <summary>Puts the name of a cluster.</summary>
+    /// <summary>Puts a cluster ID.</summary>
     public static void Put<TSink>(
         this ref TSink fields, ClusterId value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.Bits128(value.Value, name);
 
-    /// <summary>Puts the name of a volume.</summary>
+    /// <summary>Puts a volume ID.</summary>
     public static void Put<TSink>(
         this ref TSink fields, VolumeId value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
@@ -79,19 +79,19 @@ public static class FieldSink
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.OneOf(value, AnswerStatus.Ok, AnswerStatus.Corrupt, name);
 
-    /// <summary>Puts what an operation does.</summary>
+    /// <summary>Puts the kind of an operation.</summary>
     public static void Put<TSink>(
         this ref TSink fields, Mutation value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.OneOf(value, Mutation.Write, Mutation.WriteZeroes, name);
 
-    /// <summary>Puts what a replica says of itself.</summary>
+    /// <summary>Puts a replica's status flags.</summary>
     public static void Put<TSink>(
         this ref TSink fields, ReplicaFlags value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.OneOf(value, ReplicaFlags.None, (ReplicaFlags)15, name);
 
-    /// <summary>Puts a whole number of 0 to a largest.</summary>
+    /// <summary>Puts an integer from 0 to a maximum.</summary>
     public static void Int64<TSink>(
         this ref TSink fields, long value, long max,
         [CallerArgumentExpression(nameof(value))] string name = "")
@@ -118,13 +118,13 @@ public static class FieldSink
         fields.Int64(value, maxBytes, name);
     }
 
-    /// <summary>Puts an offset in sectors' multiples, in bytes.</summary>
+    /// <summary>Puts a sector-aligned offset in bytes.</summary>
     public static void Offset<TSink>(
         this ref TSink fields, long value, [CallerArgumentExpression(nameof(value))] string name = "")
         where TSink : struct, IFieldSink, allows ref struct =>
         fields.Bytes(value, MessageLimits.SectorBytes, MessageLimits.MaxVolumeBytes, name);
 
-    /// <summary>Puts a length in sectors' multiples, in bytes; not 0.</summary>
+    /// <summary>Puts a sector-aligned length in bytes; not 0.</summary>
     public static void Length<TSink>(
         this ref TSink fields, long value, long maxBytes,
         [CallerArgumentExpression(nameof(value))] string name = "")

@@ -29,11 +29,11 @@ public ref struct FieldWriter : IFieldSink
         Advance(MessagePackPrimitives.TryWriteArrayHeader(rest, (uint)count, out int size), size);
     }
 
-    /// <summary>Writes a whole number.</summary>
+    /// <summary>Writes an integer.</summary>
     /// <param name="value">The number.</param>
-    /// <param name="max">Largest that is allowed.</param>
-    /// <param name="name">Not looked at, here and below.</param>
-    /// <exception cref="InvalidOperationException">It is larger.</exception>
+    /// <param name="max">Maximum value.</param>
+    /// <param name="name">Ignored, here and in the methods below.</param>
+    /// <exception cref="InvalidOperationException">The value exceeds the maximum.</exception>
     public void Integer(ulong value, ulong max, string name = "")
     {
         Require(value <= max);
@@ -44,7 +44,7 @@ public ref struct FieldWriter : IFieldSink
     public void Checksum(uint value, string name = "") => Integer(value, uint.MaxValue);
 
     /// <inheritdoc/>
-    /// <exception cref="InvalidOperationException">It is none of them.</exception>
+    /// <exception cref="InvalidOperationException">The value is out of range.</exception>
     public void OneOf<T>(T value, T first, T last, string name = "")
         where T : struct, Enum
     {
@@ -74,7 +74,9 @@ public ref struct FieldWriter : IFieldSink
         Advance(MessagePackPrimitives.TryWrite(_destination[_position..], value, out int size), size);
 
     /// <inheritdoc/>
-    /// <exception cref="InvalidOperationException">It is longer, or not allowed in a message.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The text is too long or has invalid characters.
+    /// </exception>
     public void Text(scoped ReadOnlySpan<byte> text, int maxBytes, string name = "")
     {
         Require(text.Length <= maxBytes && MessageText.IsAllowed(text));
@@ -97,7 +99,7 @@ public ref struct FieldWriter : IFieldSink
     }
 
     /// <inheritdoc/>
-    /// <exception cref="InvalidOperationException">There are more, or they are in no order.</exception>
+    /// <exception cref="InvalidOperationException">The list is too long or not sorted.</exception>
     public void List<T>(scoped MessageList<T> list, int maxCount, string name = "")
         where T : struct, IListEntry<T>
     {
@@ -115,15 +117,15 @@ public ref struct FieldWriter : IFieldSink
         }
     }
 
-    /// <summary>Holds our own messages to the rules that a reader checks.</summary>
-    /// <param name="isAllowed">They are kept.</param>
-    /// <exception cref="InvalidOperationException">They are not.</exception>
+    /// <summary>Checks outgoing messages against the rules that a reader checks.</summary>
+    /// <param name="isAllowed">Whether the rules are met.</param>
+    /// <exception cref="InvalidOperationException">A rule is violated.</exception>
     public static void Require(bool isAllowed)
     {
         if (!isAllowed)
         {
             throw new InvalidOperationException(
-                "a field of an own message is out of range or contradicts another");
+                "a field of an outgoing message is out of range or contradicts another");
         }
     }
 

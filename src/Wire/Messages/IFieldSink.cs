@@ -4,16 +4,16 @@ using Ublk.Wire.Ids;
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// Where a message puts its fields, one after the other: the bytes of <see cref="FieldWriter"/>, or whatever
-/// shows them. A field's name is the expression that it is given by, as in <c>message.OffsetBytes</c>;
-/// <see cref="FieldName"/> makes a name of it. Sinks are structs, so each has code of its own, and the one
-/// that does not look at names pays nothing for them.
+/// Receives the fields of a message in order, to encode them (<see cref="FieldWriter"/>) or display them.
+/// Each field comes with its argument expression, such as <c>message.OffsetBytes</c>, from which
+/// <see cref="FieldName"/> derives a name. Sinks are structs, so each gets specialized code, and a sink that
+/// ignores names pays nothing for them.
 /// </summary>
 public interface IFieldSink
 {
-    /// <summary>A whole number.</summary>
+    /// <summary>An integer.</summary>
     /// <param name="value">The number.</param>
-    /// <param name="max">Largest that is allowed.</param>
+    /// <param name="max">Maximum value.</param>
     /// <param name="name">The expression.</param>
     void Integer(
         ulong value, ulong max, [CallerArgumentExpression(nameof(value))] string name = "");
@@ -43,13 +43,13 @@ public interface IFieldSink
     void Put(Writer value, [CallerArgumentExpression(nameof(value))] string name = "");
 
     /// <summary>True or false.</summary>
-    /// <param name="value">Which.</param>
+    /// <param name="value">The value.</param>
     /// <param name="name">The expression.</param>
     void Boolean(bool value, [CallerArgumentExpression(nameof(value))] string name = "");
 
     /// <summary>A text.</summary>
     /// <param name="text">UTF-8.</param>
-    /// <param name="maxBytes">Longest that is allowed.</param>
+    /// <param name="maxBytes">Maximum length.</param>
     /// <param name="name">The expression.</param>
     void Text(
         scoped ReadOnlySpan<byte> text, int maxBytes,
@@ -58,14 +58,14 @@ public interface IFieldSink
     /// <summary>A list.</summary>
     /// <typeparam name="T">An entry.</typeparam>
     /// <param name="list">The entries, in ascending order.</param>
-    /// <param name="maxCount">Most entries.</param>
+    /// <param name="maxCount">Maximum entries.</param>
     /// <param name="name">The expression.</param>
     void List<T>(
         scoped MessageList<T> list, int maxCount, [CallerArgumentExpression(nameof(list))] string name = "")
         where T : struct, IListEntry<T>;
 
     /// <summary>The length of the payload, the last field.</summary>
-    /// <param name="lengthBytes">Length; the payload itself lies behind the head.</param>
+    /// <param name="lengthBytes">Length; the payload itself follows the head.</param>
     void Payload(int lengthBytes);
 }
 
@@ -73,9 +73,9 @@ public interface IFieldSink
 public static class FieldName
 {
     /// <summary>
-    /// The name in an expression: what follows the last dot, with a small first letter.
+    /// The name in an expression: the part after the last dot, with a lowercase first letter.
     /// </summary>
-    /// <param name="expression">As a sink was given it.</param>
+    /// <param name="expression">As passed to a sink.</param>
     public static string Of(string expression)
     {
         string last = expression[(expression.LastIndexOf('.') + 1)..];

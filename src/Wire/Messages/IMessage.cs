@@ -1,8 +1,8 @@
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// A message of the protocol. Fields are read and written by one pair of methods each, next to the fields
-/// themselves; the kind and the array around them are not theirs.
+/// A message of the protocol. Each message defines, next to its fields, one pair of methods that read and
+/// write them. These methods do not handle the kind or the enclosing array.
 /// </summary>
 /// <typeparam name="T">The message.</typeparam>
 public interface IMessage<T>
@@ -11,7 +11,7 @@ public interface IMessage<T>
     /// <summary>The message's number.</summary>
     static abstract MessageKind Kind { get; }
 
-    /// <summary>Fields with the kind, and with the payload if there is one.</summary>
+    /// <summary>The number of fields, including the kind and any payload.</summary>
     static abstract int FieldCount { get; }
 
     /// <summary>
@@ -24,7 +24,7 @@ public interface IMessage<T>
     /// <param name="fields">Where they come from.</param>
     static abstract T Decode(scoped ref FieldReader fields);
 
-    /// <summary>Writes the fields after the kind; of a payload, its length.</summary>
+    /// <summary>Writes the fields after the kind; for a payload, only its length.</summary>
     /// <param name="message">The message.</param>
     /// <param name="fields">Where they go.</param>
     static abstract void Encode<TSink>(in T message, ref TSink fields)
@@ -35,7 +35,7 @@ public interface IMessage<T>
 public static class MessageWriter
 {
     /// <summary>
-    /// Writes a message up to its payload, which the caller sends behind it from where it lies.
+    /// Writes a message up to its payload, which the caller then sends from its own buffer.
     /// </summary>
     /// <param name="message">The message.</param>
     /// <param name="destination">

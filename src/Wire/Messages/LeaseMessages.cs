@@ -3,13 +3,13 @@ using Ublk.Wire.Ids;
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// Asks for the lease to be renewed, and says how far the volume is. Answered by <see cref="Grant"/>.
+/// Requests a lease renewal and reports the volume's progress. Answered by <see cref="Grant"/>.
 /// </summary>
 /// <param name="Epoch">Epoch of the primary.</param>
 /// <param name="SentAtNs">
 /// When it was sent: CLOCK_BOOTTIME of the sender in nanoseconds. Means nothing to the receiver.
 /// </param>
-/// <param name="LeaseMs">Wanted, 0 to 60,000 milliseconds.</param>
+/// <param name="LeaseMs">The requested lease, 0 to 60,000 milliseconds.</param>
 /// <param name="Committed">C: everything up to it is durable on W replicas.</param>
 /// <param name="Acknowledged">Everything up to it was acknowledged to the host.</param>
 public readonly record struct Heartbeat(
@@ -35,12 +35,12 @@ public readonly record struct Heartbeat(
 }
 
 /// <summary>
-/// Answer to a <see cref="Heartbeat"/>: until the time has run out no other epoch is answered here. The
-/// primary counts it from when it sent the heartbeat, the replica from when it received it.
+/// Reply to a <see cref="Heartbeat"/>: until the lease expires, the replica answers no other epoch. The
+/// primary counts the lease from when it sent the heartbeat, the replica from when it received it.
 /// </summary>
 /// <param name="Epoch">From the heartbeat.</param>
 /// <param name="SentAtNs">From the heartbeat.</param>
-/// <param name="GrantedMs">Granted, 0 to 60,000 milliseconds; 0 for nothing.</param>
+/// <param name="GrantedMs">The granted lease, 0 to 60,000 milliseconds; 0 for none.</param>
 /// <param name="Applied">A: everything up to it is applied here.</param>
 /// <param name="Durable">D: everything up to it is on stable media here.</param>
 public readonly record struct Grant(

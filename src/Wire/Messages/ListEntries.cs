@@ -3,7 +3,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Wire.Messages;
 
-/// <summary>One epoch of a replica's history; in a list by epoch.</summary>
+/// <summary>One epoch of a replica's history; sorted by epoch.</summary>
 /// <param name="Epoch">The epoch.</param>
 /// <param name="First">First sequence number of the epoch.</param>
 public readonly record struct HistoryEntry(Epoch Epoch, Sequence First) : IListEntry<HistoryEntry>
@@ -23,7 +23,7 @@ public readonly record struct HistoryEntry(Epoch Epoch, Sequence First) : IListE
         entry.Epoch > previous.Epoch;
 }
 
-/// <summary>Grains in a row that may hold bytes newer than D; in a list by place, without overlap.</summary>
+/// <summary>Consecutive grains that may hold bytes newer than D; sorted by offset, without overlap.</summary>
 /// <param name="FirstGrain">The first, counted from the volume's beginning.</param>
 /// <param name="Count">How many, 1 or more.</param>
 public readonly record struct IntentRun(long FirstGrain, long Count) : IListEntry<IntentRun>
@@ -44,13 +44,13 @@ public readonly record struct IntentRun(long FirstGrain, long Count) : IListEntr
 }
 
 /// <summary>
-/// Regions in a row that are known stale, with the older claim that is left for them; in a list by place,
+/// Consecutive regions known to be stale, with the older claim that still holds for them; sorted by offset,
 /// without overlap.
 /// </summary>
 /// <param name="FirstRegion">The first, counted from the volume's beginning.</param>
 /// <param name="Count">How many, 1 or more.</param>
-/// <param name="OldEpoch">Epoch of the older claim; 0 if the bytes never were of this volume.</param>
-/// <param name="OldSequence">Everything up to it is in these bytes.</param>
+/// <param name="OldEpoch">Epoch of the older claim; 0 if the regions never held this volume's data.</param>
+/// <param name="OldSequence">The regions contain every operation up to this one.</param>
 public readonly record struct MissingRun(
     long FirstRegion, long Count, Epoch OldEpoch, Sequence OldSequence) : IListEntry<MissingRun>
 {
@@ -73,11 +73,11 @@ public readonly record struct MissingRun(
         entry.FirstRegion >= previous.FirstRegion + previous.Count;
 }
 
-/// <summary>An operation applied above A; in a list by number.</summary>
+/// <summary>An operation applied above A; sorted by sequence number.</summary>
 /// <param name="Sequence">Its number.</param>
 /// <param name="Operation">What it did.</param>
-/// <param name="OffsetBytes">Start, in sectors' multiples.</param>
-/// <param name="LengthBytes">Length, in sectors' multiples, above 0 and up to 1 GiB.</param>
+/// <param name="OffsetBytes">Start, sector-aligned.</param>
+/// <param name="LengthBytes">Length, sector-aligned, above 0 and up to 1 GiB.</param>
 public readonly record struct OutOfOrderEntry(
     Sequence Sequence, Mutation Operation, long OffsetBytes, int LengthBytes)
     : IListEntry<OutOfOrderEntry>
@@ -108,7 +108,7 @@ public readonly record struct OutOfOrderEntry(
         in OutOfOrderEntry entry, in OutOfOrderEntry previous) => entry.Sequence > previous.Sequence;
 }
 
-/// <summary>Digest of a page of region versions; in a list by page.</summary>
+/// <summary>Digest of a page of region versions; sorted by page.</summary>
 /// <param name="Page">
 /// The page: regions from page × <see cref="MessageLimits.RegionsPerVersionPage"/> on.
 /// </param>
@@ -130,7 +130,7 @@ public readonly record struct VersionDigest(long Page, Digest Digest) : IListEnt
         entry.Page > previous.Page;
 }
 
-/// <summary>Regions in a row of one version; in a list by place, without overlap.</summary>
+/// <summary>Consecutive regions with the same version; sorted by offset, without overlap.</summary>
 /// <param name="FirstRegion">The first, counted from the volume's beginning.</param>
 /// <param name="Count">How many, 1 or more.</param>
 /// <param name="Version">Last operation that touched them; 0 if none ever did.</param>
@@ -155,7 +155,7 @@ public readonly record struct VersionRun(long FirstRegion, long Count, Sequence 
         entry.FirstRegion >= previous.FirstRegion + previous.Count;
 }
 
-/// <summary>A member of a replica set; in a list by number.</summary>
+/// <summary>A member of a replica set; sorted by number.</summary>
 /// <param name="Replica">The replica.</param>
 /// <param name="Incarnation">The only incarnation of it that counts.</param>
 public readonly record struct ReplicaMember(ReplicaId Replica, Incarnation Incarnation)
@@ -176,7 +176,7 @@ public readonly record struct ReplicaMember(ReplicaId Replica, Incarnation Incar
         entry.Replica.Value > previous.Replica.Value;
 }
 
-/// <summary>The two fields of every run: the first and how many.</summary>
+/// <summary>The two fields of every run: start and count.</summary>
 internal static class Run
 {
     public static (long First, long Count) Decode(scoped ref FieldReader fields)

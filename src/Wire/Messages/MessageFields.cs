@@ -1,9 +1,9 @@
 namespace Ublk.Wire.Messages;
 
-/// <summary>The fields of a message of any kind, for who does not know which one it is.</summary>
+/// <summary>Lists the fields of a message whose kind the caller does not know in advance.</summary>
 public static class MessageFields
 {
-    /// <summary>Puts every field behind the kind into a sink, in the order of the wire.</summary>
+    /// <summary>Puts every field after the kind into a sink, in wire order.</summary>
     /// <typeparam name="TSink">The sink.</typeparam>
     /// <param name="head">A complete head.</param>
     /// <param name="fields">Where the fields go.</param>

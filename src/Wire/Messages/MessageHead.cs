@@ -2,14 +2,14 @@ using System.Buffers;
 
 namespace Ublk.Wire.Messages;
 
-/// <summary>How far a parser came.</summary>
+/// <summary>The result of parsing.</summary>
 public enum ParseOutcome : byte
 {
     /// <summary>The head is not complete; wait for <see cref="MessageHead.NeededBytes"/>.</summary>
     NeedMore,
     /// <summary>The head is complete and every field in it is allowed.</summary>
     Complete,
-    /// <summary>This is no message; close the connection.</summary>
+    /// <summary>The input is not a valid message; close the connection.</summary>
     Refused,
 }
 
@@ -36,13 +36,13 @@ public readonly ref struct MessageHead
         PayloadBytes = payloadBytes;
     }
 
-    /// <summary>How far the parser came.</summary>
+    /// <summary>The result of parsing.</summary>
     public ParseOutcome Outcome { get; }
 
-    /// <summary>The message, as far as it is known.</summary>
+    /// <summary>The message kind, if known.</summary>
     public MessageKind Kind { get; }
 
-    /// <summary>Length of the head in bytes; the payload begins behind it.</summary>
+    /// <summary>Length of the head in bytes; the payload follows it.</summary>
     public int HeadBytes => _bytes.Length;
 
     /// <summary>Length of the payload in bytes; 0 for messages without.</summary>
@@ -52,31 +52,31 @@ public readonly ref struct MessageHead
     public int TotalBytes => HeadBytes + PayloadBytes;
 
     /// <summary>
-    /// With <see cref="ParseOutcome.NeedMore"/>: before so many bytes of the message are there, asking again
-    /// is in vain. At most the limit of the message's kind.
+    /// With <see cref="ParseOutcome.NeedMore"/>: parse again only when this many bytes of the message have
+    /// arrived. At most the limit for the message's kind.
     /// </summary>
     public int NeededBytes { get; private init; }
 
     /// <summary>With <see cref="ParseOutcome.Refused"/>: what is wrong.</summary>
     public ProtocolError Error { get; private init; }
 
-    /// <summary>The fields. Lists of a list message lie in the memory of this head.</summary>
-    /// <typeparam name="T">The message, the one that <see cref="Kind"/> says.</typeparam>
-    /// <exception cref="InvalidOperationException">This is another message, or none.</exception>
+    /// <summary>Decodes the fields. Lists refer to the memory of this head.</summary>
+    /// <typeparam name="T">The message type that matches <see cref="Kind"/>.</typeparam>
+    /// <exception cref="InvalidOperationException">The head is incomplete or of another kind.</exception>
     public T Read<T>()
         where T : struct, IMessage<T>, allows ref struct
     {
         if (Outcome != ParseOutcome.Complete || T.Kind != Kind)
         {
-            throw new InvalidOperationException($"a {T.Kind} was asked for, and this is {Kind}, {Outcome}");
+            throw new InvalidOperationException($"expected {T.Kind}, but this is {Kind}, {Outcome}");
         }
 
         var fields = new FieldReader(_bytes, Kind, _firstField);
         return T.Decode(ref fields);
     }
 
-    /// <summary>The payload, uncopied; false before all of it has come.</summary>
-    /// <param name="input">What was given to the parser, or the same with more behind it.</param>
+    /// <summary>The payload, without a copy; false until all of it has arrived.</summary>
+    /// <param name="input">The parser's input, possibly with more bytes appended.</param>
     /// <param name="payload">The payload.</param>
     public bool TryPayload(in ReadOnlySequence<byte> input, out ReadOnlySequence<byte> payload)
     {

@@ -3,11 +3,12 @@ namespace Ublk.Wire.Messages;
 /// <summary>Versions of the protocol this code speaks; one connection uses one of them.</summary>
 public static class ProtocolVersion
 {
-    /// <summary>The newest: what this code was made for.</summary>
+    /// <summary>The newest supported version.</summary>
     public const byte Current = 1;
 
     /// <summary>
-    /// The oldest still spoken: the one before, if there is one, so that a cluster is upgraded node by node.
+    /// The oldest supported version: the previous one, if any, so that a cluster can be upgraded node by
+    /// node.
     /// </summary>
     public const byte Oldest = 1;
 }

@@ -9,9 +9,9 @@ namespace Ublk.Wire.Messages;
 public static class MessageLimits
 {
     /// <summary>
-    /// Longest head of a data message in bytes, all but the payload. The longest written is 98
+    /// Longest head of a data message (everything but the payload) in bytes. The longest written is 98
     /// (<see cref="OpenSession"/>); those with a payload stay below 110 even with every integer in its
-    /// longest form. So little is copied when a head lies across two segments.
+    /// longest form. At most this much is copied when a head spans two segments.
     /// </summary>
     public const int MaxHeadBytes = 128;
 
@@ -20,14 +20,17 @@ public static class MessageLimits
     /// </summary>
     public const int MaxListMessageBytes = 64 << 10;
 
-    /// <summary>Most fields of a message, with its kind: the head of such an array has one byte.</summary>
+    /// <summary>
+    /// Maximum fields of a message, including its kind; the array header then fits one byte.
+    /// </summary>
     public const int MaxFieldCount = 15;
 
     /// <summary>Longest payload in bytes, the longest request of the block device.</summary>
     public const int MaxPayloadBytes = 1 << 20;
 
     /// <summary>
-    /// Longest discard or write-zeroes in bytes: more would hold the stream for long; the frontend splits.
+    /// Longest discard or write-zeroes in bytes. The frontend splits longer ones, which would block the
+    /// stream for too long.
     /// </summary>
     public const int MaxMutationBytes = 1 << 30;
 
@@ -52,7 +55,7 @@ public static class MessageLimits
     /// <summary>Largest region and largest grain in bytes.</summary>
     public const int MaxRegionBytes = 64 << 20;
 
-    /// <summary>Highest number of regions or grains of a volume: the largest in the smallest units.</summary>
+    /// <summary>Maximum regions or grains of a volume: the largest volume in the smallest units.</summary>
     public const long MaxRegions = MaxVolumeBytes / MinGrainBytes;
 
     /// <summary>
@@ -65,22 +68,23 @@ public static class MessageLimits
     public const long MaxVersionPages = MaxRegions / RegionsPerVersionPage;
 
     /// <summary>
-    /// Most entries of an epoch history, and so most that a replica keeps; with every one more the oldest
-    /// goes, and who needs it is brought up to date by a full resync.
+    /// Maximum entries of an epoch history, and so the most that a replica keeps. Each further entry drops
+    /// the oldest; a replica that needs a dropped entry gets a full resync.
     /// </summary>
     public const int MaxHistoryEntries = 1024;
 
-    /// <summary>Most entries of one <see cref="ClaimEntries"/>; more go in further parts.</summary>
+    /// <summary>Maximum entries of one <see cref="ClaimEntries"/>; more go in further parts.</summary>
     public const int MaxClaimEntries = 1024;
 
-    /// <summary>Most replicas of one set of a <see cref="Configure"/>; the volume's own limit.</summary>
+    /// <summary>Maximum replicas of one set of a <see cref="Configure"/>; the volume's own limit.</summary>
     public const int MaxReplicas = 7;
 
-    /// <summary>Most digests of one <see cref="Digests"/>: as many as its payload holds.</summary>
+    /// <summary>Maximum digests of one <see cref="Digests"/>: as many as its payload holds.</summary>
     public const int MaxDigests = MaxPayloadBytes / Digest.SizeBytes;
 
     /// <summary>
-    /// Longest lease in milliseconds: what a restarted replica may have to wait, and a frozen primary block.
+    /// Longest lease in milliseconds. It limits how long a restarted replica must wait, and how long a frozen
+    /// primary can block the volume.
     /// </summary>
     public const int MaxLeaseMs = 60_000;
 

@@ -25,8 +25,8 @@ public interface IListEntry<T>
 }
 
 /// <summary>
-/// A list in a message: to send, made from entries; received, the checked bytes themselves, valid as long
-/// as these are. Entries are read while they are enumerated, and nothing is allocated.
+/// A list in a message. An outgoing list wraps entries; a received list wraps the validated bytes and is
+/// valid as long as they are. Entries are decoded during enumeration, without allocation.
 /// </summary>
 /// <typeparam name="T">The entry.</typeparam>
 public readonly ref struct MessageList<T>
@@ -36,7 +36,7 @@ public readonly ref struct MessageList<T>
     private readonly ReadOnlySpan<byte> _bytes;
 
     /// <summary>A list to send.</summary>
-    /// <param name="entries">In ascending order; stay as they are until the message is written.</param>
+    /// <param name="entries">In ascending order; must not change until the message is written.</param>
     public MessageList(ReadOnlySpan<T> entries)
     {
         _entries = entries;

@@ -3,17 +3,17 @@ using System.Buffers;
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// Finds messages at the beginning of a stream. Knows no sockets, keeps nothing between calls, never throws
-/// at what a peer sent and never looks at a payload. Its only memory is a buffer of
-/// <see cref="MessageLimits.MaxListMessageBytes"/>, for heads that lie across segments: at most
+/// Parses messages at the start of a stream. It uses no sockets, keeps no state between calls, never throws
+/// on a peer's input and never reads a payload. Its only memory is a buffer of
+/// <see cref="MessageLimits.MaxListMessageBytes"/> for heads that span segments: at most
 /// <see cref="MessageLimits.MaxHeadBytes"/> of a data message are copied there. One per thread is enough.
 /// </summary>
 public sealed class MessageParser
 {
     private readonly byte[] _gathered = new byte[MessageLimits.MaxListMessageBytes];
 
-    /// <summary>Looks at the first message of a stream.</summary>
-    /// <param name="input">What has come, from the first byte of a message on.</param>
+    /// <summary>Parses the first message of a stream.</summary>
+    /// <param name="input">Received bytes, starting at the first byte of a message.</param>
     /// <returns>The head; valid until the next call.</returns>
     public MessageHead Parse(scoped in ReadOnlySequence<byte> input)
     {
@@ -32,8 +32,8 @@ public sealed class MessageParser
         return head;
     }
 
-    /// <summary>Looks at the first message of contiguous bytes.</summary>
-    /// <param name="input">What has come, from the first byte of a message on.</param>
+    /// <summary>Parses the first message in contiguous bytes.</summary>
+    /// <param name="input">Received bytes, starting at the first byte of a message.</param>
     /// <returns>The head; valid as long as the bytes are.</returns>
     public static MessageHead Parse(ReadOnlySpan<byte> input)
     {

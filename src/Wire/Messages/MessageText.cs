@@ -3,7 +3,7 @@ using System.Text.Unicode;
 
 namespace Ublk.Wire.Messages;
 
-/// <summary>Texts that peers send each other: for people to read, so they may not steer a terminal.</summary>
+/// <summary>Texts that peers exchange. Operators read them, so they must not control a terminal.</summary>
 public static class MessageText
 {
     /// <summary>
@@ -26,7 +26,7 @@ public static class MessageText
     }
 
     /// <summary>
-    /// Makes a text fit for a message: control characters become spaces, and what is too long is cut.
+    /// Sanitizes a text for a message: replaces control characters with spaces and truncates it to fit.
     /// </summary>
     /// <param name="text">Any text.</param>
     /// <param name="destination">Receives UTF-8.</param>

@@ -6,12 +6,12 @@ namespace Ublk.Wire.Messages;
 /// Asks a replica to promise an epoch to a writer: it refuses every lower epoch from then on. Answered by
 /// <see cref="Claim"/>.
 /// </summary>
-/// <param name="Epoch">The epoch wanted.</param>
-/// <param name="Writer">Who wants it.</param>
+/// <param name="Epoch">The requested epoch.</param>
+/// <param name="Writer">The requesting writer.</param>
 /// <param name="Configuration">The configuration it belongs to.</param>
 /// <param name="Former">
-/// Nonce of an earlier writer of the same node that is known to be dead, so that nobody waits for the time
-/// that it was granted; 0 for none.
+/// Nonce of an earlier writer on the same node that is known to be dead, so that replicas need not wait for
+/// its lease to expire; 0 for none.
 /// </param>
 public readonly record struct Promise(
     Epoch Epoch, Writer Writer, ConfigurationNumber Configuration, ulong Former) : IMessage<Promise>
@@ -34,12 +34,12 @@ public readonly record struct Promise(
 }
 
 /// <summary>
-/// Answer to a <see cref="Promise"/>: granted or not, and what the replica holds. One that is granted is
+/// Reply to a <see cref="Promise"/>: granted or not, and what the replica holds. One that is granted is
 /// followed by <see cref="ClaimEntries"/>. A list message.
 /// </summary>
 public readonly ref struct Claim : IMessage<Claim>
 {
-    /// <summary>From the question.</summary>
+    /// <summary>From the request.</summary>
     public Epoch Epoch { get; init; }
 
     /// <summary>Granted, or why not.</summary>
@@ -48,32 +48,34 @@ public readonly ref struct Claim : IMessage<Claim>
     /// <summary>Highest epoch promised here, this one if granted.</summary>
     public Epoch PromisedEpoch { get; init; }
 
-    /// <summary>Whom it is promised to.</summary>
+    /// <summary>The writer that the epoch is promised to.</summary>
     public Writer PromisedWriter { get; init; }
 
     /// <summary>Newest configuration known here.</summary>
     public ConfigurationNumber Configuration { get; init; }
 
-    /// <summary>A: everything up to it is applied here, outside what is missing.</summary>
+    /// <summary>A: everything up to it is applied here, except in missing regions.</summary>
     public Sequence Applied { get; init; }
 
-    /// <summary>D: everything up to it is on stable media here, outside what is missing.</summary>
+    /// <summary>D: everything up to it is on stable media here, except in missing regions.</summary>
     public Sequence Durable { get; init; }
 
-    /// <summary>What it says of itself.</summary>
+    /// <summary>The replica's status flags.</summary>
     public ReplicaFlags Flags { get; init; }
 
     /// <summary>
-    /// Newest epoch of its history when power was lost over hot grains, which tells this outage from an
+    /// The replica's newest epoch when it lost power with hot grains, which distinguishes this outage from an
     /// older one; 0 unless <see cref="ReplicaFlags.Voided"/>.
     /// </summary>
     public Epoch VoidedIn { get; init; }
 
-    /// <summary>Newest view of its last epoch that it knows; 0 before the first operation.</summary>
+    /// <summary>
+    /// The newest view that the replica knows in its last epoch; 0 before the first operation.
+    /// </summary>
     public View View { get; init; }
 
     /// <summary>
-    /// The epochs it took part in, the newest last: A and D are of that one. At most
+    /// The epochs that the replica took part in, newest last; A and D refer to the newest. At most
     /// <see cref="MessageLimits.MaxHistoryEntries"/>.
     /// </summary>
     public MessageList<HistoryEntry> History { get; init; }
@@ -126,15 +128,15 @@ public readonly ref struct Claim : IMessage<Claim>
 }
 
 /// <summary>
-/// A part of what belongs to a claim; from a primary, ahead of <see cref="EpochStart"/>, of what the replica
-/// adds to its missing regions. A list message.
+/// One part of a claim's lists. If a primary sends it before <see cref="EpochStart"/>, it lists regions that
+/// the replica must add to its missing regions. A list message.
 /// </summary>
 public readonly ref struct ClaimEntries : IMessage<ClaimEntries>
 {
     /// <summary>Epoch of the claim.</summary>
     public Epoch Epoch { get; init; }
 
-    /// <summary>What the entries are; of the lists below, the others are empty.</summary>
+    /// <summary>Which of the lists below this message carries; the others are empty.</summary>
     public ClaimList List { get; init; }
 
     /// <summary>Number of this message within the claim, from 0 on.</summary>
@@ -155,7 +157,7 @@ public readonly ref struct ClaimEntries : IMessage<ClaimEntries>
     /// <summary>Digests of the pages of region versions.</summary>
     public MessageList<VersionDigest> VersionDigests { get; init; }
 
-    /// <summary>Grains that may hold what is not on stable media on W replicas.</summary>
+    /// <summary>Grains that may hold data that is not on stable media on W replicas.</summary>
     public MessageList<IntentRun> Uncommitted { get; init; }
 
     static MessageKind IMessage<ClaimEntries>.Kind => MessageKind.ClaimEntries;
@@ -205,20 +207,22 @@ public readonly ref struct ClaimEntries : IMessage<ClaimEntries>
 }
 
 /// <summary>
-/// The primary's record that an epoch serves: durable on W replicas before the first operation of the epoch.
-/// Answered by <see cref="EpochStarted"/>.
+/// The primary's start record of an epoch; it must be durable on W replicas before the epoch's first
+/// operation. Answered by <see cref="EpochStarted"/>.
 /// </summary>
 /// <param name="Epoch">The epoch.</param>
 /// <param name="Writer">Its writer.</param>
 /// <param name="Configuration">Its configuration.</param>
 /// <param name="First">First sequence number of the epoch.</param>
 /// <param name="Position">
-/// The number before the first operation that this replica will be sent; at least First − 1. A becomes it.
+/// The sequence number before the first operation that this replica will be sent; at least First − 1. The
+/// replica sets A to it.
 /// </param>
 /// <param name="Common">
-/// Last number that this replica and the volume's history have in common; at most Position. One with
-/// Position itself is reconciled: it has everything up to there, and D becomes Position too. Another one
-/// joins: D is cut to Common, and what it lacks was named by <see cref="ClaimEntries"/> before.
+/// Last sequence number that this replica and the volume's history have in common; at most Position. If it
+/// equals Position, the replica is reconciled: it has everything up to there, and D becomes Position too.
+/// Otherwise the replica joins: D is lowered to Common, and earlier <see cref="ClaimEntries"/> listed what it
+/// lacks.
 /// </param>
 /// <param name="HistoryEpoch">Epoch of the history that was reconciled from; 0 for a new volume.</param>
 public readonly record struct EpochStart(
@@ -258,7 +262,7 @@ public readonly record struct EpochStart(
     }
 }
 
-/// <summary>Answer to an <see cref="EpochStart"/>.</summary>
+/// <summary>Reply to an <see cref="EpochStart"/>.</summary>
 /// <param name="Epoch">From the start.</param>
 /// <param name="Status">Outcome; Ok means durable here.</param>
 public readonly record struct EpochStarted(Epoch Epoch, AnswerStatus Status) : IMessage<EpochStarted>

@@ -9,9 +9,9 @@ public enum ProtocolErrorReason : byte
     NotAMessage,
     /// <summary>No message has this kind.</summary>
     UnknownKind,
-    /// <summary>The message, or an entry of its list, has another number of fields.</summary>
+    /// <summary>The message, or an entry of its list, has the wrong number of fields.</summary>
     WrongFieldCount,
-    /// <summary>The field has another type.</summary>
+    /// <summary>The field has the wrong type.</summary>
     WrongType,
     /// <summary>The number is negative, too large, too small or not aligned.</summary>
     OutOfRange,
@@ -27,18 +27,18 @@ public enum ProtocolErrorReason : byte
     NotAscending,
     /// <summary>Fields, or a field and the payload's length, contradict each other.</summary>
     Contradiction,
-    /// <summary>The text is no UTF-8, or has control characters.</summary>
+    /// <summary>The text is not UTF-8, or has control characters.</summary>
     BadText,
 }
 
 /// <summary>What is wrong with a message; its connection must be closed.</summary>
-/// <param name="Reason">Why.</param>
-/// <param name="Kind">The message, as far as it is known.</param>
-/// <param name="PositionBytes">Where, from the beginning of the message.</param>
+/// <param name="Reason">The reason.</param>
+/// <param name="Kind">The message kind, if known.</param>
+/// <param name="PositionBytes">Offset of the error from the start of the message.</param>
 public readonly record struct ProtocolError(
     ProtocolErrorReason Reason, MessageKind Kind, int PositionBytes)
 {
-    /// <summary>What is wrong, without the place.</summary>
+    /// <summary>The error, without its position.</summary>
     public string Text => Kind == MessageKind.None ? What : $"{Kind}: {What}";
 
     private string What => Reason switch
@@ -55,7 +55,7 @@ public readonly record struct ProtocolError(
         ProtocolErrorReason.ListTooLong => "list too long",
         ProtocolErrorReason.NotAscending => "list not in ascending order",
         ProtocolErrorReason.Contradiction => "fields contradict each other",
-        ProtocolErrorReason.BadText => "text is not UTF-8 without control characters",
+        ProtocolErrorReason.BadText => "text is not UTF-8 or has control characters",
         _ => Reason.ToString(),
     };
 

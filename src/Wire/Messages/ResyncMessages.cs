@@ -6,16 +6,15 @@ namespace Ublk.Wire.Messages;
 /// Asks for digests of a range, one for each unit of it. Answered by <see cref="Digests"/>.
 /// </summary>
 /// <param name="Epoch">Epoch of the session.</param>
-/// <param name="Id">Comes back with the answer.</param>
+/// <param name="Id">Repeated in the reply.</param>
 /// <param name="OffsetBytes">Start, a multiple of 4 KiB.</param>
 /// <param name="LengthBytes">
-/// Length, in sectors' multiples, above 0: at most 65,536 units. The last unit may be shorter.
+/// Length, sector-aligned, above 0: at most 65,536 units. The last unit may be shorter.
 /// </param>
 /// <param name="UnitBytes">Bytes per digest: a power of two, 4 KiB to 64 MiB.</param>
 /// <param name="Position">
-/// The last operation that was sent over this session: the digests are of the range with everything up to it
-/// and nothing behind it, so that those of several replicas can be compared while the host writes. None: of
-/// the range as it is found.
+/// The last operation sent over this session. The digests include every operation up to it and none after it,
+/// so that replicas can be compared while the host writes. With None, the range is read as it is.
 /// </param>
 public readonly record struct DigestsRequest(
     Epoch Epoch, RequestId Id, long OffsetBytes, long LengthBytes, int UnitBytes, Sequence Position)
@@ -55,12 +54,12 @@ public readonly record struct DigestsRequest(
 }
 
 /// <summary>
-/// Answer to a <see cref="DigestsRequest"/>; with Ok the digests follow as payload, 16 bytes each.
+/// Reply to a <see cref="DigestsRequest"/>; with Ok the digests follow as payload, 16 bytes each.
 /// </summary>
-/// <param name="Epoch">From the question.</param>
-/// <param name="Id">From the question.</param>
+/// <param name="Epoch">From the request.</param>
+/// <param name="Id">From the request.</param>
 /// <param name="Status">Outcome.</param>
-/// <param name="Issued">Highest operation issued in the range when it had read the last byte.</param>
+/// <param name="Issued">Highest operation issued in the range when the last byte had been read.</param>
 /// <param name="PayloadBytes">Length of the payload: 16 for each unit, or 0 unless Ok.</param>
 public readonly record struct Digests(
     Epoch Epoch, RequestId Id, AnswerStatus Status, Sequence Issued, int PayloadBytes) : IMessage<Digests>
@@ -93,15 +92,15 @@ public readonly record struct Digests(
 }
 
 /// <summary>
-/// Asks for the blocks of a range that differ; which ones is the payload: one bit for each 4 KiB, block k in
-/// bit k mod 8 (from the lowest) of byte k / 8, bits behind the last block 0. Answered by one or more
+/// Requests the blocks of a range that differ. The payload is a bitmap with one bit per 4 KiB: block k is bit
+/// k mod 8 (from the lowest) of byte k / 8, and bits after the last block are 0. Answered by one or more
 /// <see cref="CopyChunk"/>.
 /// </summary>
 /// <param name="Epoch">Epoch of the session.</param>
-/// <param name="Id">Comes back with the answers.</param>
+/// <param name="Id">Repeated in the replies.</param>
 /// <param name="OffsetBytes">Start, a multiple of 4 KiB.</param>
 /// <param name="LengthBytes">
-/// Length, in sectors' multiples, above 0 and up to 1 MiB; within one region. The last block may be shorter.
+/// Length, sector-aligned, above 0 and up to 1 MiB; within one region. The last block may be shorter.
 /// </param>
 public readonly record struct CopyRequest(
     Epoch Epoch, RequestId Id, long OffsetBytes, int LengthBytes) : IMessage<CopyRequest>
@@ -142,15 +141,15 @@ public readonly record struct CopyRequest(
 }
 
 /// <summary>
-/// Part of the answer to a <see cref="CopyRequest"/>: wanted blocks in a row. The request is answered when
-/// every block of it was, or with the first chunk that is not Ok. While reconciling, the writer also pushes
-/// chunks that nobody asked for; each is answered by <see cref="Copied"/>.
+/// Part of the reply to a <see cref="CopyRequest"/>: consecutive requested blocks. The reply is complete when
+/// every block was sent, or with the first chunk that is not Ok. While reconciling, the writer also pushes
+/// chunks without a request; each is answered by <see cref="Copied"/>.
 /// </summary>
-/// <param name="Epoch">From the question.</param>
-/// <param name="Id">From the question; of a chunk that is pushed, chosen by the writer.</param>
-/// <param name="Status">Outcome; unless Ok the range is the question's and there is no payload.</param>
-/// <param name="OffsetBytes">Start, in sectors' multiples; of 4 KiB where it answers a request.</param>
-/// <param name="LengthBytes">Length, in sectors' multiples, above 0 and up to 1 MiB.</param>
+/// <param name="Epoch">From the request.</param>
+/// <param name="Id">From the request; for a pushed chunk, chosen by the writer.</param>
+/// <param name="Status">Outcome; unless Ok, the range is the request's and there is no payload.</param>
+/// <param name="OffsetBytes">Start, sector-aligned; 4 KiB-aligned in a reply to a request.</param>
+/// <param name="LengthBytes">Length, sector-aligned, above 0 and up to 1 MiB.</param>
 /// <param name="Issued">
 /// Highest operation issued in the range when it had been read: the region is current only when A and D of
 /// the target reach it.
@@ -209,7 +208,7 @@ public readonly record struct CopyChunk(
 /// </summary>
 /// <param name="Epoch">From the chunk.</param>
 /// <param name="Id">From the chunk.</param>
-/// <param name="Status">Outcome; Ok means that the range's bytes are the chunk's here.</param>
+/// <param name="Status">Outcome; Ok means that the replica has written the chunk.</param>
 public readonly record struct Copied(Epoch Epoch, RequestId Id, AnswerStatus Status) : IMessage<Copied>
 {
     static MessageKind IMessage<Copied>.Kind => MessageKind.Copied;
@@ -229,13 +228,14 @@ public readonly record struct Copied(Epoch Epoch, RequestId Id, AnswerStatus Sta
 
 /// <summary>
 /// The primary has pushed all of a region that is missing at a replica. Answered by <see cref="Copied"/> when
-/// the region is durably whole there: D and C have reached what was issued in it.
+/// the region is complete and durable there: D and C have reached Issued.
 /// </summary>
 /// <param name="Epoch">Epoch of the primary.</param>
-/// <param name="Id">Comes back with the answer.</param>
+/// <param name="Id">Repeated in the reply.</param>
 /// <param name="Region">The region.</param>
 /// <param name="Issued">
-/// Highest operation issued in it at the source when it was read: its version, unless a later one has come.
+/// Highest operation issued in the region when the source read it. This becomes the region's version, unless
+/// a later operation has arrived.
 /// </param>
 public readonly record struct RegionDone(Epoch Epoch, RequestId Id, long Region, Sequence Issued)
     : IMessage<RegionDone>

@@ -6,12 +6,14 @@ namespace Ublk.Wire.Messages;
 /// The first message of both sides of a connection, before anything else. Its shape is the same in every
 /// version of the protocol.
 /// </summary>
-/// <param name="OldestVersion">Lowest version spoken, 1 to 255.</param>
-/// <param name="NewestVersion">Highest version spoken; the connection uses the highest common one.</param>
+/// <param name="OldestVersion">Lowest supported version, 1 to 255.</param>
+/// <param name="NewestVersion">Highest supported version; the connection uses the highest common one.</param>
 /// <param name="Cluster">The sender's cluster; another one is refused.</param>
 /// <param name="Node">The sender.</param>
-/// <param name="Features">One bit per optional feature offered; used is what both offer: <see
-/// cref="SessionFeatures"/>.</param>
+/// <param name="Features">
+/// One bit per optional feature offered (<see cref="SessionFeatures"/>); a feature is used if both sides
+/// offer it.
+/// </param>
 public readonly record struct Handshake(
     byte OldestVersion, byte NewestVersion, ClusterId Cluster, NodeId Node, ulong Features)
     : IMessage<Handshake>
@@ -46,14 +48,14 @@ public readonly record struct Handshake(
 /// Binds a connection to one replica of one volume. Answered by <see cref="SessionState"/>, or closed with
 /// a reason. Longer than most messages, and sent once.
 /// </summary>
-/// <param name="Epoch">The epoch of the sender; with the role writer, one it has or wants.</param>
+/// <param name="Epoch">The sender's epoch; for a writer, the one that it holds or requests.</param>
 /// <param name="Role">What the session is for.</param>
 /// <param name="Volume">The volume.</param>
-/// <param name="Replica">The replica the sender means.</param>
+/// <param name="Replica">The replica to open.</param>
 /// <param name="Incarnation">Its incarnation, as the configuration names it.</param>
 /// <param name="Configuration">The newest configuration the sender knows.</param>
 /// <param name="Writer">The writer of the epoch.</param>
-/// <param name="SizeBytes">Size of the volume, in sectors of 512 bytes.</param>
+/// <param name="SizeBytes">Size of the volume in bytes, a multiple of 512.</param>
 /// <param name="BlockBytes">Logical block: a power of two, 512 to 4096.</param>
 /// <param name="RegionBytes">Region of versions: a power of two, a grain to 64 MiB.</param>
 /// <param name="GrainBytes">Grain of intents: a power of two, 4 KiB or more.</param>
@@ -99,7 +101,7 @@ public readonly record struct OpenSession(
     }
 }
 
-/// <summary>Where a replica stands: the answer to <see cref="OpenSession"/>. A list message.</summary>
+/// <summary>A replica's state: the reply to <see cref="OpenSession"/>. A list message.</summary>
 public readonly ref struct SessionState : IMessage<SessionState>
 {
     /// <summary>From <see cref="OpenSession"/>.</summary>
@@ -108,7 +110,7 @@ public readonly ref struct SessionState : IMessage<SessionState>
     /// <summary>Highest epoch promised here.</summary>
     public Epoch PromisedEpoch { get; init; }
 
-    /// <summary>Whom it is promised to.</summary>
+    /// <summary>The writer that the epoch is promised to.</summary>
     public Writer PromisedWriter { get; init; }
 
     /// <summary>Newest configuration known here.</summary>
@@ -120,10 +122,10 @@ public readonly ref struct SessionState : IMessage<SessionState>
     /// <summary>D: everything up to it is on stable media here.</summary>
     public Sequence Durable { get; init; }
 
-    /// <summary>Where it stands in the stream.</summary>
+    /// <summary>The replica's stage in the operation stream.</summary>
     public StreamStage Stage { get; init; }
 
-    /// <summary>What it says of itself.</summary>
+    /// <summary>The replica's status flags.</summary>
     public ReplicaFlags Flags { get; init; }
 
     /// <summary>Regions known stale here.</summary>
@@ -172,12 +174,12 @@ public readonly ref struct SessionState : IMessage<SessionState>
 /// <summary>The last message of a connection: why it ends. A list message.</summary>
 public readonly ref struct Close : IMessage<Close>
 {
-    /// <summary>Why.</summary>
+    /// <summary>The reason.</summary>
     public CloseReason Reason { get; init; }
 
     /// <summary>
-    /// The same for people: UTF-8 without control characters, at most
-    /// <see cref="MessageLimits.MaxTextBytes"/>; <see cref="MessageText.Fit"/> makes it.
+    /// The human-readable reason: UTF-8 without control characters, at most
+    /// <see cref="MessageLimits.MaxTextBytes"/>; produced by <see cref="MessageText.Fit"/>.
     /// </summary>
     public ReadOnlySpan<byte> Text { get; init; }
 

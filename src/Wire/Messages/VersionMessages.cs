@@ -24,15 +24,15 @@ public readonly record struct VersionsRequest(Epoch Epoch, long Page) : IMessage
 }
 
 /// <summary>
-/// Answer to a <see cref="VersionsRequest"/>: the whole page. From the primary, ahead of
-/// <see cref="EpochStart"/>, versions that a reconciled replica takes over. A list message.
+/// Reply to a <see cref="VersionsRequest"/>: the whole page. If the primary sends it before
+/// <see cref="EpochStart"/>, it holds the versions that a reconciled replica adopts. A list message.
 /// </summary>
 public readonly ref struct Versions : IMessage<Versions>
 {
-    /// <summary>From the question.</summary>
+    /// <summary>From the request.</summary>
     public Epoch Epoch { get; init; }
 
-    /// <summary>From the question.</summary>
+    /// <summary>From the request.</summary>
     public long Page { get; init; }
 
     /// <summary>

@@ -1,7 +1,7 @@
 namespace Ublk.Wire.Messages;
 
-// Enumerations of the wire. All are closed: a value that is not listed is a protocol error. Values of
-// each are without gaps, which a test holds them to.
+// Enumerations of the wire protocol. A value that is not listed is a protocol error. The values of each are
+// contiguous, which a test checks.
 
 /// <summary>What a sequenced operation does.</summary>
 public enum Mutation : byte
@@ -18,7 +18,7 @@ public enum Mutation : byte
 [Flags]
 public enum MutationFlags : byte
 {
-    /// <summary>Nothing special.</summary>
+    /// <summary>No flags.</summary>
     None = 0,
     /// <summary>
     /// FUA: a flush through this operation follows. A replica may begin early; it answers as usual.
@@ -28,7 +28,7 @@ public enum MutationFlags : byte
     NoUnmap = 2,
 }
 
-/// <summary>Outcome of what was asked of a replica.</summary>
+/// <summary>Outcome of a request to a replica.</summary>
 public enum AnswerStatus : byte
 {
     /// <summary>Done, completely.</summary>
@@ -41,59 +41,59 @@ public enum AnswerStatus : byte
     NotCurrent = 2,
     /// <summary>The medium failed; after a write its region is missing here.</summary>
     IoError = 3,
-    /// <summary>No space left under the image or in the metadata ring.</summary>
+    /// <summary>No free space is left for the image or in the metadata ring.</summary>
     NoSpace = 4,
-    /// <summary>The replica has failed for good (fsync error) and answers nothing else.</summary>
+    /// <summary>The replica has failed permanently (fsync error) and gives only this reply.</summary>
     Failed = 5,
     /// <summary>The epoch is not the promised one, or its start record is not durable here.</summary>
     WrongEpoch = 6,
     /// <summary>The payload's checksum does not match.</summary>
     BadChecksum = 7,
-    /// <summary>The range or its alignment is not the volume's.</summary>
+    /// <summary>The range is outside the volume or misaligned.</summary>
     InvalidRange = 8,
-    /// <summary>Not now, for want of room; ask again.</summary>
+    /// <summary>The replica has no capacity now; retry later.</summary>
     Busy = 9,
-    /// <summary>What is read there is not what was written: its checksum does not match.</summary>
+    /// <summary>The stored data is corrupt: its checksum does not match.</summary>
     Corrupt = 10,
 }
 
 /// <summary>What a session is for.</summary>
 public enum SessionRole : byte
 {
-    /// <summary>The writer of the epoch, or who wants to be: may send everything.</summary>
+    /// <summary>The writer of the epoch, or a candidate for it: may send any message.</summary>
     Writer = 1,
-    /// <summary>A replica that pulls what it misses: may ask for versions, digests and copies only.</summary>
+    /// <summary>A replica that pulls missing data: may request only versions, digests and copies.</summary>
     Puller = 2,
 }
 
-/// <summary>Where a replica stands in the stream of operations.</summary>
+/// <summary>A replica's stage in the operation stream.</summary>
 public enum StreamStage : byte
 {
     /// <summary>Takes operations from A + 1 on.</summary>
     InStream = 1,
     /// <summary>Lacks more than the window holds: must be resynced.</summary>
     Behind = 2,
-    /// <summary>Takes operations and pulls what it misses underneath.</summary>
+    /// <summary>Accepts operations while it pulls its missing data in the background.</summary>
     Resyncing = 3,
 }
 
-/// <summary>What a replica says of itself.</summary>
+/// <summary>A replica's status flags.</summary>
 [Flags]
 public enum ReplicaFlags : byte
 {
-    /// <summary>Nothing of what follows.</summary>
+    /// <summary>No flags.</summary>
     None = 0,
-    /// <summary>Power was lost over hot grains, and the replica is not fully in sync since.</summary>
+    /// <summary>The replica lost power with hot grains, and has not been fully in sync since.</summary>
     Voided = 1,
-    /// <summary>An fsync failed; what counts is D, with everything hot void.</summary>
+    /// <summary>An fsync failed; only D counts, and all hot grains are voided.</summary>
     Failed = 2,
     /// <summary>Same boot as when it was last written: A is exact. Otherwise only D is claimed.</summary>
     MemoryIntact = 4,
-    /// <summary>Being filled; counts for nothing yet.</summary>
+    /// <summary>Being filled; does not count towards any quorum yet.</summary>
     Learner = 8,
 }
 
-/// <summary>Answer to a promise request.</summary>
+/// <summary>Reply to a promise request.</summary>
 public enum ClaimAnswer : byte
 {
     /// <summary>Promised, durably.</summary>
@@ -108,7 +108,7 @@ public enum ClaimAnswer : byte
     Failed = 4,
 }
 
-/// <summary>What the entries of a part of a claim are.</summary>
+/// <summary>The list that one part of a claim carries.</summary>
 public enum ClaimList : byte
 {
     /// <summary>Grains that may hold bytes newer than D: <see cref="IntentRun"/>.</summary>
@@ -120,27 +120,28 @@ public enum ClaimList : byte
     /// <summary>Digests of the pages of region versions: <see cref="VersionDigest"/>.</summary>
     VersionDigests = 4,
     /// <summary>
-    /// Grains that may hold what is not on stable media on W replicas: <see cref="IntentRun"/>. Told only
-    /// where both sides have <see cref="SessionFeatures.Uncommitted"/>.
+    /// Grains that may hold data that is not on stable media on W replicas: <see cref="IntentRun"/>. Sent
+    /// only if both sides offer <see cref="SessionFeatures.Uncommitted"/>.
     /// </summary>
     Uncommitted = 5,
 }
 
-/// <summary>What a node can do that others may not: used where both sides of a connection offer it.</summary>
+/// <summary>Optional protocol features; each is used if both sides of a connection offer it.</summary>
 [Flags]
 public enum SessionFeatures : ulong
 {
-    /// <summary>Nothing but what every node can.</summary>
+    /// <summary>No optional features.</summary>
     None = 0,
     /// <summary>
-    /// Claims tell what may not be on stable media on W: <see cref="ClaimList.Uncommitted"/>.
+    /// Claims list the grains that may not be on stable media on W replicas:
+    /// <see cref="ClaimList.Uncommitted"/>.
     /// </summary>
     Uncommitted = 1,
-    /// <summary>All that this program can do.</summary>
+    /// <summary>All features that this program supports.</summary>
     All = Uncommitted,
 }
 
-/// <summary>What a chunk of a copy is.</summary>
+/// <summary>The content of a copy chunk.</summary>
 [Flags]
 public enum CopyFlags : byte
 {
@@ -149,8 +150,8 @@ public enum CopyFlags : byte
     /// <summary>The range is all zeros, and the payload empty.</summary>
     Zero = 1,
     /// <summary>
-    /// The bytes of the block are lost; of what was written there only the checksum is known, as replicas
-    /// with checksums keep it: it takes the place of that of the payload, which is empty.
+    /// The block's data is lost; only its checksum is known, as stored by replicas that keep checksums. The
+    /// payload is empty, and its checksum field carries the block's checksum.
     /// </summary>
     ChecksumOnly = 2,
 }
@@ -167,15 +168,15 @@ public enum ConfigurationKind : byte
 /// <summary>Why a connection is closed.</summary>
 public enum CloseReason : byte
 {
-    /// <summary>Nothing more to say.</summary>
+    /// <summary>A normal close.</summary>
     Done = 1,
-    /// <summary>The process ends.</summary>
+    /// <summary>The process is shutting down.</summary>
     Shutdown = 2,
-    /// <summary>A message was malformed, or had no place here.</summary>
+    /// <summary>A message was malformed or unexpected.</summary>
     ProtocolError = 3,
     /// <summary>No common protocol version.</summary>
     Version = 4,
-    /// <summary>Another cluster.</summary>
+    /// <summary>The peer belongs to another cluster.</summary>
     WrongCluster = 5,
     /// <summary>This node has no replica of that volume, number and incarnation.</summary>
     UnknownReplica = 6,
@@ -193,6 +194,6 @@ public enum CloseReason : byte
     Failed = 12,
     /// <summary>No room for another session.</summary>
     Overloaded = 13,
-    /// <summary>Not the node it says it is, or one that is not trusted.</summary>
+    /// <summary>The peer is not the node that it claims to be, or is not trusted.</summary>
     NotTrusted = 14,
 }

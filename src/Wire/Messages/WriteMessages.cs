@@ -9,16 +9,16 @@ namespace Ublk.Wire.Messages;
 /// <param name="Epoch">Epoch of the primary.</param>
 /// <param name="Sequence">Number of the operation: one more than the last in this session.</param>
 /// <param name="Operation">What to do.</param>
-/// <param name="Flags">How.</param>
-/// <param name="OffsetBytes">Start, in sectors' multiples.</param>
+/// <param name="Flags">Modifiers of the operation.</param>
+/// <param name="OffsetBytes">Start, sector-aligned.</param>
 /// <param name="LengthBytes">
-/// Length, in sectors' multiples, above 0; up to 1 MiB for a write, else up to 1 GiB.
+/// Length, sector-aligned, above 0; up to 1 MiB for a write, else up to 1 GiB.
 /// </param>
 /// <param name="Crc32C">Checksum of the payload; 0 without one.</param>
 /// <param name="Committed">C: everything up to it is durable on W replicas.</param>
 /// <param name="View">
-/// The view of the primary: durable at the replica before it answers. It tells losses of power of one moment
-/// from those that the volume had noted before.
+/// The primary's view; the replica makes it durable before it replies. It distinguishes simultaneous power
+/// losses from those that the volume had recorded earlier.
 /// </param>
 public readonly record struct Write(
     Epoch Epoch, Sequence Sequence, Mutation Operation, MutationFlags Flags, long OffsetBytes,
@@ -65,7 +65,7 @@ public readonly record struct Write(
     }
 }
 
-/// <summary>Answer to a <see cref="Write"/>, in any order.</summary>
+/// <summary>Reply to a <see cref="Write"/>, in any order.</summary>
 /// <param name="Epoch">From the write.</param>
 /// <param name="Sequence">From the write.</param>
 /// <param name="Status">Outcome; only Ok counts towards W.</param>
@@ -92,7 +92,9 @@ public readonly record struct Applied(
     }
 }
 
-/// <summary>Asks for everything up to a number on stable media. Answered by <see cref="Flushed"/>.</summary>
+/// <summary>
+/// Asks a replica to make everything up to a sequence number durable. Answered by <see cref="Flushed"/>.
+/// </summary>
 /// <param name="Epoch">Epoch of the primary.</param>
 /// <param name="Through">b: the highest acknowledged number.</param>
 /// <param name="Committed">C: everything up to it is durable on W replicas.</param>
@@ -113,7 +115,7 @@ public readonly record struct Flush(Epoch Epoch, Sequence Through, Sequence Comm
     }
 }
 
-/// <summary>Answer to a <see cref="Flush"/>.</summary>
+/// <summary>Reply to a <see cref="Flush"/>.</summary>
 /// <param name="Epoch">From the flush.</param>
 /// <param name="Through">From the flush.</param>
 /// <param name="Status">Outcome; only Ok counts towards W, and then D is at least that number.</param>

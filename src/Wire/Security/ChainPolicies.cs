@@ -3,13 +3,14 @@ using System.Security.Cryptography.X509Certificates;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// How certificates are looked at: by roots of one's own, never by those of the host; nothing that a stranger
-/// names is fetched, and no lists of revoked certificates are asked for.
+/// Certificate validation policies. They use our own roots, never the host's, download nothing that a peer's
+/// certificate refers to, and fetch no revocation lists.
 /// </summary>
 public static class ChainPolicies
 {
     /// <summary>
-    /// Trusts nothing: for the chain that the runtime builds of a peer's certificate before it asks us.
+    /// Trusts nothing. Used for the chain that the runtime builds for a peer's certificate before our
+    /// callback.
     /// </summary>
     public static X509ChainPolicy Nothing() => new()
     {
@@ -18,7 +19,7 @@ public static class ChainPolicies
         DisableCertificateDownloads = true,
     };
 
-    /// <summary>Trusts what leads to given roots.</summary>
+    /// <summary>Trusts certificates that chain to the given roots.</summary>
     /// <param name="roots">The roots.</param>
     /// <param name="chain">What the peer sent besides its certificate; not trusted by itself.</param>
     public static X509ChainPolicy Only(X509Certificate2Collection roots, X509Certificate2Collection chain)

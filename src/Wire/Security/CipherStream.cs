@@ -7,10 +7,9 @@ using Ublk.Uring;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// The bytes of a connection as the stream that TLS wants beneath it. Used on another thread than that of
-/// the connection's loop, as in the handshake, it goes to the loop for each step and comes back; on the
-/// loop's thread, as afterwards, it goes straight to the pipes. The end of the connection is always an
-/// error here: the orderly end is one of TLS, and nothing is read behind it.
+/// A connection as the inner stream of TLS. Off the loop's thread, as during the handshake, each operation is
+/// posted to the loop; on the loop's thread, as afterwards, it uses the pipes directly. The end of the
+/// connection is always an error here: an orderly close is a TLS close_notify, after which nothing is read.
 /// </summary>
 internal sealed class CipherStream : Stream
 {
@@ -18,13 +17,13 @@ internal sealed class CipherStream : Stream
     private PipeWriter _output;
     private Loop? _loop;
 
-    /// <summary>Begins with nothing read.</summary>
-    /// <param name="pipes">The connection's.</param>
-    /// <param name="loop">What its pipes belong to; null where they may be used on any thread.</param>
+    /// <summary>Wraps the pipes of a connection.</summary>
+    /// <param name="pipes">The connection's pipes.</param>
+    /// <param name="loop">The loop that owns the pipes; null if any thread may use them.</param>
     public CipherStream(IDuplexPipe pipes, Loop? loop) => (_input, _output, _loop) =
         (pipes.Input, pipes.Output, loop);
 
-    /// <summary>The first byte that came; null before.</summary>
+    /// <summary>The first byte received; null until then.</summary>
     public byte? FirstByte { get; private set; }
 
     /// <inheritdoc/>
@@ -48,14 +47,14 @@ internal sealed class CipherStream : Stream
 
     private bool IsElsewhere => _loop is { IsOwner: false };
 
-    /// <summary>The bytes go on in another connection; none is being read or written.</summary>
-    /// <param name="pipes">The connection's.</param>
-    /// <param name="loop">As before.</param>
+    /// <summary>Switches to another connection; no read or write may be in progress.</summary>
+    /// <param name="pipes">The new connection's pipes.</param>
+    /// <param name="loop">As in the constructor.</param>
     public void GoOn(IDuplexPipe pipes, Loop? loop) => (_input, _output, _loop) =
         (pipes.Input, pipes.Output, loop);
 
-    /// <summary>Reads what is there; without room for it, waits until something is.</summary>
-    /// <param name="buffer">Where to.</param>
+    /// <summary>Reads the available bytes; with an empty buffer, only waits until there are some.</summary>
+    /// <param name="buffer">The destination.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="IOException">The connection has ended, in whatever way.</exception>
     public override ValueTask<int> ReadAsync(
@@ -68,9 +67,9 @@ internal sealed class CipherStream : Stream
         byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
         ReadAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-    /// <summary>Writes without waiting; it goes with the next flush.</summary>
+    /// <summary>Writes without waiting; the next flush sends the bytes.</summary>
     /// <param name="buffer">The bytes.</param>
-    /// <param name="cancellationToken">Not looked at.</param>
+    /// <param name="cancellationToken">Ignored.</param>
     public override ValueTask WriteAsync(
         ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
@@ -94,7 +93,7 @@ internal sealed class CipherStream : Stream
         : _output.FlushAsync(cancellationToken).AsTask();
 
     /// <summary>
-    /// What TLS says last when it refuses a certificate, and without waiting: it goes out by itself.
+    /// Sends, without waiting, the alert that TLS writes when it refuses a certificate. Needs no flush.
     /// </summary>
     /// <param name="buffer">A few bytes.</param>
     public override void Write(ReadOnlySpan<byte> buffer)
@@ -142,7 +141,7 @@ internal sealed class CipherStream : Stream
         {
             _input.AdvanceTo(there.End);
             cancellationToken.ThrowIfCancellationRequested();
-            throw new IOException("the connection ends without the end of TLS");
+            throw new IOException("the connection ended without a TLS close_notify");
         }
 
         FirstByte ??= there.FirstSpan[0];
@@ -167,7 +166,7 @@ internal sealed class CipherStream : Stream
         }
     }
 
-    // Apart from the way without a loop, where what these capture would be an allocation for each record.
+    // Separate methods, so that the direct path does not allocate their closures for each record.
     private Task<int> ReadAtLoopAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
         AtLoopAsync(() => ReadHereAsync(buffer, cancellationToken).AsTask());
 
@@ -177,7 +176,7 @@ internal sealed class CipherStream : Stream
         return Task.FromResult(true);
     });
 
-    // What follows does not run on the loop's thread, however it ended: it computes for milliseconds.
+    // The continuation must leave the loop's thread, even after a failure: it computes for milliseconds.
     private async Task<T> AtLoopAsync<T>(Func<Task<T>> step)
     {
         try

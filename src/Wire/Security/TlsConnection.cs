@@ -10,11 +10,11 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// TLS with certificates of both sides, over another connection; the feature <see cref="ProvedPeer"/>
-/// says whose certificate the peer has. Its pipes are used where those beneath are, on the loop's thread;
-/// <see cref="Abort(ConnectionAbortedException)"/> and <see cref="DisposeAsync"/> from any. The output that
-/// is completed says the end of TLS, and input ends in order only behind the peer's: a connection that ends
-/// without was cut, and reading fails.
+/// Mutual TLS over another connection; the feature <see cref="ProvedPeer"/> identifies the peer. Like the
+/// underlying pipes, its pipes are used on the loop's thread; <see cref="Abort(ConnectionAbortedException)"/>
+/// and <see cref="DisposeAsync"/> may be called from any thread. Completing the output sends close_notify.
+/// Input ends normally only after the peer's close_notify; without it the connection was cut, and reading
+/// fails.
 /// </summary>
 public sealed class TlsConnection : ConnectionContext, IDuplexPipe
 {
@@ -51,7 +51,7 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
         set => _connection.ConnectionId = value;
     }
 
-    /// <summary>Those of the connection beneath, and <see cref="ProvedPeer"/>.</summary>
+    /// <summary>The features of the underlying connection, and <see cref="ProvedPeer"/>.</summary>
     public override IFeatureCollection Features => _features;
 
     /// <inheritdoc/>
@@ -79,44 +79,44 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
     public override IDuplexPipe Transport { get; set; }
 
     /// <summary>
-    /// Makes it of a connection that others have opened to this side. From any thread; the work is done on
-    /// the thread pool where the connection belongs to a loop.
+    /// Secures an incoming connection. Call from any thread; if the connection belongs to a loop, the
+    /// handshake runs on the thread pool.
     /// </summary>
-    /// <param name="connection">The connection, owned from now on: closed where the handshake fails.</param>
-    /// <param name="options">This side.</param>
-    /// <param name="time">The clock of the handshake's limit.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="PeerRefusedException">The peer does not prove that it belongs here.</exception>
-    /// <exception cref="IOException">The connection ends meanwhile.</exception>
+    /// <param name="connection">The connection, owned from now on: closed if the handshake fails.</param>
+    /// <param name="options">This side's settings.</param>
+    /// <param name="time">The clock for the handshake timeout.</param>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
+    /// <exception cref="PeerRefusedException">The peer fails authentication.</exception>
+    /// <exception cref="IOException">The connection ends during the handshake.</exception>
     public static Task<TlsConnection> AcceptAsync(
         ConnectionContext connection, TlsOptions options, TimeProvider time,
         CancellationToken cancellationToken = default) =>
         new TlsHandshake(connection, options, time).RunAsync(isServer: true, cancellationToken);
 
     /// <summary>
-    /// Makes it of a connection that this side has opened. From any thread. As when it is accepted, what the
-    /// peer thinks of this side's certificate may show only when it is read from.
+    /// Secures an outgoing connection. Call from any thread. As with an incoming one, the peer's refusal of
+    /// this side's certificate may show only on the first read.
     /// </summary>
-    /// <param name="connection">The connection, owned from now on: closed where the handshake fails.</param>
-    /// <param name="options">This side.</param>
-    /// <param name="time">The clock of the handshake's limit.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="PeerRefusedException">The peer does not prove that it belongs here.</exception>
-    /// <exception cref="IOException">The connection ends meanwhile.</exception>
+    /// <param name="connection">The connection, owned from now on: closed if the handshake fails.</param>
+    /// <param name="options">This side's settings.</param>
+    /// <param name="time">The clock for the handshake timeout.</param>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
+    /// <exception cref="PeerRefusedException">The peer fails authentication.</exception>
+    /// <exception cref="IOException">The connection ends during the handshake.</exception>
     public static Task<TlsConnection> ConnectAsync(
         ConnectionContext connection, TlsOptions options, TimeProvider time,
         CancellationToken cancellationToken = default) =>
         new TlsHandshake(connection, options, time).RunAsync(isServer: false, cancellationToken);
 
-    /// <summary>Ends the connection beneath without sending what waits.</summary>
+    /// <summary>Aborts the underlying connection without sending pending data.</summary>
     /// <param name="abortReason">What readers and writers see.</param>
     public override void Abort(ConnectionAbortedException abortReason) => _connection.Abort(abortReason);
 
     /// <summary>
-    /// Completes both pipes: what was written is still sent, and then the end of TLS, which takes as long as
-    /// the peer lets it (abort first to end at once). From any thread, any number of times.
+    /// Completes both pipes. Written data is still sent, followed by close_notify; a slow peer can delay this
+    /// (abort first to end at once). Call from any thread, any number of times.
     /// </summary>
-#pragma warning disable CA2215 // What it overrides does nothing.
+#pragma warning disable CA2215 // The base method does nothing.
     public override async ValueTask DisposeAsync()
     {
         if (_loop is { IsOwner: false })
@@ -134,7 +134,7 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
     }
 #pragma warning restore CA2215
 
-    // Not asynchronously: that would flush what was completed.
+    // Not DisposeAsync, which would flush the completed output.
     private void FreeTls() => _tls.Dispose();
 
     private bool CompletePipes()

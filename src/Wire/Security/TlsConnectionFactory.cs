@@ -4,21 +4,23 @@ using Ublk.Wire.Sessions;
 
 namespace Ublk.Wire.Security;
 
-/// <summary>Makes connections with TLS of those of another factory. From any thread.</summary>
-/// <param name="factory">Makes the connections beneath.</param>
-/// <param name="options">This side.</param>
-/// <param name="time">The clock of the handshake's limit.</param>
+/// <summary>Adds TLS to the connections of another factory. Call from any thread.</summary>
+/// <param name="factory">Creates the underlying connections.</param>
+/// <param name="options">This side's settings.</param>
+/// <param name="time">The clock for the handshake timeout.</param>
 public sealed class TlsConnectionFactory(IConnectionFactory factory, TlsOptions options, TimeProvider time)
     : IConnectionFactory
 {
     /// <summary>
-    /// Connects, and proves both sides to each other; whether the peer takes this side's certificate shows
-    /// only when it is read from.
+    /// Connects with mutual authentication. Whether the peer accepts this side's certificate shows only on
+    /// the first read.
     /// </summary>
-    /// <param name="endpoint">As the factory beneath has it.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="PeerRefusedException">The peer does not prove that it belongs here.</exception>
-    /// <exception cref="IOException">Nobody answers there, or hangs up in the handshake.</exception>
+    /// <param name="endpoint">Passed to the underlying factory.</param>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
+    /// <exception cref="PeerRefusedException">The peer fails authentication.</exception>
+    /// <exception cref="IOException">
+    /// The peer is unreachable, or disconnects during the handshake.
+    /// </exception>
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {

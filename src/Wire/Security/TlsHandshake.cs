@@ -10,16 +10,15 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// One handshake. Nothing of the machine's own trust takes part: the certificate goes to
-/// <see cref="IPeerTrust"/>, each time, for no session is resumed. What is wrong with the peer is said as
-/// exactly as this side knows it.
+/// One TLS handshake. The host's trust store is not used: <see cref="IPeerTrust"/> checks the certificate
+/// every time, because sessions are never resumed. Failures are reported as precisely as this side can tell.
 /// </summary>
-/// <param name="beneath">The connection beneath.</param>
-/// <param name="options">This side.</param>
-/// <param name="time">The clock of the limit.</param>
+/// <param name="beneath">The underlying connection.</param>
+/// <param name="options">This side's settings.</param>
+/// <param name="time">The clock for the handshake timeout.</param>
 internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options, TimeProvider time)
 {
-    // For what TLS says last to reach the peer.
+    // Time for the final TLS alert to reach the peer.
     private static readonly TimeSpan s_closeLimit = TimeSpan.FromSeconds(1);
 
     private ConnectionContext _connection = beneath;
@@ -27,9 +26,9 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
     private NodeId? _peer;
     private string? _refusal;
 
-    /// <summary>Does it, or closes the connection.</summary>
-    /// <param name="isServer">Whether the peer begins.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <summary>Runs the handshake; closes the connection if it fails.</summary>
+    /// <param name="isServer">Whether this side is the TLS server.</param>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
     public async Task<TlsConnection> RunAsync(bool isServer, CancellationToken cancellationToken)
     {
         var cipher = new CipherStream(_connection.Transport, _loop);
@@ -40,13 +39,13 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
         {
             if (_loop is { IsOwner: true })
             {
-                await Task.Yield(); // It would hold up everything else on the loop.
+                await Task.Yield(); // The handshake would block the loop.
             }
 
             ServerOptionsSelectionCallback meet = (_, hello, _, _) => MeetAsync(cipher, hello);
             await (isServer ? tls.AuthenticateAsServerAsync(meet, null, both.Token)
                 : tls.AuthenticateAsClientAsync(AsClient(), both.Token)).ConfigureAwait(false);
-            return new TlsConnection(_connection, _loop, tls, _peer!.Value); // Nobody is not trusted.
+            return new TlsConnection(_connection, _loop, tls, _peer!.Value); // A trusted peer has an ID.
         }
         catch (Exception failure)
         {
@@ -62,7 +61,7 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
         }
     }
 
-    // The peer has said the first word, and waits for an answer.
+    // The peer has sent its ClientHello and waits for the reply.
     private async ValueTask<SslServerAuthenticationOptions> MeetAsync(
         CipherStream cipher, SslClientHelloInfo hello)
     {
@@ -123,8 +122,8 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
             ? new SessionEnd(SessionEndCause.Refused, CloseReason.Failed, $"TLS failed on this side: {text}")
             : new SessionEnd(
                 SessionEndCause.Refused, CloseReason.NotTrusted,
-                IsTls(firstByte) ? $"no {Versions} with the peer: {text}"
-                    : "the peer does not speak TLS: a side without it, or something else");
+                IsTls(firstByte) ? $"cannot negotiate {Versions} with the peer: {text}"
+                    : "the peer does not speak TLS: it has TLS turned off, or is a different service");
     }
 
     private string Versions =>
@@ -143,7 +142,7 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
     {
         if (isLate)
         {
-            _connection.Abort(new ConnectionAbortedException("the TLS handshake takes too long"));
+            _connection.Abort(new ConnectionAbortedException("the TLS handshake timed out"));
         }
 
         Task closing = _connection.DisposeAsync().AsTask();
@@ -153,7 +152,7 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
         }
         catch (TimeoutException)
         {
-            _connection.Abort(new ConnectionAbortedException("the peer does not hear why it is refused"));
+            _connection.Abort(new ConnectionAbortedException("sending the TLS alert to the peer timed out"));
             await closing.ConfigureAwait(false);
         }
     }

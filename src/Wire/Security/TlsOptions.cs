@@ -5,35 +5,33 @@ using Ublk.Wire.Sessions;
 
 namespace Ublk.Wire.Security;
 
-/// <summary>What one side of a TLS connection is, and whom it trusts.</summary>
+/// <summary>The identity and trust settings of one side of a TLS connection.</summary>
 public sealed record TlsOptions
 {
     /// <summary>
-    /// This side's certificate with its key and what leads to the root. Asked for at each handshake, so that
-    /// it can be renewed meanwhile; from any thread. Made with <c>offline: true</c>: nothing is to be
-    /// fetched for it.
+    /// This side's certificate with its key and chain. Called for each handshake, on any thread, so that the
+    /// certificate can be renewed. Create it with <c>offline: true</c>, so that nothing is downloaded.
     /// </summary>
     public required Func<SslStreamCertificateContext> Certificate { get; init; }
 
-    /// <summary>Says whose the peer's certificate is; nothing else is trusted.</summary>
+    /// <summary>Identifies the peer by its certificate; nothing else is trusted.</summary>
     public required IPeerTrust Trust { get; init; }
 
-    /// <summary>What this side asks for where it connects (SNI, RFC 6066 section 3); null for nothing.
-    /// </summary>
+    /// <summary>The server name to send when connecting (SNI, RFC 6066 section 3); null for none.</summary>
     public string? ServerName { get; init; }
 
     /// <summary>
-    /// Where a connection goes on that asks for a name, which is empty for none; null for where it is. Called
-    /// before anything is known of the peer, on any thread; the connection ends where it fails.
+    /// Moves an incoming connection to the loop for its server name (empty if it sent none); if null,
+    /// connections are not moved. Called on any thread, before the peer is authenticated. If it fails, the
+    /// connection ends.
     /// </summary>
     public Func<ConnectionContext, string, Task<ConnectionContext>>? HomeOf { get; init; }
 
-    /// <summary>What those who connect may speak; nodes among each other need nothing older.</summary>
+    /// <summary>TLS versions accepted from clients; nodes need nothing older than 1.3.</summary>
     public SslProtocols Protocols { get; init; } = SslProtocols.Tls13;
 
     /// <summary>
-    /// Longest time of a handshake, above 0. Who connects and says nothing, or little at a time, costs a
-    /// connection for so long.
+    /// Handshake timeout, above 0. A silent or slow client occupies a connection for this long.
     /// </summary>
     public TimeSpan HandshakeLimit { get; init; } = TimeSpan.FromSeconds(5);
 }

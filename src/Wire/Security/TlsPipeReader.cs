@@ -7,11 +7,11 @@ using Ublk.Wire.Transport;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// What a TLS connection receives, decrypted; long payload straight to where it is to lie. Used where the
-/// pipes beneath are.
+/// The decrypted input of a TLS connection; long payloads go straight into their destination. Used on the
+/// same thread as the underlying pipes.
 /// </summary>
-/// <param name="tls">After its handshake.</param>
-/// <param name="input">The pipe beneath.</param>
+/// <param name="tls">The TLS stream, after its handshake.</param>
+/// <param name="input">The underlying pipe.</param>
 internal sealed class TlsPipeReader(SslStream tls, PipeReader input) : PipeReader, IPayloadInput
 {
     // Room for two records: what TLS takes from the transport at once.
@@ -57,7 +57,7 @@ internal sealed class TlsPipeReader(SslStream tls, PipeReader input) : PipeReade
     {
         if (!_isHandedOut)
         {
-            throw new InvalidOperationException("nothing was read that payload could follow");
+            throw new InvalidOperationException("receiving a payload requires a preceding read");
         }
 
         AdvanceTo(_end);
@@ -82,7 +82,7 @@ internal sealed class TlsPipeReader(SslStream tls, PipeReader input) : PipeReade
     public override void Complete(Exception? exception = null)
     {
         _isHandedOut = false;
-        input.Complete(exception); // First: a read that waits fails before its memory is given back.
+        input.Complete(exception); // First, so that a pending read fails before its memory is freed.
         _plain.Complete(exception);
     }
 

@@ -10,17 +10,17 @@ using Ublk.Wire.Transport;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// What a TLS connection sends: written as it comes, also while a flush is under way, and encrypted when it
-/// is flushed, in records as long as they may be. On a loop that is at the end of the round, so that all
-/// that is said in it shares records, and owners of payload are never told within somebody's call. Long
-/// payload is encrypted from where it lies. A flush waits as long as the transport beneath makes it wait.
+/// The output of a TLS connection. Writes are buffered, even during a flush, and a flush encrypts them into
+/// records that are as long as possible. On a loop this happens at the end of the round, so that the round's
+/// messages share records and payload owners are never called back from inside a caller's method. Long
+/// payloads are encrypted straight from their buffers. A flush waits while the underlying transport does.
 /// </summary>
 internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
 {
-    /// <summary>Most plain bytes of one record.</summary>
+    /// <summary>Maximum plaintext bytes in one record.</summary>
     public const int RecordBytes = 16 << 10;
 
-    // Encrypted before the transport is asked whether it takes more.
+    // Bytes encrypted between two flushes of the transport.
     private const int StepBytes = 16 * RecordBytes;
 
     private readonly ConnectionContext _connection;
@@ -49,9 +49,9 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
     private bool _isCompleted;
 
     /// <summary>For a connection whose handshake is done.</summary>
-    /// <param name="connection">The one beneath.</param>
-    /// <param name="loop">What it belongs to; null for none.</param>
-    /// <param name="tls">Encrypts into its output.</param>
+    /// <param name="connection">The underlying connection.</param>
+    /// <param name="loop">The connection's loop; null for none.</param>
+    /// <param name="tls">Encrypts into the connection's output.</param>
     public TlsPipeWriter(ConnectionContext connection, Loop? loop, SslStream tls)
     {
         _connection = connection;
@@ -61,7 +61,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         _endOfRound = new LoopTimer(_roundEnded.Set);
     }
 
-    /// <summary>Ends when it was completed and all is sent, or cannot be.</summary>
+    /// <summary>Completes after Complete, once everything is sent or sending has failed.</summary>
     public Task Ended => _ended.Task;
 
     private bool IsPending => _error is null && (TextBeforePayload > 0 || IsPayloadNext);
@@ -98,7 +98,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         ArgumentNullException.ThrowIfNull(owner);
         if (!payload.IsMemory || payload.LengthBytes == 0)
         {
-            throw new ArgumentException("no bytes of this process", nameof(payload));
+            throw new ArgumentException("the payload is empty or not in process memory", nameof(payload));
         }
 
         if (_error is not null)
@@ -117,7 +117,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         CheckMayWrite();
         if (_isSending)
         {
-            throw new InvalidOperationException("a flush is under way");
+            throw new InvalidOperationException("a flush is already in progress");
         }
 
         if (cancellationToken.IsCancellationRequested)
@@ -139,9 +139,9 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
     public override void CancelPendingFlush() => _output.CancelPendingFlush();
 
     /// <summary>
-    /// Sends what was written and then the end of TLS; with an exception the connection is aborted instead.
+    /// Sends the written data and then close_notify; with an exception, aborts the connection instead.
     /// </summary>
-    /// <param name="exception">Why; null for an orderly end.</param>
+    /// <param name="exception">The error; null for an orderly close.</param>
     public override void Complete(Exception? exception = null)
     {
         if (_isCompleted)
@@ -159,7 +159,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
 
         if (_isSending)
         {
-            return; // Which ends it.
+            return; // The send in progress ends the output.
         }
 
         if (_error is null)
@@ -172,7 +172,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         }
     }
 
-    // A transport that is broken tells that to whoever reads.
+    // The reader reports a broken transport.
     private async Task FinishAsync()
     {
         try
@@ -200,12 +200,12 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
             (long text, long payloads) = (_committedText, _appendedPayloads);
             FlushResult result = default;
 
-            // What is written meanwhile goes with the next flush: this one would not end under a steady load.
+            // Later writes wait for the next flush; otherwise this one would never end under steady load.
             while (IsPending && (_isCompleted || !result.IsCanceled && IsOwed(text, payloads)))
             {
                 await EncryptAsync().ConfigureAwait(false);
                 result = await _output.FlushAsync(cancellationToken).ConfigureAwait(false);
-                Commit(); // The end may have been said meanwhile, behind some last words.
+                Commit(); // Complete may have been called meanwhile, after more writes.
             }
 
             if (_isCompleted && _error is null)
@@ -245,7 +245,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
 
     private bool IsOwed(long text, long payloads) => _takenText < text || _passedPayloads < payloads;
 
-    // A whole record of payload where it lies; else what comes next, put together.
+    // A full record of payload is used without a copy; otherwise the next parts are copied together.
     private ReadOnlyMemory<byte> NextRecord()
     {
         int filled = 0;
@@ -298,7 +298,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         part.Owner.OnPayloadSent(part.Payload);
     }
 
-    // Memory that is being written to must not be taken away: what was written before it has to wait.
+    // Memory that the caller is writing to must stay valid, so earlier writes wait until it is done.
     private void Commit()
     {
         if (!_isLent && _committedText < _writtenText)
@@ -332,6 +332,6 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
         }
     }
 
-    /// <summary>Payload, behind so many bytes that were written.</summary>
+    /// <summary>A payload, and the number of written bytes that precede it.</summary>
     private readonly record struct Part(long At, IoBuffer Payload, IPayloadOwner Owner);
 }

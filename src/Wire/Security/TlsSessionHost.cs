@@ -5,12 +5,12 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// Lets others begin sessions over TLS only: what comes to the host behind it has passed the handshake. Any
-/// thread.
+/// Accepts sessions only over TLS: the inner host gets only connections that have passed the handshake. Call
+/// from any thread.
 /// </summary>
-/// <param name="options">This side.</param>
-/// <param name="host">Has the sessions.</param>
-/// <param name="time">The clock of the handshake's limit.</param>
+/// <param name="options">This side's settings.</param>
+/// <param name="host">Runs the sessions.</param>
+/// <param name="time">The clock for the handshake timeout.</param>
 public sealed class TlsSessionHost(TlsOptions options, ISessionHost host, TimeProvider time) : ISessionHost
 {
     /// <inheritdoc/>

@@ -4,15 +4,15 @@ using System.Security.Authentication;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// What both sides of every connection between nodes have in common, whichever library makes the handshake:
-/// TLS 1.3, certificates on both sides, of which we alone judge, at each handshake, for no session is
-/// resumed. The side's own certificate is the caller's to set.
+/// TLS settings for all connections between nodes, whichever library runs the handshake: TLS 1.3 with
+/// certificates on both sides. Only our callback validates them, in every handshake, because sessions are
+/// never resumed. The caller sets its own certificate.
 /// </summary>
 public static class TlsSides
 {
-    /// <summary>Sets up the side that is connected to.</summary>
+    /// <summary>Configures the server side.</summary>
     /// <param name="side">The options.</param>
-    /// <param name="isTrusted">Judges the peer's certificate, or that there is none.</param>
+    /// <param name="isTrusted">Validates the peer's certificate; also called if there is none.</param>
     /// <returns>The same options.</returns>
     public static SslServerAuthenticationOptions SetUp(
         SslServerAuthenticationOptions side, RemoteCertificateValidationCallback isTrusted)
@@ -26,9 +26,9 @@ public static class TlsSides
         return side;
     }
 
-    /// <summary>Sets up the side that connects.</summary>
+    /// <summary>Configures the client side.</summary>
     /// <param name="side">The options.</param>
-    /// <param name="isTrusted">Judges the peer's certificate.</param>
+    /// <param name="isTrusted">Validates the peer's certificate.</param>
     /// <returns>The same options.</returns>
     public static SslClientAuthenticationOptions SetUp(
         SslClientAuthenticationOptions side, RemoteCertificateValidationCallback isTrusted)

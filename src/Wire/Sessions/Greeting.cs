@@ -3,18 +3,16 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Wire.Sessions;
 
-/// <summary>
-/// What the handshakes of both sides come to. Each side decides by itself, and both decide the same.
-/// </summary>
-/// <param name="Refusal">Why there is no session; null for none.</param>
+/// <summary>The result of the handshake. Both sides reach the same result independently.</summary>
+/// <param name="Refusal">Why the session is refused; null if it is accepted.</param>
 /// <param name="Version">The version of the protocol.</param>
 /// <param name="Features">The features that both offer.</param>
 internal readonly record struct Greeting(GreetingRefusal? Refusal, byte Version, ulong Features)
 {
-    /// <summary>Decides.</summary>
-    /// <param name="options">This side.</param>
-    /// <param name="proved">Who is at the other end, if the connection knows.</param>
-    /// <param name="theirs">What the peer says.</param>
+    /// <summary>Evaluates the peer's handshake.</summary>
+    /// <param name="options">This side's settings.</param>
+    /// <param name="proved">The authenticated peer; null if the connection is not authenticated.</param>
+    /// <param name="theirs">The peer's handshake.</param>
     public static Greeting Of(SessionOptions options, NodeId? proved, in Handshake theirs)
     {
         byte version = Math.Min(options.Versions.Newest, theirs.NewestVersion);
@@ -27,7 +25,7 @@ internal readonly record struct Greeting(GreetingRefusal? Refusal, byte Version,
         {
             refusal = new(
                 CloseReason.Version,
-                $"versions {options.Versions.Oldest} to {options.Versions.Newest} are spoken here, " +
+                $"versions {options.Versions.Oldest} to {options.Versions.Newest} are supported here, " +
                 $"{theirs.OldestVersion} to {theirs.NewestVersion} there; upgrade one version at a time");
         }
         else if (proved is { } node ? node != theirs.Node : !options.AllowsUnproved)
@@ -35,16 +33,17 @@ internal readonly record struct Greeting(GreetingRefusal? Refusal, byte Version,
             refusal = new(
                 CloseReason.NotTrusted,
                 proved is null ? "connections without TLS are not allowed here"
-                    : $"node {theirs.Node} is spoken for with the certificate of node {proved}");
+                    : $"the peer claims to be node {theirs.Node} with the certificate of node {proved}");
         }
         else if (options.Peer is { } wanted && wanted != theirs.Node)
         {
-            refusal = new(CloseReason.NotTrusted, $"node {wanted} is wanted, and this is {theirs.Node}");
+            refusal = new(CloseReason.NotTrusted, $"expected node {wanted}, but got node {theirs.Node}");
         }
         else if (theirs.Node.Value == 0 || (theirs.Node == options.Node && proved is null))
         {
-            // Proved, it is a writer that reaches a new replica of its own node by the address.
-            refusal = new(CloseReason.NotTrusted, $"{theirs.Node} is this node itself, or none");
+            // An authenticated connection to itself is allowed: a writer reaches a new replica on its own
+            // node by address.
+            refusal = new(CloseReason.NotTrusted, $"peer node {theirs.Node} is this node itself, or invalid");
         }
 
         return new Greeting(refusal, version, options.Features & theirs.Features);
@@ -53,5 +52,5 @@ internal readonly record struct Greeting(GreetingRefusal? Refusal, byte Version,
 
 /// <summary>Why a peer is refused.</summary>
 /// <param name="Reason">The reason.</param>
-/// <param name="Text">For people.</param>
+/// <param name="Text">The human-readable reason.</param>
 internal readonly record struct GreetingRefusal(CloseReason Reason, string Text);

@@ -4,21 +4,22 @@ using Ublk.Wire.Ids;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>
-/// Says whose a certificate is. Given by whoever runs the cluster's certificates; any thread.
+/// Maps a certificate to a node. Implemented by the code that manages the cluster's certificates; called on
+/// any thread.
 /// </summary>
 public interface IPeerTrust
 {
-    /// <summary>Looks at the certificate of a peer, whose key the peer has.</summary>
+    /// <summary>Checks the certificate of a peer that holds its private key.</summary>
     /// <param name="certificate">The certificate.</param>
-    /// <param name="chain">What else the peer sent; not trusted by itself.</param>
+    /// <param name="chain">Other certificates that the peer sent; not trusted by themselves.</param>
     PeerIdentity Identify(X509Certificate2 certificate, X509Certificate2Collection chain);
 }
 
-/// <summary>Who a peer is.</summary>
+/// <summary>The identity of a peer.</summary>
 /// <param name="Node">The node; none when it is not trusted.</param>
-/// <param name="Refusal">Why not; null when it is.</param>
+/// <param name="Refusal">Why the peer is not trusted; null if it is.</param>
 public readonly record struct PeerIdentity(NodeId Node, string? Refusal);
 
-/// <summary>A feature of connections that know who is at their other end.</summary>
-/// <param name="Node">Who.</param>
+/// <summary>A feature of connections whose peer is authenticated.</summary>
+/// <param name="Node">The peer.</param>
 public sealed record ProvedPeer(NodeId Node);

@@ -8,9 +8,9 @@ using Polly.Timeout;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>
-/// Keeps one session with a peer: connects, and again when it has ended, at once at first and then in
-/// growing, jittered steps, none longer than a second or so, for a peer that comes back is needed. Connecting
-/// and waiting happen on the thread pool, the session where its connection belongs.
+/// Maintains one session with a peer. When the session ends it reconnects, first at once and then with
+/// exponential backoff and jitter. Pauses last at most about a second, so that a returning peer is used soon.
+/// Connecting and waiting run on the thread pool; the session runs on its connection's thread.
 /// </summary>
 public sealed class PeerConnector : IAsyncDisposable
 {
@@ -31,12 +31,11 @@ public sealed class PeerConnector : IAsyncDisposable
     private int _shortLived;
 
     /// <summary>Nothing happens before <see cref="Start"/>.</summary>
-    /// <param name="options">How often, how long.</param>
-    /// <param name="factory">Makes connections.</param>
-    /// <param name="endPoint">Where the peer is.</param>
+    /// <param name="options">Retry delays and timeout.</param>
+    /// <param name="factory">Creates connections.</param>
+    /// <param name="endPoint">The peer's address.</param>
     /// <param name="begin">
-    /// Begins the session of a connection, on the thread it belongs to, and says what becomes of it. Called
-    /// on the thread pool.
+    /// Starts a session on its connection's thread and returns the attempt. Called on the thread pool.
     /// </param>
     /// <param name="time">The clock.</param>
     public PeerConnector(
@@ -70,13 +69,13 @@ public sealed class PeerConnector : IAsyncDisposable
             .Build();
     }
 
-    /// <summary>How it stands; any thread.</summary>
+    /// <summary>The current state; readable from any thread.</summary>
     public PeerSnapshot Snapshot => Volatile.Read(ref _snapshot);
 
     /// <summary>Begins to connect.</summary>
     public void Start() => _run ??= Task.Run(RunAsync);
 
-    /// <summary>Ends a pause: the peer was heard of. Any thread.</summary>
+    /// <summary>Ends the current pause, because the peer is known to be up. Any thread.</summary>
     public void Hurry()
     {
         lock (_lock)
@@ -88,7 +87,7 @@ public sealed class PeerConnector : IAsyncDisposable
         }
     }
 
-    /// <summary>Connects no more. A session that is open is its owner's to close.</summary>
+    /// <summary>Stops connecting. An open session must be closed by its owner.</summary>
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync().ConfigureAwait(false);
@@ -128,7 +127,7 @@ public sealed class PeerConnector : IAsyncDisposable
             }
             catch (OperationCanceledException)
             {
-                // Stopped, or hurried.
+                // Cancelled by DisposeAsync or Hurry.
             }
             finally
             {
@@ -160,8 +159,8 @@ public sealed class PeerConnector : IAsyncDisposable
         }
     }
 
-    // A peer that takes every connection and says the end at once is asked less and less often; after a
-    // session that lasted at once, and where the way is bad, soon.
+    // Backs off from a peer that accepts every connection and closes it at once. Reconnects immediately after
+    // a long session, and after the shortest pause if the connection was lost.
     private async Task PauseAfterAsync(SessionEnd end, long since, CancellationToken token)
     {
         bool hasLasted = _time.GetElapsedTime(since) >= _options.LongestPause;
@@ -190,51 +189,53 @@ public sealed class PeerConnector : IAsyncDisposable
         ref _snapshot, new PeerSnapshot(stage, attempts, _time.GetUtcNow(), failure));
 }
 
-/// <summary>How often a peer is tried.</summary>
+/// <summary>Retry delays and timeout for connecting to a peer.</summary>
 public sealed record PeerConnectorOptions
 {
     /// <summary>Pause after the first failure; later ones grow.</summary>
     public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Longest pause, about: a peer that is back is used within so long.</summary>
+    /// <summary>Approximate longest pause: a returning peer is used within this time.</summary>
     public TimeSpan LongestPause { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>Longest time of one attempt, until both sides know each other.</summary>
+    /// <summary>Timeout of one attempt, including the handshake.</summary>
     public TimeSpan AttemptLimit { get; init; } = TimeSpan.FromSeconds(2);
 }
 
-/// <summary>What becomes of a connection.</summary>
+/// <summary>The progress of one connection attempt.</summary>
 /// <param name="Opened">
-/// Ends when both sides know each other, with <see cref="PeerRefusedException"/> when they will not.
+/// Completes after the handshake; fails with <see cref="PeerRefusedException"/> if either side refuses.
 /// </param>
-/// <param name="Ended">Ends when the session has.</param>
-/// <param name="GiveUp">Ends it, because it takes too long.</param>
+/// <param name="Ended">Completes when the session ends.</param>
+/// <param name="GiveUp">Aborts the attempt on timeout.</param>
 public sealed record PeerAttempt(Task Opened, Task<SessionEnd> Ended, Action GiveUp);
 
-/// <summary>How the connection to a peer stands.</summary>
-/// <param name="Stage">How far it is.</param>
-/// <param name="Attempts">Attempts since it was open last.</param>
-/// <param name="Since">Since when it stands so.</param>
-/// <param name="LastFailure">Why it is not open, or was not before; null when it is.</param>
+/// <summary>The state of the connection to a peer.</summary>
+/// <param name="Stage">The current stage.</param>
+/// <param name="Attempts">Attempts since the connection was last open.</param>
+/// <param name="Since">When this state began.</param>
+/// <param name="LastFailure">
+/// Why the last attempt or session ended; null while the connection is open.
+/// </param>
 public sealed record PeerSnapshot(PeerStage Stage, int Attempts, DateTimeOffset Since, string? LastFailure);
 
-/// <summary>How far the connection to a peer is.</summary>
+/// <summary>The stage of the connection to a peer.</summary>
 public enum PeerStage : byte
 {
-    /// <summary>Not wanted.</summary>
+    /// <summary>The connector is not running.</summary>
     Stopped,
     /// <summary>An attempt is under way.</summary>
     Connecting,
-    /// <summary>The next attempt waits for its time.</summary>
+    /// <summary>Waiting before the next attempt.</summary>
     Pausing,
     /// <summary>There is a session.</summary>
     Open,
 }
 
-/// <summary>A peer, or this side, would not have a session.</summary>
-/// <param name="end">Why.</param>
+/// <summary>The peer or this side refused a session.</summary>
+/// <param name="end">The reason.</param>
 public sealed class PeerRefusedException(SessionEnd end) : Exception(end.Text)
 {
-    /// <summary>Why.</summary>
+    /// <summary>The reason.</summary>
     public SessionEnd End { get; } = end;
 }

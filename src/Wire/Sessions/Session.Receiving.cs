@@ -9,12 +9,12 @@ using Ublk.Wire.Messages;
 namespace Ublk.Wire.Sessions;
 
 /// <content>
-/// What comes. Of a message that is not complete only its payload is taken from the transport, into memory of
-/// its own, as it comes; where there is no memory, nothing more is taken until there is.
+/// Receiving. The payload of an incomplete message is moved from the transport into its own buffer as it
+/// arrives. If no memory is free, reading pauses until some is.
 /// </content>
 public sealed partial class Session
 {
-    // Below that the copy costs less than two receives in place of one that goes on by itself.
+    // Below this size, a copy costs less than two separate receives instead of one multishot receive.
     private const int LongPayloadBytes = 128 << 10;
 
     private readonly byte[] _head = new byte[MessageLimits.MaxHeadBytes];
@@ -30,7 +30,7 @@ public sealed partial class Session
     {
         if (_wantedBytes == 0)
         {
-            return true; // It has ended meanwhile.
+            return true; // The session has ended meanwhile.
         }
 
         if (!_memory.TryRent(_wantedBytes, out _payload))
@@ -71,7 +71,7 @@ public sealed partial class Session
             if (Stage == SessionStage.Ended || (read.IsCompleted && !isWaiting))
             {
                 string text = IsInMessage ? "the connection ends in the middle of a message"
-                    : "the peer hung up without a word";
+                    : "the peer closed the connection unexpectedly";
                 EndWith(SessionEndCause.Lost, CloseReason.Failed, text);
                 return;
             }
@@ -89,7 +89,7 @@ public sealed partial class Session
         }
     }
 
-    // The rest of a payload that is worth a receive of its own.
+    // Whether the rest of the payload is long enough for a separate receive.
     private bool IsLongPayloadNext(in ReadOnlySequence<byte> left) =>
         _longPayload is not null && Stage == SessionStage.Open && _headBytes > 0 && left.IsEmpty &&
         _payload.LengthBytes - _receivedBytes >= LongPayloadBytes;
@@ -132,7 +132,7 @@ public sealed partial class Session
         IsInMessage = isInMessage;
     }
 
-    // Whoever has not said who it is gets no memory: its only message has a short head.
+    // A peer gets no memory before its handshake, which fits in a short head.
     private bool TryTakeGreeting(scoped ref ReadOnlySequence<byte> left)
     {
         int length = (int)Math.Min(left.Length, MessageLimits.MaxHeadBytes);
@@ -140,7 +140,7 @@ public sealed partial class Session
         MessageHead head = MessageParser.Parse(_head.AsSpan(0, length));
         if (head.Kind is not (MessageKind.None or MessageKind.Handshake))
         {
-            Refuse(CloseReason.ProtocolError, "the first message is the handshake");
+            Refuse(CloseReason.ProtocolError, "the first message must be the handshake");
             return false;
         }
 
@@ -199,7 +199,7 @@ public sealed partial class Session
 
         if (!_hasPayload && !_memory.TryRent(head.PayloadBytes, out _payload))
         {
-            _wantedBytes = Stage == SessionStage.Open ? head.PayloadBytes : 0; // It may refuse the peer.
+            _wantedBytes = Stage == SessionStage.Open ? head.PayloadBytes : 0; // TryRent may close it.
             return false;
         }
 
@@ -250,7 +250,7 @@ public sealed partial class Session
         }
         else if (head.Kind == MessageKind.Handshake)
         {
-            Refuse(CloseReason.ProtocolError, "a second handshake");
+            Refuse(CloseReason.ProtocolError, "the peer sent a second handshake");
         }
         else
         {

@@ -7,9 +7,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Wire.Sessions;
 
 /// <content>
-/// What is sent. Messages are written one behind the other and go out together, with the next
-/// <see cref="Flush"/>; those that a message makes its handler send, when everything that came with it has
-/// been dealt with. Payload goes out from where it lies if the transport can do that.
+/// Sending. Messages are buffered and sent together by the next <see cref="Flush"/>. Replies from the handler
+/// are flushed after the whole batch of received messages is handled. Payload is sent without a copy if the
+/// transport supports that.
 /// </content>
 public sealed partial class Session
 {
@@ -17,7 +17,7 @@ public sealed partial class Session
     private bool _hasUnflushed;
     private bool _isFlushing;
 
-    /// <summary>Bytes that were sent since the peer last took all of it, about.</summary>
+    /// <summary>Approximate number of bytes queued since the last completed flush.</summary>
     public long UnsentBytes => _unsentBytes;
 
     /// <summary>Sends a message without payload.</summary>
@@ -34,7 +34,7 @@ public sealed partial class Session
     /// <summary>Sends a message with payload.</summary>
     /// <param name="message">The message.</param>
     /// <param name="payload">
-    /// The bytes; the session's from now on, which returns them to the memory when they are not needed.
+    /// The bytes. The session takes ownership and frees them when it no longer needs them.
     /// </param>
     /// <typeparam name="T">Type of the message.</typeparam>
     public void Send<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct
@@ -59,8 +59,7 @@ public sealed partial class Session
     }
 
     /// <summary>
-    /// Lets everything go out that was sent. May end the session, where the peer has taken nothing for too
-    /// long.
+    /// Sends all buffered messages. May end the session if too much data is waiting for the peer.
     /// </summary>
     public void Flush()
     {
@@ -76,10 +75,10 @@ public sealed partial class Session
         }
     }
 
-    // It would not hear the end either.
+    // Abort, because the peer would not read a Close message either.
     private void GiveUp()
     {
-        const string Text = "the peer takes nothing of what it is sent";
+        const string Text = "the peer is not reading the data sent to it";
         EndWith(SessionEndCause.Refused, CloseReason.Overloaded, Text);
         _connection.Abort(new ConnectionAbortedException(Text));
     }
@@ -106,7 +105,7 @@ public sealed partial class Session
         ArrayPool<byte>.Shared.Return(scratch);
     }
 
-    // As soon as something is to be sent and the transport takes it.
+    // Flushes as soon as there is output and the transport accepts it.
     private async Task SendAsync()
     {
         while (Stage != SessionStage.Ended)
@@ -121,7 +120,7 @@ public sealed partial class Session
                 _isFlushing = false;
                 if (!isSent)
                 {
-                    _goesOn.Set(); // Or a side that reads nothing meanwhile would never hear of the break.
+                    _goesOn.Set(); // Otherwise a paused reader would never see the failure.
                     return;
                 }
 
@@ -143,7 +142,7 @@ public sealed partial class Session
         }
     }
 
-    // A transport that is broken tells that to whoever reads.
+    // The reader reports a broken transport.
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<bool> TryFlushAsync()
     {

@@ -8,10 +8,10 @@ using Ublk.Wire.Transport;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>
-/// One side of a connection between nodes: both say who they are, then messages go both ways, each in order,
-/// until one side says the end. It knows no sockets and no clock. Used by one thread at a time, that of the
-/// transport's callbacks; on a loop that is the loop's thread. No allocation for a message whose kind has a
-/// short head. What a message means is the handler's business.
+/// One side of a connection between nodes. After a handshake, messages flow in order in both directions until
+/// one side closes. It uses no sockets or clock. Used by one thread at a time, that of the transport's
+/// callbacks; on a loop that is the loop's thread. No allocation for a message whose kind has a short head.
+/// The handler interprets the messages.
 /// </summary>
 public sealed partial class Session : IPayloadOwner, IPayloadWaiter
 {
@@ -33,11 +33,11 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
     private long _takenAt;
     private bool _hasTicked;
 
-    /// <summary>Nothing is said before <see cref="RunAsync"/>.</summary>
+    /// <summary>Nothing is sent before <see cref="RunAsync"/>.</summary>
     /// <param name="connection">The connection; owned from now on.</param>
-    /// <param name="options">What this side is.</param>
-    /// <param name="memory">Where payload lies.</param>
-    /// <param name="handler">Hears of what happens.</param>
+    /// <param name="options">This side's identity and limits.</param>
+    /// <param name="memory">Payload memory.</param>
+    /// <param name="handler">Receives the session's events.</param>
     public Session(
         ConnectionContext connection, SessionOptions options, ISessionMemory memory, ISessionHandler handler)
     {
@@ -51,7 +51,7 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
         _longPayload = _input as IPayloadInput;
     }
 
-    /// <summary>How far it is.</summary>
+    /// <summary>The current stage.</summary>
     public SessionStage Stage { get; private set; }
 
     /// <summary>The peer; none while greeting.</summary>
@@ -63,13 +63,13 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
     /// <summary>Features that both sides offer.</summary>
     public ulong Features { get; private set; }
 
-    /// <summary>How it has ended; null before.</summary>
+    /// <summary>How the session ended; null until then.</summary>
     public SessionEnd? End => _end;
 
     /// <summary>What the connection is called in logs.</summary>
     public string ConnectionId => _connection.ConnectionId;
 
-    /// <summary>Lives until the end; called once.</summary>
+    /// <summary>Runs the session until it ends; call once.</summary>
     /// <returns>How it has ended; the connection is closed then.</returns>
     public async Task<SessionEnd> RunAsync()
     {
@@ -100,11 +100,11 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
     }
 
     /// <summary>
-    /// Says the end. The handler hears nothing of this session any more, and what is sent is ignored; what
-    /// was sent before still goes out.
+    /// Sends a Close message after any earlier messages. The handler gets no more callbacks from this
+    /// session, and later sends are ignored.
     /// </summary>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">The same for people; cut where it is too long.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">The human-readable reason; truncated if too long.</param>
     public void Close(CloseReason reason, string text)
     {
         if (Stage < SessionStage.Closing)
@@ -115,8 +115,8 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
     }
 
     /// <summary>
-    /// Time passes: limits are looked at. To be called a few times a second until <see cref="RunAsync"/> has
-    /// ended; without it, nothing is limited.
+    /// Checks the time limits. Call a few times a second until <see cref="RunAsync"/> has completed;
+    /// otherwise no time limit applies.
     /// </summary>
     /// <param name="nowNs">The clock, in nanoseconds.</param>
     public void OnTick(long nowNs)
@@ -130,12 +130,12 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
 
         if (Stage == SessionStage.Greeting && nowNs - _startedAt > _options.GreetingLimitNs)
         {
-            Refuse(CloseReason.TimedOut, "the peer has not said who it is");
+            Refuse(CloseReason.TimedOut, "the peer did not send its handshake in time");
         }
         else if (Stage == SessionStage.Open && IsInMessage &&
             nowNs - _messageBegunAt > _options.MessageLimitNs)
         {
-            Refuse(CloseReason.TimedOut, "a message was begun and not finished");
+            Refuse(CloseReason.TimedOut, "the peer did not finish sending a message in time");
         }
         else if (Stage == SessionStage.Open && _isFlushing && nowNs - _takenAt > _options.StallLimitNs)
         {
@@ -143,7 +143,7 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
         }
         else if (Stage >= SessionStage.Closing && nowNs - _closedAt > _options.CloseLimitNs)
         {
-            _connection.Abort(new ConnectionAbortedException("the peer does not hang up"));
+            _connection.Abort(new ConnectionAbortedException("the peer did not disconnect in time"));
         }
     }
 
@@ -171,10 +171,10 @@ public sealed partial class Session : IPayloadOwner, IPayloadWaiter
         Span<byte> fitting = stackalloc byte[MessageLimits.MaxTextBytes];
         Write(new Close { Reason = reason, Text = fitting[..MessageText.Fit(text, fitting)] });
         _hasUnflushed = false;
-        _output.Complete(); // All that was written goes out before.
+        _output.Complete(); // Everything written is sent first.
     }
 
-    // The first end counts.
+    // Only the first reason is kept.
     private void EndWith(SessionEndCause cause, CloseReason reason, string text)
     {
         if (_end is not null)

@@ -4,39 +4,39 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Wire.Sessions;
 
-/// <summary>Begins the sessions that others open: on the thread their connection belongs to.</summary>
+/// <summary>Runs incoming sessions, each on its connection's thread.</summary>
 public interface ISessionHost
 {
-    /// <summary>A connection has come.</summary>
-    /// <param name="connection">It; the host's from now on.</param>
-    /// <param name="onOpened">To be called when the peer has said who it is.</param>
-    /// <returns>Ends with the session.</returns>
+    /// <summary>Runs a session on an incoming connection.</summary>
+    /// <param name="connection">The connection; the host takes ownership.</param>
+    /// <param name="onOpened">Must be called when the handshake is complete.</param>
+    /// <returns>Completes when the session ends.</returns>
     Task<SessionEnd> RunAsync(ConnectionContext connection, Action onOpened);
 }
 
-/// <summary>How many connections are taken.</summary>
+/// <summary>Limits on incoming connections.</summary>
 public sealed record SessionAcceptorOptions
 {
-    /// <summary>Most sessions at once. Beyond that, whoever comes is hung up on.</summary>
+    /// <summary>Maximum concurrent sessions. Further connections are closed.</summary>
     public int MaxSessions { get; init; } = 1024;
 
     /// <summary>
-    /// Most connections whose peer has not said yet who it is: they cost little, and strangers cannot keep
-    /// those out who have.
+    /// Maximum connections that are still in the handshake. They cost little, and the limit keeps
+    /// unidentified clients from crowding out identified peers.
     /// </summary>
     public int MaxGreetings { get; init; } = 64;
 
-    /// <summary>Refusals kept, so that each is told once: a peer, and a reason.</summary>
+    /// <summary>Maximum pairs of peer and refusal reason remembered, so that each is reported once.</summary>
     public int MaxKnownRefusals { get; init; } = 1024;
 }
 
 /// <summary>
-/// Takes connections, from whichever transport: no more than so many, and fewer of strangers. What is refused
-/// is counted by reason, and told once for each peer and reason. Any thread.
+/// Accepts connections from any transport up to a limit, with a lower limit for unidentified peers. Refusals
+/// are counted by reason, and reported once per peer and reason. Call from any thread.
 /// </summary>
-/// <param name="options">How many.</param>
-/// <param name="host">Has the sessions.</param>
-/// <param name="onRefused">Is told of the first refusal of a kind: the peer's address, and why.</param>
+/// <param name="options">Limits.</param>
+/// <param name="host">Runs the sessions.</param>
+/// <param name="onRefused">Called with the peer's address and the reason, once for each such pair.</param>
 public sealed class SessionAcceptor(
     SessionAcceptorOptions options, ISessionHost host, Action<string, SessionEnd> onRefused)
     : ConnectionHandler
@@ -59,7 +59,7 @@ public sealed class SessionAcceptor(
         }
     }
 
-    /// <summary>Connections whose peer has not said yet who it is.</summary>
+    /// <summary>Connections that are still in the handshake.</summary>
     public int GreetingCount
     {
         get
@@ -81,7 +81,7 @@ public sealed class SessionAcceptor(
         }
     }
 
-    /// <summary>Takes what a listener accepts, until it is unbound.</summary>
+    /// <summary>Accepts connections until the listener is unbound.</summary>
     /// <param name="listener">The listener.</param>
     public async Task ListenAsync(IConnectionListener listener)
     {
@@ -175,7 +175,7 @@ public sealed class SessionAcceptor(
         }
     }
 
-    // Without the port: that is another one each time.
+    // Omits the port, which differs for each connection.
     private static string PeerOf(EndPoint? endPoint) =>
         endPoint is IPEndPoint address ? address.Address.ToString() : endPoint?.ToString() ?? "unknown";
 }

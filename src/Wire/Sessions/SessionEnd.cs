@@ -3,37 +3,37 @@ using Ublk.Wire.Messages;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>How a session has ended.</summary>
-/// <param name="Cause">Who or what ended it.</param>
+/// <param name="Cause">What ended it.</param>
 /// <param name="Reason">
-/// Why, where a side said so; with <see cref="SessionEndCause.Lost"/> it is Failed.
+/// The reason that the closing side gave; Failed with <see cref="SessionEndCause.Lost"/>.
 /// </param>
-/// <param name="Text">The same for people.</param>
+/// <param name="Text">The human-readable reason.</param>
 public sealed record SessionEnd(SessionEndCause Cause, CloseReason Reason, string Text);
 
-/// <summary>Who or what ended a session.</summary>
+/// <summary>What ended a session.</summary>
 public enum SessionEndCause : byte
 {
     /// <summary>Not ended.</summary>
     None,
-    /// <summary>This side said so.</summary>
+    /// <summary>This side closed it.</summary>
     Here,
     /// <summary>This side found something wrong with the peer, and told it.</summary>
     Refused,
-    /// <summary>The peer said so.</summary>
+    /// <summary>The peer closed it.</summary>
     Peer,
-    /// <summary>The connection broke, or the peer hung up without a word.</summary>
+    /// <summary>The connection broke, or the peer disconnected without a Close message.</summary>
     Lost,
 }
 
-/// <summary>How far a session is.</summary>
+/// <summary>The stage of a session.</summary>
 public enum SessionStage : byte
 {
-    /// <summary>The sides have not said yet who they are.</summary>
+    /// <summary>The handshake is not complete.</summary>
     Greeting,
     /// <summary>Messages go both ways.</summary>
     Open,
-    /// <summary>The end was said, and is on its way; what still comes is dropped.</summary>
+    /// <summary>A Close message is being sent; further input is dropped.</summary>
     Closing,
-    /// <summary>Nothing of it is left.</summary>
+    /// <summary>The session is over.</summary>
     Ended,
 }

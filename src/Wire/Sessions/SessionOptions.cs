@@ -3,7 +3,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Wire.Sessions;
 
-/// <summary>What one side of a session is, and what it puts up with.</summary>
+/// <summary>The identity and limits of one side of a session.</summary>
 public sealed record SessionOptions
 {
     /// <summary>The cluster; another one is refused.</summary>
@@ -12,10 +12,10 @@ public sealed record SessionOptions
     /// <summary>This node.</summary>
     public required NodeId Node { get; init; }
 
-    /// <summary>Whom the session is with; null for whoever comes.</summary>
+    /// <summary>The expected peer; null accepts any node.</summary>
     public NodeId? Peer { get; init; }
 
-    /// <summary>Versions of the protocol spoken here.</summary>
+    /// <summary>Supported protocol versions.</summary>
     public (byte Oldest, byte Newest) Versions { get; init; } =
         (ProtocolVersion.Oldest, ProtocolVersion.Current);
 
@@ -23,26 +23,25 @@ public sealed record SessionOptions
     public ulong Features { get; init; } = (ulong)SessionFeatures.All;
 
     /// <summary>
-    /// Whether a connection that has not proved who is at its other end will do. Only where the
-    /// configuration says so.
+    /// Whether unauthenticated connections are accepted. Set only if the configuration allows them.
     /// </summary>
     public bool AllowsUnproved { get; init; }
 
     /// <summary>
-    /// Whether nothing more is taken while the peer does not take what it is sent: for the side that is
-    /// asked, whose answers would pile up. Never on both sides: they would wait for each other.
+    /// Whether to stop reading while the peer does not read. For the side that serves requests, whose replies
+    /// would pile up. Never set it on both sides: they would deadlock.
     /// </summary>
     public bool StopsWhenBlocked { get; init; }
 
     /// <summary>
-    /// Whether what is sent goes out between two looks at what has come, and not before: for transports whose
-    /// callbacks come on any thread, where nothing else may happen meanwhile.
+    /// Whether output is flushed only between reads. For transports whose callbacks run on any thread, where
+    /// reading and flushing must not overlap.
     /// </summary>
     public bool FlushesInTurn { get; init; }
 
     /// <summary>
-    /// Longest time in nanoseconds until the peer has said who it is. Enough for a host that is busy; who
-    /// connects and says nothing costs a connection for so long.
+    /// Timeout in nanoseconds for the peer's handshake; long enough for a busy host. A silent client occupies
+    /// a connection for this long.
     /// </summary>
     public long GreetingLimitNs { get; init; } = 5_000_000_000;
 
@@ -52,18 +51,18 @@ public sealed record SessionOptions
     /// </summary>
     public long MessageLimitNs { get; init; } = 10_000_000_000;
 
-    /// <summary>Longest time in nanoseconds that the peer has to hang up after it was told the end.</summary>
+    /// <summary>Longest wait in nanoseconds for the peer to disconnect after a Close message.</summary>
     public long CloseLimitNs { get; init; } = 1_000_000_000;
 
     /// <summary>
-    /// Longest time in nanoseconds that a peer may take nothing of what it is sent, while its connection
-    /// stands: then the session ends. A peer that is gone is found out by the transport, about as soon.
+    /// The session ends if a connected peer reads none of the pending data for this many nanoseconds. The
+    /// transport detects a dead peer in about the same time.
     /// </summary>
     public long StallLimitNs { get; init; } = 20_000_000_000;
 
     /// <summary>
-    /// Most bytes that wait for a peer that takes nothing. More than the window of a writer, which bounds
-    /// what can be under way; beyond it the session ends.
+    /// The session ends if more than this many bytes wait for the peer to read them. Larger than a writer's
+    /// window, which limits the data in flight.
     /// </summary>
     public long MaxUnsentBytes { get; init; } = 256L << 20;
 }

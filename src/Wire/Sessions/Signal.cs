@@ -3,8 +3,8 @@ using System.Threading.Tasks.Sources;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>
-/// Wakes one loop that waits: at once, on the thread that says so. Said while nobody waits it is kept, once.
-/// Used by one thread at a time; no allocation.
+/// An auto-reset event for one waiter, which continues inline on the thread that sets it. A signal without a
+/// waiter is kept for the next wait. Used by one thread at a time; no allocation.
 /// </summary>
 public sealed class Signal : IValueTaskSource
 {
@@ -12,7 +12,7 @@ public sealed class Signal : IValueTaskSource
     private bool _isWaiting;
     private bool _isSet;
 
-    /// <summary>Waits for it.</summary>
+    /// <summary>Waits for the signal.</summary>
     public ValueTask WaitAsync()
     {
         if (_isSet)
@@ -26,7 +26,7 @@ public sealed class Signal : IValueTaskSource
         return new ValueTask(this, _source.Version);
     }
 
-    /// <summary>Says it.</summary>
+    /// <summary>Sets the signal.</summary>
     public void Set()
     {
         if (_isWaiting)
@@ -40,7 +40,7 @@ public sealed class Signal : IValueTaskSource
         }
     }
 
-    /// <summary>Forgets what was said while nobody waited.</summary>
+    /// <summary>Clears a pending signal.</summary>
     public void Clear() => _isSet = false;
 
     void IValueTaskSource.GetResult(short token) => _source.GetResult(token);

@@ -4,8 +4,7 @@ using Ublk.Wire.Messages;
 namespace Ublk.Wire.Sessions;
 
 /// <summary>
-/// What is counted of sessions, for whoever collects it: the meter <see cref="Name"/>. Nothing is counted for
-/// a message.
+/// Session metrics, published through the meter <see cref="Name"/>. Nothing is counted per message.
 /// </summary>
 public static class WireMeters
 {
@@ -18,7 +17,7 @@ public static class WireMeters
     private static readonly Meter s_meter = new(Name);
 
     private static readonly UpDownCounter<long> s_greetings = s_meter.CreateUpDownCounter<long>(
-        "ublk.session.greetings", "{connection}", "Connections whose peer has not said yet who it is.");
+        "ublk.session.greetings", "{connection}", "Connections that are still in the handshake.");
 
     private static readonly UpDownCounter<long> s_sessions = s_meter.CreateUpDownCounter<long>(
         "ublk.session.open", "{session}", "Sessions that other nodes have opened here.");

@@ -5,9 +5,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// A piece of a loop's memory for bytes on their way out, or in when provided buffers lack.
+/// A block of a loop's memory for outgoing bytes, or for incoming bytes if no provided buffer is free.
 /// </summary>
-/// <param name="buffer">Where it lies.</param>
+/// <param name="buffer">The block's memory.</param>
 /// <param name="memory">The same bytes.</param>
 internal sealed class TransportBlock(IoBuffer buffer, Memory<byte> memory)
 {
@@ -18,15 +18,15 @@ internal sealed class TransportBlock(IoBuffer buffer, Memory<byte> memory)
     /// <summary>Bytes in use, from its beginning.</summary>
     public int UsedBytes { get; set; }
 
-    /// <summary>Who uses it; without any it goes back to the pool.</summary>
+    /// <summary>Reference count; at zero the block returns to the pool.</summary>
     public int UserCount { get; set; }
 
     public int FreeBytes => Buffer.LengthBytes - UsedBytes;
 }
 
 /// <summary>
-/// Blocks for the connections of one loop. Memory is mapped when it is first needed and kept. What one
-/// connection may have is limited where it asks, so the pool is limited by the number of connections.
+/// Blocks for the connections of one loop. Memory is mapped when first needed and then kept. Each connection
+/// limits its own use, so the number of connections limits the pool.
 /// </summary>
 internal sealed class BlockPool : IDisposable
 {
@@ -56,7 +56,7 @@ internal sealed class BlockPool : IDisposable
         return block;
     }
 
-    /// <summary>One user less. Answers whether it was the last.</summary>
+    /// <summary>Releases one reference. Returns whether it was the last.</summary>
     /// <param name="block">A block in use.</param>
     public bool Release(TransportBlock block)
     {

@@ -3,19 +3,20 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// What the input of a connection can do beside <see cref="System.IO.Pipelines.PipeReader"/>: receive payload
-/// where it is to lie, without a copy.
+/// Extends a connection's <see cref="System.IO.Pipelines.PipeReader"/> to receive a payload straight into its
+/// destination, without a copy.
 /// </summary>
 public interface IPayloadInput
 {
     /// <summary>
-    /// Consumes all of what was read last, in place of advancing, and has what comes next go into memory. On
-    /// the connection's thread. Worth it for long payload: what follows it comes in receives of its own.
+    /// Consumes all of the last read, instead of AdvanceTo, and receives the next bytes into the destination.
+    /// Call on the connection's thread. Worthwhile only for long payloads, because the data after them needs
+    /// separate receives.
     /// </summary>
     /// <param name="destination">
-    /// Memory of this process, 1 byte or more; the connection's until the answer, whatever that is.
+    /// Memory of this process, 1 byte or more; the connection uses it until the task completes or fails.
     /// </param>
-    /// <returns>Whether it is full; otherwise the peer has said that nothing follows.</returns>
+    /// <returns>True if the destination is full; false if the peer ended the stream first.</returns>
     /// <exception cref="InvalidOperationException">Nothing was read, or the reader was completed.</exception>
     ValueTask<bool> ReceiveAsync(IoBuffer destination);
 }

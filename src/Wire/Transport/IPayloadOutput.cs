@@ -3,19 +3,20 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// What the output of a connection can do beside <see cref="System.IO.Pipelines.PipeWriter"/>: send payload
-/// from where it lies.
+/// Extends a connection's <see cref="System.IO.Pipelines.PipeWriter"/> to send a payload without a copy.
 /// </summary>
 public interface IPayloadOutput
 {
     /// <summary>
-    /// Puts payload behind what was written so far; like that, it goes with the next flush. Not copied:
-    /// nobody changes the bytes before the owner hears of them. On the connection's thread.
+    /// Appends a payload to the data written so far; the next flush sends both. The bytes are not copied and
+    /// must not change until the owner is notified. Call on the connection's thread.
     /// </summary>
     /// <param name="payload">Memory of this process, 1 byte or more.</param>
-    /// <param name="owner">Hears once that the bytes are free; at once when the connection has ended.</param>
+    /// <param name="owner">
+    /// Notified once when the bytes are free; immediately if the connection has ended.
+    /// </param>
     /// <exception cref="InvalidOperationException">
-    /// The output was completed, or far more was written than <c>FlushAsync</c> asked to wait for.
+    /// The output was completed, or far too much was written without awaiting <c>FlushAsync</c>.
     /// </exception>
     void Append(in IoBuffer payload, IPayloadOwner owner);
 }
@@ -24,8 +25,8 @@ public interface IPayloadOutput
 public interface IPayloadOwner
 {
     /// <summary>
-    /// The connection has nothing of the payload any more: it was given to the kernel, or the connection
-    /// ended before. Said once per <see cref="IPayloadOutput.Append"/>, on the connection's thread.
+    /// The connection no longer uses the payload: the kernel has taken it, or the connection ended first.
+    /// Called once per <see cref="IPayloadOutput.Append"/>, on the connection's thread.
     /// </summary>
     /// <param name="payload">As appended.</param>
     void OnPayloadSent(in IoBuffer payload);

@@ -4,10 +4,10 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// What one caller at a time waits for on a loop: its continuation runs inline, on the loop's thread, also
-/// when a token ends the wait, which may be cancelled on any. No allocation without such a token.
+/// An awaitable for one caller at a time on a loop. The continuation runs inline on the loop's thread, even
+/// if another thread cancels the token. Allocates only for a cancellable token.
 /// </summary>
-/// <typeparam name="T">What it is told.</typeparam>
+/// <typeparam name="T">The result type.</typeparam>
 internal sealed class LoopWait<T> : IValueTaskSource<T>
 {
     private readonly Loop _loop;
@@ -22,7 +22,7 @@ internal sealed class LoopWait<T> : IValueTaskSource<T>
         _cancel = Cancel;
     }
 
-    /// <summary>Whether somebody waits.</summary>
+    /// <summary>Whether a caller is waiting.</summary>
     public bool IsWaiting { get; private set; }
 
     /// <summary>Begins to wait.</summary>
@@ -40,14 +40,14 @@ internal sealed class LoopWait<T> : IValueTaskSource<T>
         return new ValueTask<T>(this, _source.Version);
     }
 
-    /// <summary>It has come.</summary>
+    /// <summary>Completes the wait.</summary>
     public void End(T result)
     {
         Forget();
         _source.SetResult(result);
     }
 
-    /// <summary>It will not come.</summary>
+    /// <summary>Fails the wait.</summary>
     public void Fail(Exception reason)
     {
         Forget();
@@ -70,7 +70,7 @@ internal sealed class LoopWait<T> : IValueTaskSource<T>
         _token = default;
     }
 
-    // On the thread of who cancels. A mailbox that is full loses it; the wait goes on.
+    // Runs on the cancelling thread. If the mailbox is full, the cancellation is lost and the wait continues.
     private void PostCancel() => _ = _loop.Post(_cancel);
 
     private void Cancel()

@@ -3,18 +3,18 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// What a connection has to send, in order: bytes written into blocks, and payload by reference. It moves
-/// through three states: written, flushed, gathered for the send under way.
+/// A connection's outgoing data, in order: bytes written into blocks, and payload by reference. Data moves
+/// through three states: written, flushed, and gathered for the send in flight.
 /// </summary>
 /// <param name="transport">Where blocks come from.</param>
 internal sealed class OutputQueue(RingTransport transport)
 {
     /// <summary>
-    /// Most bytes of one send, so that what holds the payload hears of it in time. A longer part goes alone.
+    /// Maximum bytes of one send, so that payload owners are notified promptly. A longer part is sent alone.
     /// </summary>
     private const int MaxSendBytes = 4 << 20;
 
-    // Blocks for what a writer writes before it waits, and once more for what it writes without asking.
+    // Enough blocks to reach the pause threshold, and as many again for writes that do not await a flush.
     private readonly int _maxBlocks = 2 * (transport.Options.PauseUnsentBytes / BlockPool.BlockBytes + 2);
     private readonly int _maxParts = transport.Options.MaxUnsentParts;
 
@@ -39,12 +39,12 @@ internal sealed class OutputQueue(RingTransport transport)
     /// <summary>Parts not sent.</summary>
     public int PartCount => (int)(_tail - _head);
 
-    /// <summary>Whether something is flushed that no send has gathered.</summary>
+    /// <summary>Whether there is flushed data that no send has gathered.</summary>
     public bool HasFlushed => _flushed != _gathered;
 
     private int OpenBytes => _block is null ? 0 : _block.UsedBytes - _openStart;
 
-    /// <summary>Room to write, at least a number of bytes.</summary>
+    /// <summary>Returns a write buffer of at least the given size.</summary>
     public Memory<byte> Room(int minBytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(minBytes);
@@ -68,7 +68,7 @@ internal sealed class OutputQueue(RingTransport transport)
         return _block.Memory[_block.UsedBytes..];
     }
 
-    /// <summary>Bytes were written into the room.</summary>
+    /// <summary>Records bytes written into that buffer.</summary>
     public void Advance(int bytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(bytes);
@@ -85,7 +85,7 @@ internal sealed class OutputQueue(RingTransport transport)
         }
     }
 
-    /// <summary>Adds payload behind what was written.</summary>
+    /// <summary>Appends a payload to the written data.</summary>
     public void Append(in IoBuffer payload, IPayloadOwner owner)
     {
         Seal(canJoinFlushed: false);
@@ -93,7 +93,7 @@ internal sealed class OutputQueue(RingTransport transport)
         UnflushedBytes += payload.LengthBytes;
     }
 
-    /// <summary>What was written may be sent.</summary>
+    /// <summary>Marks the written data as ready to send.</summary>
     public void Flush()
     {
         Seal(canJoinFlushed: true);
@@ -103,7 +103,9 @@ internal sealed class OutputQueue(RingTransport transport)
         UnflushedBytes = 0;
     }
 
-    /// <summary>Names what goes with the next send; it stays unchanged until <see cref="OnSent"/>.</summary>
+    /// <summary>
+    /// Collects the parts of the next send; they stay unchanged until <see cref="OnSent"/>.
+    /// </summary>
     /// <param name="list">Empty list.</param>
     public void Gather(GatherList list)
     {
@@ -123,7 +125,7 @@ internal sealed class OutputQueue(RingTransport transport)
         }
     }
 
-    /// <summary>The send ended; owners of payload that is sent hear of it, and may append more.</summary>
+    /// <summary>The send completed. Notifies the owners of sent payloads, which may append more.</summary>
     /// <param name="bytes">Bytes the kernel took, possibly fewer than gathered.</param>
     public void OnSent(long bytes)
     {
@@ -148,8 +150,8 @@ internal sealed class OutputQueue(RingTransport transport)
         }
     }
 
-    /// <summary>Forgets everything; no send may be under way. Owners hear of their payload.</summary>
-    /// <param name="keepsRoom">Whether room that is being written to stays; it belongs to the writer.</param>
+    /// <summary>Drops all data and notifies the payload owners; no send may be in flight.</summary>
+    /// <param name="keepsRoom">Whether to keep a buffer that the writer is still filling.</param>
     public void Drop(bool keepsRoom)
     {
         while (_head != _tail)
@@ -190,8 +192,8 @@ internal sealed class OutputQueue(RingTransport transport)
         }
     }
 
-    // What was written since the last part becomes a part, or joins the last one where the kernel has not
-    // got that yet: small messages one after the other are one part.
+    // Bytes written since the last part become a new part, or extend the last one if it is not yet submitted,
+    // so consecutive small messages form one part.
     private void Seal(bool canJoinFlushed)
     {
         int length = OpenBytes;

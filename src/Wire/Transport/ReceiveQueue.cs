@@ -2,15 +2,13 @@ using System.Buffers;
 
 namespace Ublk.Wire.Transport;
 
-/// <summary>
-/// A piece of received bytes: a provided buffer, or a part of a block. Used again and again.
-/// </summary>
+/// <summary>A reusable segment of received bytes: a provided buffer, or a part of a block.</summary>
 internal sealed class ReceiveSegment : ReadOnlySequenceSegment<byte>
 {
     /// <summary>The block it lies in; null when it is a provided buffer.</summary>
     public TransportBlock? Block { get; private set; }
 
-    /// <summary>Its provided buffer, without a block.</summary>
+    /// <summary>The ID of its provided buffer, if it has no block.</summary>
     public ushort BufferId { get; private set; }
 
     /// <summary>Where it begins in its block.</summary>
@@ -35,7 +33,7 @@ internal sealed class ReceiveSegment : ReadOnlySequenceSegment<byte>
         Memory = block.Memory.Slice(offset, lengthBytes);
     }
 
-    /// <summary>Takes more bytes of its block in; a sequence that was handed out does not see them.</summary>
+    /// <summary>Extends the segment within its block; sequences already returned do not change.</summary>
     public void Extend(int lengthBytes) =>
         Memory = Block!.Memory.Slice(BlockOffset, Memory.Length + lengthBytes);
 
@@ -70,7 +68,7 @@ internal sealed class ReceiveQueue(RingTransport transport)
     /// <summary>Position of the first byte that is not consumed.</summary>
     public long StartIndex { get; private set; }
 
-    /// <summary>Position behind the last byte received.</summary>
+    /// <summary>Position after the last byte received.</summary>
     public long EndIndex { get; private set; }
 
     /// <summary>Provided buffers and blocks held.</summary>
@@ -105,8 +103,8 @@ internal sealed class ReceiveQueue(RingTransport transport)
         EndIndex += lengthBytes;
     }
 
-    /// <summary>The last block, when the next bytes may go behind what is in it.</summary>
-    /// <param name="minBytes">Least room that is worth it.</param>
+    /// <summary>The last block, if it has space for more bytes.</summary>
+    /// <param name="minBytes">Minimum free space.</param>
     public TransportBlock? LastBlock(int minBytes) =>
         _last?.Block is { } block && block.FreeBytes >= minBytes ? block : null;
 
@@ -115,7 +113,7 @@ internal sealed class ReceiveQueue(RingTransport transport)
         ? segment.RunningIndex + position.GetInteger()
         : StartIndex;
 
-    /// <summary>Forgets the bytes before a position and gives back what held only them.</summary>
+    /// <summary>Drops the bytes before a position and releases fully consumed segments.</summary>
     public void Consume(long index)
     {
         while (_first is { } segment && segment.EndIndex <= index)
@@ -133,8 +131,8 @@ internal sealed class ReceiveQueue(RingTransport transport)
     }
 
     /// <summary>
-    /// Copies what lies in provided buffers into blocks, so that the buffers can be used for more: they are
-    /// given back however few bytes are in them. What lies in blocks stays.
+    /// Copies data from provided buffers into blocks and returns the buffers, which may hold only a few bytes
+    /// each. Data already in blocks is not moved.
     /// </summary>
     public void Compact()
     {
@@ -159,7 +157,7 @@ internal sealed class ReceiveQueue(RingTransport transport)
         }
     }
 
-    /// <summary>Gives everything back.</summary>
+    /// <summary>Releases all segments.</summary>
     public void Clear() => Consume(EndIndex);
 
     private void CopyToBlocks(ReadOnlySpan<byte> bytes, long index)
@@ -175,7 +173,7 @@ internal sealed class ReceiveQueue(RingTransport transport)
             AppendBlock(block, offset, count, index);
             if (last is null)
             {
-                transport.Blocks.Release(block); // The queue's own use remains.
+                transport.Blocks.Release(block); // The queue keeps its own reference.
             }
 
             bytes = bytes[count..];

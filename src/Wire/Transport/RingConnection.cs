@@ -8,10 +8,10 @@ namespace Ublk.Wire.Transport;
 
 /// <summary>
 /// One connected socket on a loop. Its pipes and <see cref="Payloads"/> are used on the loop's thread only;
-/// <see cref="Abort(ConnectionAbortedException)"/> and <see cref="DisposeAsync"/> from any. The socket is
-/// closed when both directions have ended and the kernel has nothing of it any more: ended in order (the
-/// peer said that nothing follows, or the reader was completed; the output was completed and all of it
-/// sent), or by the first failure, which is the reason that readers and writers see from then on.
+/// <see cref="Abort(ConnectionAbortedException)"/> and <see cref="DisposeAsync"/> from any thread. The socket
+/// is closed when both directions have ended and no operation is in flight. Input ends normally at the end of
+/// the stream or when the reader is completed; output, when it is completed and fully sent. The first failure
+/// ends both, and readers and writers see that failure from then on.
 /// </summary>
 public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportMember
 {
@@ -55,10 +55,10 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
     /// <summary>What is sent.</summary>
     public PipeWriter Output => _writer;
 
-    /// <summary>The output again, for payload that is sent from where it lies.</summary>
+    /// <summary>The same output, for sending payload without a copy.</summary>
     public IPayloadOutput Payloads => _writer;
 
-    /// <summary>Why the connection ended; null while it has not, and when it ended in order.</summary>
+    /// <summary>Why the connection failed; null while it is open and after an orderly close.</summary>
     public Exception? CloseReason { get; private set; }
 
     /// <summary>Number of the connection in this process, unless another was set.</summary>
@@ -68,7 +68,7 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
         set => _id = value;
     }
 
-    /// <summary>Among them the <see cref="Loop"/>.</summary>
+    /// <summary>The connection's features, including its <see cref="Loop"/>.</summary>
     public override IFeatureCollection Features
     {
         get
@@ -99,8 +99,8 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
     internal int HeldCount => _reader.HeldCount;
 
     /// <summary>
-    /// Ends the connection without sending what waits; the peer sees a reset. From any thread; on another
-    /// than the loop's it happens soon. The first reason counts.
+    /// Ends the connection without sending pending data; the peer sees a reset. Call from any thread; off the
+    /// loop's thread it is posted to the loop. Only the first reason is kept.
     /// </summary>
     /// <param name="abortReason">What readers and writers see.</param>
     /// <exception cref="LoopFullException">From another thread, when the loop's mailbox is full.</exception>
@@ -120,13 +120,13 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
     }
 
     /// <summary>
-    /// Completes both pipes: what was flushed is still sent, which takes as long as the peer lets it (abort
-    /// first to end at once), then the socket is closed. Bytes of the peer that nobody has read make that a
-    /// reset, which may overtake what was sent last: read to the end where it matters. From any thread, any
-    /// number of times; the continuation runs on the thread pool.
+    /// Completes both pipes. Flushed data is still sent, which a slow peer can delay (abort first to end at
+    /// once), then the socket is closed. Unread input turns the close into a reset, which may overtake the
+    /// last data sent: read to the end if that matters. Call from any thread, any number of times; the
+    /// continuation runs on the thread pool.
     /// </summary>
     /// <exception cref="LoopFullException">From another thread, when the loop's mailbox is full.</exception>
-#pragma warning disable CA2215 // What it overrides does nothing.
+#pragma warning disable CA2215 // The base method does nothing.
     public override ValueTask DisposeAsync()
     {
         if (_loop.IsOwner)
@@ -143,11 +143,11 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
 #pragma warning restore CA2215
 
     /// <summary>
-    /// Has the socket go on at another loop, as a connection of that; this one has ended then. For a peer
-    /// that waits for an answer: what it says meanwhile is lost. From any thread.
+    /// Moves the socket to a new connection on another loop and ends this one. Use only while the peer waits
+    /// for a reply: data that it sends during the move is lost. Call from any thread.
     /// </summary>
-    /// <param name="transport">That of the other loop.</param>
-    /// <exception cref="IOException">The connection has ended before.</exception>
+    /// <param name="transport">The other loop's transport.</param>
+    /// <exception cref="IOException">The connection has already ended.</exception>
     /// <exception cref="LoopFullException">The other loop has no room; the socket is closed.</exception>
     public async Task<RingConnection> MoveAsync(RingTransport transport)
     {
@@ -159,7 +159,7 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
             }
 
             _isMoving = true;
-            _writer.End(new ConnectionAbortedException("the connection is at another loop"));
+            _writer.End(new ConnectionAbortedException("the connection was moved to another loop"));
             _reader.Complete();
         }).ConfigureAwait(false);
         await _closed.Task.ConfigureAwait(false);
@@ -178,10 +178,10 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
     /// <inheritdoc/>
     void ITransportMember.End(ConnectionAbortedException reason) => Abort(reason);
 
-    /// <summary>Begins to receive; after it joined the transport.</summary>
+    /// <summary>Starts receiving; call after the connection has joined the transport.</summary>
     internal void Start() => _reader.Pump();
 
-    /// <summary>Ends the connection for a reason; the first one counts.</summary>
+    /// <summary>Fails the connection; only the first reason is kept.</summary>
     internal void Fail(Exception reason)
     {
         if (CloseReason is not null || _isClosed)
@@ -203,13 +203,11 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
         }
         catch (SocketException)
         {
-            // The peer has reset the connection meanwhile; nothing is left to be told.
+            // The peer has already reset the connection, so no shutdown is needed.
         }
     }
 
-    /// <summary>
-    /// Closes the socket when nothing of it is in the kernel's hands and nothing is to come.
-    /// </summary>
+    /// <summary>Closes the socket if both directions have ended and no operation is in flight.</summary>
     internal void CloseIfQuiet()
     {
         if (_isClosed || !_reader.IsQuiet || !_writer.IsQuiet)
@@ -227,7 +225,7 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
 
         _closed.TrySetResult();
 
-        // Whoever registered there is unknown, and must not run on the loop's thread.
+        // The token's callbacks are arbitrary code and must not run on the loop's thread.
         ThreadPool.UnsafeQueueUserWorkItem(
             static source => source.Cancel(), _closedSource, preferLocal: false);
     }
@@ -257,7 +255,7 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
         }
         catch (SocketException)
         {
-            // Then the peer sees an end instead of a reset.
+            // The peer then sees a normal close instead of a reset.
         }
     }
 

@@ -5,17 +5,19 @@ using Ublk.Uring;
 
 namespace Ublk.Wire.Transport;
 
-/// <summary>Makes connections of a loop, over TCP and unix sockets. From any thread.</summary>
-/// <param name="transport">What the connections belong to.</param>
+/// <summary>Creates TCP and unix socket connections on a loop. Call from any thread.</summary>
+/// <param name="transport">The transport that owns the connections.</param>
 public sealed class RingConnectionFactory(RingTransport transport) : IConnectionFactory
 {
     /// <summary>
-    /// Connects. The caller goes to the loop's thread to use the pipes of the connection; the answer comes
-    /// on the thread pool.
+    /// Connects. The task completes on the thread pool; the caller must switch to the loop's thread to use
+    /// the connection's pipes.
     /// </summary>
     /// <param name="endpoint"><see cref="IPEndPoint"/> or <see cref="UnixDomainSocketEndPoint"/>.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="IOException">Nobody answers there; carries the kernel's error number.</exception>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
+    /// <exception cref="IOException">
+    /// The endpoint is unreachable; carries the kernel's error number.
+    /// </exception>
     /// <exception cref="LoopFullException">No room in the loop or the transport.</exception>
     /// <exception cref="ObjectDisposedException">The transport was stopped.</exception>
     public async ValueTask<ConnectionContext> ConnectAsync(
@@ -42,12 +44,12 @@ public sealed class RingConnectionFactory(RingTransport transport) : IConnection
     }
 }
 
-/// <summary>Sockets as the transport wants them.</summary>
+/// <summary>Creates sockets with the transport's options.</summary>
 internal static class TransportSockets
 {
     /// <summary>
-    /// Longest time in which a peer over TCP takes nothing of what is on its way to it. One that is gone
-    /// without a word is found out by then, too.
+    /// Longest time that a TCP peer may accept none of the data in flight. A peer that disappears without
+    /// closing is also detected within this time.
     /// </summary>
     public static readonly TimeSpan SilenceLimit = TimeSpan.FromSeconds(20);
 
@@ -75,9 +77,9 @@ internal static class TransportSockets
         }
     }
 
-    // TCP_USER_TIMEOUT of tcp(7), in milliseconds, also ends a connection whose peer acknowledges and has no
-    // room, and says how long a peer to which nothing is on its way may leave probes without an answer. What
-    // a listener accepts has its options.
+    // TCP_USER_TIMEOUT of tcp(7), in milliseconds, also ends a connection whose peer acknowledges with a zero
+    // window, and limits how long an idle peer may leave keepalive probes unanswered. Accepted sockets
+    // inherit the listener's options.
     private static void GiveUpOnSilence(Socket tcp, int limitMs)
     {
         const int ProtocolTcp = 6, UserTimeout = 18;

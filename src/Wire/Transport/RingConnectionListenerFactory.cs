@@ -18,17 +18,17 @@ public sealed record RingListenerOptions
     public TimeSpan SilenceLimit { get; init; } = TransportSockets.SilenceLimit;
 }
 
-/// <summary>Makes listeners whose connections live on a loop, over TCP and unix sockets.</summary>
-/// <param name="transport">What the connections belong to.</param>
+/// <summary>Creates TCP and unix socket listeners whose connections run on a loop.</summary>
+/// <param name="transport">The transport that owns the connections.</param>
 /// <param name="options">Limits of each listener.</param>
 public sealed class RingConnectionListenerFactory(RingTransport transport, RingListenerOptions options)
     : IConnectionListenerFactory
 {
     /// <summary>Binds an address and listens. From any thread.</summary>
     /// <param name="endpoint"><see cref="IPEndPoint"/> or <see cref="UnixDomainSocketEndPoint"/>.</param>
-    /// <param name="cancellationToken">Not looked at: binding does not wait.</param>
+    /// <param name="cancellationToken">Ignored: binding does not wait.</param>
     /// <exception cref="AddressInUseException">
-    /// Someone listens there, or a unix socket was left there.
+    /// Another socket listens at the address, or a stale unix socket file is there.
     /// </exception>
     public ValueTask<IConnectionListener> BindAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
@@ -72,7 +72,7 @@ public sealed class RingConnectionListener : IConnectionListener
         EndPoint = socket.LocalEndPoint!;
     }
 
-    /// <summary>The address it is bound to; with the port that was given where none was asked for.</summary>
+    /// <summary>The bound address, with the assigned port if port 0 was requested.</summary>
     public EndPoint EndPoint { get; }
 
     /// <summary>Accepted connections that are open.</summary>
@@ -84,8 +84,8 @@ public sealed class RingConnectionListener : IConnectionListener
     public long RefusedCount => Volatile.Read(ref _refusedCount);
 
     /// <summary>
-    /// Waits for a connection. Null when the listener was unbound. The caller goes to the loop's thread to
-    /// use its pipes.
+    /// Waits for a connection; null if the listener was unbound. The caller must switch to the loop's thread
+    /// to use the connection's pipes.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="SocketException">The system cannot accept now (no descriptors left).</exception>
@@ -103,8 +103,8 @@ public sealed class RingConnectionListener : IConnectionListener
         return null;
     }
 
-    /// <summary>Ends listening; an accept under way answers null. Connections stay.</summary>
-    /// <param name="cancellationToken">Not looked at: it does not wait.</param>
+    /// <summary>Stops listening; a pending accept returns null. Connections stay open.</summary>
+    /// <param name="cancellationToken">Ignored: unbinding does not wait.</param>
     public ValueTask UnbindAsync(CancellationToken cancellationToken = default)
     {
         _isUnbound = true;
@@ -134,7 +134,7 @@ public sealed class RingConnectionListener : IConnectionListener
             catch (SocketException exception) when (
                 exception.SocketErrorCode == SocketError.ConnectionAborted)
             {
-                // That peer gave up while it waited; others may be there.
+                // That peer disconnected while in the backlog; accept the next.
             }
         }
 

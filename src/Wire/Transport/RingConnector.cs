@@ -8,8 +8,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// One attempt to connect, by the ring itself: the runtime's asynchronous connect would leave the socket in
-/// its event loop, and a thread of it would be woken by everything that is ever received.
+/// One connection attempt, made through the ring. The runtime's asynchronous connect would leave the socket
+/// in the runtime's event loop, and all received data would wake one of its threads.
 /// </summary>
 internal sealed class RingConnector : IRingCompletion, ITransportMember
 {
@@ -38,7 +38,7 @@ internal sealed class RingConnector : IRingCompletion, ITransportMember
     /// <summary>The connection, or why there is none.</summary>
     public Task<RingConnection> Done => _done.Task;
 
-    /// <summary>Begins, on the loop's thread. When it throws, the attempt is to be released.</summary>
+    /// <summary>Starts connecting, on the loop's thread. If this throws, call Release.</summary>
     public void Start()
     {
         _transport.Join(this);
@@ -59,7 +59,7 @@ internal sealed class RingConnector : IRingCompletion, ITransportMember
     /// <inheritdoc/>
     public void End(ConnectionAbortedException reason) => Cancel(reason);
 
-    /// <summary>Gives up, unless it has ended; on the loop's thread.</summary>
+    /// <summary>Cancels the attempt unless it has ended; on the loop's thread.</summary>
     /// <param name="reason">What <see cref="Done"/> fails with.</param>
     public void Cancel(Exception reason)
     {
@@ -91,19 +91,19 @@ internal sealed class RingConnector : IRingCompletion, ITransportMember
         }
     }
 
-    // A connect to a full listener waits on a thread of the kernel. One that is just about to wait may miss
-    // that it is cancelled, so it is told again until it has ended.
+    // A connect to a full listener blocks a kernel thread. It may miss a cancel that comes just before it
+    // blocks, so the cancel is repeated until the connect completes.
     private void CancelConnect()
     {
         _transport.Loop.Cancel(_connect);
         _transport.Loop.Schedule(_again, s_pause);
     }
 
-    // The first object does not know that it is connected; a second one of the same descriptor does. The
-    // first would close it when it is collected.
+    // The original Socket does not know that it is connected; a new one on the same descriptor does. The
+    // original's finalizer would close the descriptor.
     private Socket Connected()
     {
-#pragma warning disable CA1816 // Not a way to dispose of it, but to give its descriptor away.
+#pragma warning disable CA1816 // This transfers the descriptor; it is not a dispose.
         GC.SuppressFinalize(_socket);
 #pragma warning restore CA1816
         return new Socket(_socket.SafeHandle);

@@ -4,13 +4,12 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <content>
-/// Payload that goes where it is to lie. A receive that goes on by itself would take it into provided buffers
-/// first, so where payload was received like this once, the next receive is a short one: for the head of the
-/// message that follows, and little more.
+/// Receives payload straight into its destination. A multishot receive would put it into provided buffers
+/// first, so after such a payload the next receive is short: the head of the next message and little more.
 /// </content>
 internal sealed partial class RingPipeReader : IPayloadInput
 {
-    // A head, and not much of what has to be copied behind it.
+    // Enough for a head, with little payload after it that must be copied.
     private const int ShortReceiveBytes = 4096;
 
     private const ulong PayloadToken = 1;
@@ -24,7 +23,7 @@ internal sealed partial class RingPipeReader : IPayloadInput
         _loop.AssertOwner();
         if (!_isHandedOut)
         {
-            throw new InvalidOperationException("nothing was read that payload could follow");
+            throw new InvalidOperationException("receiving a payload requires a preceding read");
         }
 
         _isHandedOut = false;
@@ -69,7 +68,7 @@ internal sealed partial class RingPipeReader : IPayloadInput
             Entries.Receive(_connection.File, _payload, Entries.MessageWaitAll), this, PayloadToken);
     }
 
-    // What a receive brought that was under way before.
+    // Copies the bytes that an earlier receive has already queued.
     private void TakeQueued()
     {
         ReadOnlySequence<byte> queued = _queue.Sequence;
@@ -90,7 +89,7 @@ internal sealed partial class RingPipeReader : IPayloadInput
         _isEndOfStream |= result == 0;
     }
 
-    // After every completion. The kernel has nothing of the memory any more when whoever waits for it hears.
+    // Runs after every completion. The waiter is notified only when the kernel no longer uses its memory.
     private void GoOnWithPayload()
     {
         if (!_payloadWait.IsWaiting)

@@ -7,14 +7,14 @@ using Ublk.Uring.Native;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// The receiving side of a connection: what the kernel put into provided buffers is handed out where it
-/// lies, and a buffer goes back when it is consumed. One receive at a time is under way. It goes on by
-/// itself (multishot) until the connection holds its share of buffers unread, or none is left; then the
-/// reader's progress starts the next. On the loop's thread; continuations run inline.
+/// The receiving side of a connection. Data in provided buffers is handed out without a copy, and each buffer
+/// is returned once consumed. One receive is in flight at a time. A multishot receive runs until the
+/// connection holds its limit of unread buffers or none is free; the next starts when the reader makes
+/// progress. Used on the loop's thread; continuations run inline.
 /// </summary>
 internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
 {
-    // Less room behind what a block holds is not worth a receive.
+    // A block with less free space than this is not worth a receive.
     private const int MinReceiveBytes = BlockPool.BlockBytes / 8;
 
     private readonly RingConnection _connection;
@@ -49,7 +49,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         _payloadWait = new LoopWait<bool>(_loop);
     }
 
-    /// <summary>Whether nothing is received any more and the kernel has nothing of it.</summary>
+    /// <summary>Whether input has ended and no receive is in flight.</summary>
     public bool IsQuiet => !_isReceiving && IsEnding;
 
     /// <summary>Buffers and blocks held.</summary>
@@ -103,14 +103,14 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         _loop.AssertOwner();
         if (!_isHandedOut)
         {
-            throw new InvalidOperationException("nothing was read that could be advanced over");
+            throw new InvalidOperationException("AdvanceTo requires a preceding read");
         }
 
         long consumedIndex = _queue.IndexOf(consumed);
         long examinedIndex = Math.Max(_queue.IndexOf(examined), consumedIndex);
         if (consumedIndex < _queue.StartIndex || examinedIndex > _queue.EndIndex)
         {
-            throw new ArgumentOutOfRangeException(nameof(consumed), "not a position of what was read");
+            throw new ArgumentOutOfRangeException(nameof(consumed), "the position is outside the last read");
         }
 
         _isHandedOut = false;
@@ -128,10 +128,10 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
     }
 
     /// <summary>
-    /// Ends reading and gives all buffers back. What comes after it stays in the kernel; with an exception
-    /// the connection is aborted.
+    /// Ends reading and returns all buffers. Later data stays in the kernel. With an exception, aborts the
+    /// connection.
     /// </summary>
-    /// <param name="exception">Why; null for an orderly end.</param>
+    /// <param name="exception">The error; null for an orderly close.</param>
     public override void Complete(Exception? exception = null)
     {
         _loop.AssertOwner();
@@ -157,7 +157,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         _connection.CloseIfQuiet();
     }
 
-    /// <summary>Starts to receive where it may.</summary>
+    /// <summary>Starts a receive if one is allowed now.</summary>
     public void Pump()
     {
         bool isFull = _queue.HeldCount > _maxHeld / 2;
@@ -185,7 +185,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
     }
 
     /// <summary>The connection ends: reads fail from now on.</summary>
-    /// <param name="error">Why.</param>
+    /// <param name="error">The reason.</param>
     public void End(Exception error)
     {
         _error = error;
@@ -230,11 +230,11 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         _connection.CloseIfQuiet();
     }
 
-    // Without buffers the next receive goes elsewhere; the completions that took them came before this one.
+    // After ENOBUFS the next receive uses a block; the completions that took the buffers came earlier.
     private static bool IsHarmless(int result, bool wasStopping) =>
         result is -Errno.ENOBUFS or -Errno.EINTR || (result == -Errno.ECANCELED && wasStopping);
 
-    // What comes after the end is dropped, but its memory goes back.
+    // Data that arrives after the end is dropped, but its buffer is returned.
     private void AcceptReceived(int result, CompletionFlags flags)
     {
         bool hasBuffer = (flags & CompletionFlags.Buffer) != CompletionFlags.None;
@@ -283,8 +283,8 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
             this, 0);
     }
 
-    // A reader that has work to do makes room by doing it. One that waits for more than it may hold in
-    // buffers, which may hold a few bytes each, gets its bytes packed; up to a limit.
+    // A reader with unprocessed data frees buffers by consuming it. If it waits for more data while it holds
+    // too many buffers, which may contain only a few bytes each, its data is compacted, up to a limit.
     private bool TryMakeRoom()
     {
         if (_isHandedOut || _queue.EndIndex > _examinedIndex)
@@ -344,7 +344,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         if (_isCompleted || _wait.IsWaiting || _isHandedOut)
         {
             throw new InvalidOperationException(
-                _isCompleted ? "the reader was completed" : "a read is under way");
+                _isCompleted ? "the reader was completed" : "a read is already in progress");
         }
     }
 }

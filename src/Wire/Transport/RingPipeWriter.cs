@@ -7,9 +7,9 @@ using Ublk.Uring.Native;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// The sending side of a connection. What is flushed in one round of the loop goes out together at its end,
-/// as one gathered send; one is under way at a time, and what comes meanwhile goes with the next. On the
-/// loop's thread; continuations run inline.
+/// The sending side of a connection. Data flushed during a round of the loop goes out at the end of the round
+/// as one gathered send. One send is in flight at a time; later data goes with the next. Used on the loop's
+/// thread; continuations run inline.
 /// </summary>
 internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompletion
 {
@@ -39,7 +39,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         _wait = new LoopWait<FlushResult>(_loop);
     }
 
-    /// <summary>Whether nothing is sent any more and the kernel has nothing of it.</summary>
+    /// <summary>Whether output has ended and no send is in flight.</summary>
     public bool IsQuiet => _list is null && (_isShutDown || _error is not null);
 
     /// <inheritdoc/>
@@ -80,7 +80,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         ArgumentNullException.ThrowIfNull(owner);
         if (!payload.IsMemory || payload.LengthBytes == 0)
         {
-            throw new ArgumentException("no bytes of this process", nameof(payload));
+            throw new ArgumentException("the payload is empty or not in process memory", nameof(payload));
         }
 
         if (_error is not null)
@@ -98,7 +98,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         CheckMayWrite();
         if (_wait.IsWaiting)
         {
-            throw new InvalidOperationException("a flush is under way");
+            throw new InvalidOperationException("a flush is already in progress");
         }
 
         if (cancellationToken.IsCancellationRequested)
@@ -134,10 +134,10 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
     }
 
     /// <summary>
-    /// Sends what was written and then tells the peer that nothing follows; with an exception the connection
-    /// is aborted instead.
+    /// Sends the written data and then shuts down the sending side; with an exception, aborts the connection
+    /// instead.
     /// </summary>
-    /// <param name="exception">Why; null for an orderly end.</param>
+    /// <param name="exception">The error; null for an orderly close.</param>
     public override void Complete(Exception? exception = null)
     {
         _loop.AssertOwner();
@@ -167,7 +167,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
     }
 
     /// <summary>The connection ends: nothing more is sent, and flushes fail from now on.</summary>
-    /// <param name="error">Why.</param>
+    /// <param name="error">The reason.</param>
     public void End(Exception error)
     {
         _error = error;
@@ -179,7 +179,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         }
     }
 
-    /// <summary>The kernel has nothing any more: payload goes back to its owners.</summary>
+    /// <summary>Returns payloads to their owners; call when no send is in flight.</summary>
     public void Close()
     {
         _isClosed = true;
@@ -212,8 +212,8 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         _connection.CloseIfQuiet();
     }
 
-    // A timer without delay fires behind the completions of its round and before what they started goes to
-    // the kernel: all that they say to a peer is in one send.
+    // A timer without delay fires after the completions of its round and before the next submission, so all
+    // their messages to a peer go out in one send.
     private void ScheduleSend()
     {
         if (_list is null && _queue.HasFlushed && !_endOfRound.IsScheduled)
@@ -239,7 +239,7 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         }
     }
 
-    // While a send is under way its memory stays; Close follows.
+    // The memory of a send in flight must stay valid; Close drops it later.
     private void DropIfClosed()
     {
         if (_isClosed)

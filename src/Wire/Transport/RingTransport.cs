@@ -5,8 +5,8 @@ using Ublk.Uring;
 namespace Ublk.Wire.Transport;
 
 /// <summary>
-/// What the connections of one loop share: the provided buffers they receive into, blocks for what they
-/// send, and their number. Made, used and disposed on the loop's thread.
+/// The resources that the connections of one loop share: provided buffers for receiving, blocks for sending,
+/// and the connection limit. Created, used and disposed on the loop's thread.
 /// </summary>
 public sealed class RingTransport : IDisposable
 {
@@ -43,13 +43,13 @@ public sealed class RingTransport : IDisposable
     /// <summary>The loop.</summary>
     public Loop Loop { get; }
 
-    /// <summary>The limits it was made with.</summary>
+    /// <summary>The transport's limits.</summary>
     public RingTransportOptions Options { get; }
 
-    /// <summary>Connections that have a descriptor, and those being made.</summary>
+    /// <summary>Open connections, and connection attempts in progress.</summary>
     public int ConnectionCount => _members.Count;
 
-    /// <summary>Provided buffers that the kernel has not.</summary>
+    /// <summary>Provided buffers not yet returned to the kernel.</summary>
     public int HeldBufferCount { get; private set; }
 
     /// <summary>Receives that went into blocks because no provided buffer was left.</summary>
@@ -58,9 +58,9 @@ public sealed class RingTransport : IDisposable
     internal BlockPool Blocks { get; } = new();
 
     /// <summary>
-    /// Takes a connected socket over, and closes it in the end, or at once when it is refused. The caller
-    /// uses it no more. Its options stay as they are (a TCP socket should have NoDelay). On the loop's
-    /// thread.
+    /// Takes ownership of a connected socket and closes it when the connection ends, or at once if it is
+    /// refused. The caller must not use it again. Its options are not changed (a TCP socket should have
+    /// NoDelay). Call on the loop's thread.
     /// </summary>
     /// <param name="socket">TCP or unix stream socket.</param>
     /// <exception cref="LoopFullException">The loop or the transport has no room for it.</exception>
@@ -68,8 +68,8 @@ public sealed class RingTransport : IDisposable
     public RingConnection Attach(Socket socket) => Attach(socket, listener: null);
 
     /// <summary>
-    /// Aborts all connections and takes no new ones; completes when the kernel has nothing of them any more.
-    /// From any thread; the continuation runs on the thread pool.
+    /// Aborts all connections and refuses new ones; completes when none has an operation in flight. Call from
+    /// any thread; the continuation runs on the thread pool.
     /// </summary>
     public async Task StopAsync()
     {
@@ -79,7 +79,7 @@ public sealed class RingTransport : IDisposable
 
     /// <summary>Frees the memory.</summary>
     /// <exception cref="InvalidOperationException">
-    /// Connections are left, and the kernel may still write to it: stop first.
+    /// Connections remain, so the kernel may still write to the memory: stop first.
     /// </exception>
     public void Dispose()
     {
@@ -129,7 +129,7 @@ public sealed class RingTransport : IDisposable
         if (_members.Count >= Options.MaxConnections)
         {
             throw new LoopFullException(
-                $"loop {Loop.Options.Name} has {_members.Count} connections, the most it may have");
+                $"loop {Loop.Options.Name} has {_members.Count} connections, which is its limit");
         }
 
         Loop.Reserve(OperationsPerConnection);
@@ -146,7 +146,7 @@ public sealed class RingTransport : IDisposable
         }
     }
 
-    /// <summary>Whether the kernel may still have provided buffers, as far as we have heard.</summary>
+    /// <summary>Whether the kernel may still have provided buffers, by the completions seen so far.</summary>
     internal bool HasFreeBuffers => HeldBufferCount < Options.BufferCount;
 
     internal ReadOnlyMemory<byte> TakeBuffer(ushort id, int lengthBytes)
@@ -169,7 +169,7 @@ public sealed class RingTransport : IDisposable
     internal ReceiveSegment RentSegment() =>
         _segments.TryPop(out ReceiveSegment? segment) ? segment : new ReceiveSegment();
 
-    // A few for each buffer that a reader may hold; what is over is left to the collector.
+    // Keeps a few segments for each buffer that a reader may hold; the rest are garbage-collected.
     internal void ReturnSegment(ReceiveSegment segment)
     {
         if (_segments.Count < 2 * Options.BufferCount)
@@ -193,7 +193,7 @@ public sealed class RingTransport : IDisposable
         _members.CopyTo(members);
         foreach (ITransportMember member in members)
         {
-            member.End(new ConnectionAbortedException("the transport stops"));
+            member.End(new ConnectionAbortedException("the transport is stopping"));
         }
 
         if (_members.Count == 0)
@@ -208,6 +208,6 @@ public sealed class RingTransport : IDisposable
 /// <summary>Something that has a socket and operations in flight on the loop.</summary>
 internal interface ITransportMember
 {
-    /// <summary>Ends it soon; it leaves the transport when the kernel has nothing of it.</summary>
+    /// <summary>Aborts the member; it leaves the transport when it has no operation in flight.</summary>
     void End(ConnectionAbortedException reason);
 }

@@ -16,27 +16,27 @@ public sealed record RingTransportOptions
     public int BufferBytes { get; init; } = 32 << 10;
 
     /// <summary>
-    /// Buffers, provided or its own, that a connection may hold unread, 2 or more; then it stops receiving
-    /// until half of them came back, and its peer has to wait. In bytes this is also the most that a reader
-    /// can ask to see at once: one that wants more without consuming anything loses the connection.
+    /// Unread buffers or blocks that a connection may hold, 2 or more. At the limit it stops receiving until
+    /// half are returned, and its peer must wait. Their total size is also the most that a reader can examine
+    /// at once: if it waits for more without consuming anything, the connection fails.
     /// </summary>
     public int MaxHeldBuffers { get; init; } = 16;
 
-    /// <summary>Connections at once, with those being made; one more is refused.</summary>
+    /// <summary>Maximum connections, including attempts in progress; further ones are refused.</summary>
     public int MaxConnections { get; init; } = 1024;
 
     /// <summary>
-    /// Bytes flushed and not sent from which on <c>FlushAsync</c> waits: two of the longest payload.
+    /// <c>FlushAsync</c> waits when this many flushed bytes are unsent: twice the longest payload.
     /// </summary>
     public int PauseUnsentBytes { get; init; } = 2 << 20;
 
-    /// <summary>Bytes not sent below which a waiting <c>FlushAsync</c> goes on.</summary>
+    /// <summary>A waiting <c>FlushAsync</c> resumes when fewer bytes than this are unsent.</summary>
     public int ResumeUnsentBytes { get; init; } = 1 << 20;
 
     /// <summary>
-    /// Parts (payloads, and what is written between them) that may wait to be sent; from half of them on
-    /// <c>FlushAsync</c> waits. One more is an error of the writer: it does not wait. Twice what a volume's
-    /// window of 4096 operations comes to, which its writer sends without waiting.
+    /// Maximum unsent parts (payloads, and the bytes written between them). <c>FlushAsync</c> waits at half
+    /// of this; a writer that does not wait and exceeds it gets an exception. The default is twice the parts
+    /// of a volume's window of 4096 operations, which its writer sends without waiting.
     /// </summary>
     public int MaxUnsentParts { get; init; } = 16 << 10;
 

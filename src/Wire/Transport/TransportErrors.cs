@@ -3,7 +3,7 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Wire.Transport;
 
-/// <summary>Results of the kernel as the exceptions that users of connections know.</summary>
+/// <summary>Converts kernel results to the exceptions that users of connections expect.</summary>
 internal static class TransportErrors
 {
     /// <summary>
