@@ -6,7 +6,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <content>What joining replicas miss is copied to them.</content>
+/// <content>Copies missing regions to joining replicas.</content>
 internal sealed partial class Admissions
 {
     private const int WantedAtOnce = 8;
@@ -19,24 +19,24 @@ internal sealed partial class Admissions
     private bool IsCopying =>
         Array.Exists(_joins, join => join is { Stage: JoinStage.Copying, Backlog.IsEmpty: false });
 
-    /// <summary>A request of the host begins: while anything is copied, it is measured.</summary>
-    /// <param name="completion">Who hears of its end.</param>
-    /// <returns>Who is to be told.</returns>
+    /// <summary>Notes the start of a host request, and measures its latency during a resync.</summary>
+    /// <param name="completion">The completion callback.</param>
+    /// <returns>The callback to use for the request.</returns>
     public IBlockCompletion Watch(IBlockCompletion completion)
     {
         _pace.OnRequest(Now);
         return IsCopying ? _watch.Begin(completion) : completion;
     }
 
-    // Beside the host's requests as many as it does not feel, unless it waits for all of the copy.
+    // As many as do not slow the host down; the maximum if the host has to wait for the whole resync.
     private int RegionsNow(int underWay) => !IsCopying ? 0
         : _volume is { Replicas.CanServe: true } volume
         ? _pace.RegionsAt(volume.RequestCount, underWay, Now) : _options.RegionsAtOnce;
 
-    /// <summary>Somebody waits for a range: who misses it is brought that first.</summary>
+    /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="waiter">Who waits.</param>
+    /// <param name="waiter">The kind of request that waits.</param>
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
         (int first, int last) = StoreFormat.RegionsOf(offsetBytes, lengthBytes);
@@ -51,7 +51,7 @@ internal sealed partial class Admissions
         Copies.Begin();
     }
 
-    // What somebody waits for has a few places of its own.
+    // Regions that a request waits for have a few extra copy slots.
     private RegionCopy? NextCopy(int underWay)
     {
         int usual = RegionsNow(underWay);
@@ -84,7 +84,7 @@ internal sealed partial class Admissions
                     return CopyOf(region, source, _turn, join);
                 }
 
-                backlog.Return(region, isLater: true); // Nobody there has it now.
+                backlog.Return(region, isLater: true); // No connected replica has it now.
             }
         }
 
@@ -113,7 +113,7 @@ internal sealed partial class Admissions
             ? Nearest(whole.Without(unreadable)) : Nearest(whole);
     }
 
-    // One that lags knows the versions of what it does not miss.
+    // A lagging replica knows the versions of the regions that it does not miss.
     private int SourceOfVersions(int target)
     {
         int counting = Nearest(_volume!.Replicas.Counting.Without(target));
@@ -133,8 +133,8 @@ internal sealed partial class Admissions
                 join.Rewrites?.OnCompared(blocks);
             }
 
-            // After a loss of power the source may not know what was written there last. Nothing above the
-            // stream was, or the region would wait for that for ever (seed 1000038414).
+            // After a power loss the source may not know the region's last operation. Cap it at the stream's
+            // position, or the region would wait for it forever (seed 1000038414).
             ulong issued = Math.Min(copy.Issued, _volume!.Window.Next - 1);
             RequestId id = _ids.Next();
             join.Closing.Add(id.Value, copy.Region);
@@ -148,7 +148,7 @@ internal sealed partial class Admissions
         int target = copy.Targets.FirstOutside(default, -1);
         if (target >= 0 && _joins[target] is { Stage: JoinStage.Copying } join)
         {
-            // A source that is gone, or has no room: once more, behind the others.
+            // If the source is gone or busy, retry after the other regions.
             bool isUnreadable = place == copy.Source && status == AnswerStatus.IoError;
             if (isUnreadable ||
                 status is AnswerStatus.NotCurrent or AnswerStatus.Busy or AnswerStatus.Corrupt)

@@ -6,10 +6,10 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Replicas that come while the volume serves: those that lack only what the window holds follow at once;
-/// the others are told what they miss, follow the stream, and have the rest pushed underneath
-/// (docs/REPLICATION.md, section 7 and rules 2, 19, 20). The source is a replica that counts, the local one
-/// if it does.
+/// Admits replicas that connect while the volume serves. A replica that lacks only operations in the window
+/// follows the stream at once. Any other is told what it misses, follows the stream, and gets a resync
+/// underneath the new writes (docs/REPLICATION.md, section 7 and rules 2, 19, 20). The source is a replica
+/// that counts, preferably the local one.
 /// </summary>
 internal sealed partial class Admissions : IReplicaAnswers
 {
@@ -22,9 +22,9 @@ internal sealed partial class Admissions : IReplicaAnswers
     private readonly Impasse _impasse;
     private VolumeMachine? _volume;
 
-    /// <summary>Nobody has come yet.</summary>
+    /// <summary>Starts with no joining replica.</summary>
     /// <param name="options">The attachment.</param>
-    /// <param name="ids">Names questions.</param>
+    /// <param name="ids">Allocates request IDs.</param>
     /// <param name="effects">Sends messages.</param>
     /// <param name="promotion">Knows the epoch's history.</param>
     /// <param name="membership">Knows the newest configuration.</param>
@@ -63,10 +63,10 @@ internal sealed partial class Admissions : IReplicaAnswers
     /// <param name="place">Its place.</param>
     public bool IsJoining(int place) => _joins[place] is { Stage: JoinStage.Starting };
 
-    /// <summary>A replica says where it stands.</summary>
+    /// <summary>Handles the state that a replica reports when its session opens.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="state">Where.</param>
-    /// <param name="volume">What serves.</param>
+    /// <param name="state">The reported state.</param>
+    /// <param name="volume">The serving state machine.</param>
     public void OnState(int place, scoped in SessionState state, VolumeMachine volume)
     {
         _volume = volume;
@@ -112,8 +112,8 @@ internal sealed partial class Admissions : IReplicaAnswers
 
         if (join.Standing is { IsCurrent: false })
         {
-            // What it misses was told while the configuration was on its way.
-            _effects.Close(place, CloseReason.Superseded, "it has another configuration now");
+            // It sent its list of missing regions while the configuration was in flight.
+            _effects.Close(place, CloseReason.Superseded, "the replica's configuration has changed");
         }
         else
         {
@@ -174,10 +174,10 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
     }
 
-    /// <summary>A replica has started the epoch with what it misses.</summary>
+    /// <summary>Takes over a replica that has started the epoch with missing regions.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="join">What it has told so far.</param>
-    /// <param name="volume">What serves.</param>
+    /// <param name="join">What it has reported so far.</param>
+    /// <param name="volume">The serving state machine.</param>
     public void Continue(int place, Join join, VolumeMachine volume)
     {
         _volume = volume;
@@ -185,7 +185,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         EndList(place, join);
     }
 
-    // It counts where it misses nothing once it has told all of that.
+    // Once its list of missing regions is complete, the replica counts in all other regions.
     private void EndList(int place, Join join)
     {
         if (join.IsListed)
@@ -197,7 +197,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         Copies.Begin();
     }
 
-    /// <summary>The host has changed something: who is about to join misses it.</summary>
+    /// <summary>Marks the regions of a new operation as missing on replicas about to join.</summary>
     /// <param name="operation">The change.</param>
     public void OnOperation(in WindowOperation operation)
     {
@@ -244,7 +244,7 @@ internal sealed partial class Admissions : IReplicaAnswers
                 Start(target, join);
             }
 
-            return; // One question, one answer: the next replica asks anew.
+            return; // One reply per request: the next joining replica needs its own request.
         }
     }
 
@@ -264,7 +264,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
     }
 
-    /// <summary>Whether only another epoch can find out who has what.</summary>
+    /// <summary>Whether only a new epoch can determine which replica has which data.</summary>
     public bool IsAtImpasse => _volume is not null && _impasse.IsThere(_volume.Replicas, Waiting(), Now);
 
     private ReplicaMask Waiting()
@@ -293,7 +293,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
     }
 
-    /// <summary>Time passes.</summary>
+    /// <summary>Handles a timer tick.</summary>
     public void OnTick()
     {
         Compare();
@@ -302,10 +302,10 @@ internal sealed partial class Admissions : IReplicaAnswers
             join?.Backlog?.OnTick();
         }
 
-        Copies.Begin(); // There may be room for more now.
+        Copies.Begin(); // More copies may be allowed now.
     }
 
-    // Whoever waits for a source looks for one.
+    // Finds a source for replicas that wait for one.
     private void Compare()
     {
         for (int target = 0; target < _joins.Length && _volume is not null; target++)
@@ -324,10 +324,10 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
     }
 
-    /// <summary>A region has left what a replica misses.</summary>
+    /// <summary>Handles the reply that a region is no longer missing on a replica.</summary>
     /// <param name="place">The replica.</param>
     /// <param name="copied">Its answer.</param>
-    /// <returns>Whether it was an answer to that.</returns>
+    /// <returns>Whether the message was such a reply.</returns>
     public bool TryTakeDone(int place, in Copied copied)
     {
         if (_joins[place] is not { Stage: JoinStage.Copying } join ||
@@ -375,7 +375,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         VolumeMachine volume = _volume!;
         if (volume.Replicas.Committed > join.Common)
         {
-            volume.SendHeartbeat(place, Now); // Without C it may take itself for voided (rule 1).
+            volume.SendHeartbeat(place, Now); // Without C it may consider itself voided (rule 1).
         }
 
         StreamMessages.SendMissing(_effects, place, _options.Epoch, join.MissingRuns);

@@ -5,7 +5,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// With which claims a recovery may go on (docs/REPLICATION.md, rule 1), and what follows from them. Pure.
+/// Pure functions that decide which claims a recovery needs (docs/REPLICATION.md, rule 1), and what follows
+/// from them.
 /// </summary>
 internal static class ClaimRules
 {
@@ -15,12 +16,10 @@ internal static class ClaimRules
     /// </summary>
     public static ulong EpochGap => 1u << 20;
 
-    /// <summary>Whether claims are enough to change a byte.</summary>
-    /// <param name="configuration">Who decides.</param>
-    /// <param name="claims">One for each place; null where none is complete.</param>
-    /// <param name="givenUp">
-    /// Replicas that are lost for good: what they might have said is not waited for.
-    /// </param>
+    /// <summary>Whether the claims are enough to start changing data.</summary>
+    /// <param name="configuration">The voting replicas.</param>
+    /// <param name="claims">One for each place; null if the claim is absent or incomplete.</param>
+    /// <param name="givenUp">Permanently lost replicas, whose claims are not awaited.</param>
     public static bool AreEnough(
         VolumeConfiguration configuration, ReadOnlySpan<ReplicaClaim?> claims, ReplicaMask givenUp = default)
     {
@@ -43,7 +42,7 @@ internal static class ClaimRules
             }
         }
 
-        // Everybody has lost their memory at once: only what was flushed is owed, and W have all of that.
+        // One outage voided W replicas: only flushed writes are guaranteed, and W have all of them.
         bool isOwedOnlyFlushed = configuration.HasWriteQuorum(voidedNow);
         return configuration.HasPromiseQuorum(granted) &&
             configuration.HasWriteQuorum(usable) &&
@@ -52,14 +51,14 @@ internal static class ClaimRules
     }
 
     /// <summary>
-    /// Whether a replica may be left for a resync although it has told its claim: where the others are enough
-    /// without it, R of them sound if it is; or where one of them claims at least as much everywhere. What
-    /// it alone holds of an acknowledged write is needed.
+    /// Whether a replica may be left for a resync although it has sent its claim. It may if the others are
+    /// enough without it (R of them sound, if it is sound), or if one of them claims at least as much in
+    /// every region. Otherwise it may hold the only copy of an acknowledged write.
     /// </summary>
-    /// <param name="configuration">Who decides.</param>
+    /// <param name="configuration">The voting replicas.</param>
     /// <param name="others">The claims without it.</param>
     /// <param name="lagging">Its claim.</param>
-    /// <param name="givenUp">Replicas that are lost for good.</param>
+    /// <param name="givenUp">Permanently lost replicas.</param>
     public static bool MayBeLeft(
         VolumeConfiguration configuration, ReadOnlySpan<ReplicaClaim?> others, ReplicaClaim lagging,
         ReplicaMask givenUp)
@@ -106,8 +105,8 @@ internal static class ClaimRules
         left.Epoch != right.Epoch
         ? left.Epoch.CompareTo(right.Epoch) : left.Sequence.CompareTo(right.Sequence);
 
-    // A replica that was already missing something had been out of sync before, and so in no quorum since.
-    // One that does not know the newest view had lost its memory before others went on without it.
+    // A replica with missing regions was out of sync before, and so in no quorum since. A replica that does
+    // not know the newest view was voided before the others continued without it.
     private static bool IsVoidedNow(ReplicaClaim claim, (ulong Epoch, ulong View) newest) =>
         (claim.Flags & ReplicaFlags.Voided) != ReplicaFlags.None && claim.VoidedIn == newest.Epoch &&
         claim.LastHistory.Epoch == newest.Epoch && claim.Missing.Count == 0 &&

@@ -4,13 +4,13 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// What a replica misses, and in which order it is copied: first what somebody waits for, then by place. A
-/// bit for each region of the volume, however much is missing.
+/// A replica's missing regions, and the order of copying: first those that a request waits for, then by
+/// offset. Takes one bit per region of the volume, however many are missing.
 /// </summary>
 /// <param name="missing">The regions.</param>
 internal sealed class CopyBacklog(GrainMap missing)
 {
-    // By CopyWaiter. The lines take turns: a write is not behind all that a flush needs, nor the reverse.
+    // One queue per CopyWaiter. They take turns, so writes and flushes do not starve each other.
     private readonly Queue<int>[] _wanted = [new(), new()];
     private readonly HashSet<(int Region, int Line)> _isWanted = [];
     private readonly HashSet<int> _taken = [];
@@ -21,15 +21,15 @@ internal sealed class CopyBacklog(GrainMap missing)
     /// <summary>Regions that are missing; they leave it when they are durably whole.</summary>
     public GrainMap Missing { get; } = missing;
 
-    /// <summary>Those whose bytes never were of this volume there.</summary>
+    /// <summary>Missing regions in which the replica never had data of this volume.</summary>
     public GrainMap New { get; } = new(missing.Grains);
 
-    /// <summary>Whether nothing is left to be taken up.</summary>
+    /// <summary>Whether no region is left to take.</summary>
     public bool IsEmpty => Missing.Count == _taken.Count;
 
-    /// <summary>Somebody waits for a region: it comes before all that nobody waits for.</summary>
+    /// <summary>Gives a region priority, because a request waits for it.</summary>
     /// <param name="region">The region.</param>
-    /// <param name="waiter">Who.</param>
+    /// <param name="waiter">The kind of request that waits.</param>
     public void Want(int region, CopyWaiter waiter)
     {
         if (region < Missing.Grains && Missing.Contains(region) && !_taken.Contains(region) &&
@@ -39,7 +39,7 @@ internal sealed class CopyBacklog(GrainMap missing)
         }
     }
 
-    /// <summary>Takes up a region that somebody waits for; −1 for none.</summary>
+    /// <summary>Takes a region that a request waits for; −1 for none.</summary>
     public int TakeWanted()
     {
         while (_isWanted.Count > 0)
@@ -55,7 +55,7 @@ internal sealed class CopyBacklog(GrainMap missing)
         return -1;
     }
 
-    /// <summary>Takes up the next region by place; −1 for none.</summary>
+    /// <summary>Takes the next region by offset; −1 for none.</summary>
     public int TakeNext()
     {
         for (int turn = 0; turn < 2 && !IsEmpty; turn++)
@@ -76,9 +76,9 @@ internal sealed class CopyBacklog(GrainMap missing)
         return -1;
     }
 
-    /// <summary>A region could not be copied: it is taken up once more.</summary>
+    /// <summary>Returns a region whose copy failed, so that it is retried.</summary>
     /// <param name="region">The region.</param>
-    /// <param name="isLater">Whether only when some time has passed.</param>
+    /// <param name="isLater">Whether the retry waits for the next tick.</param>
     public void Return(int region, bool isLater)
     {
         if (isLater)
@@ -99,7 +99,7 @@ internal sealed class CopyBacklog(GrainMap missing)
         _ = _taken.Remove(region);
     }
 
-    /// <summary>Time has passed.</summary>
+    /// <summary>Makes postponed regions available again.</summary>
     public void OnTick()
     {
         _postponed.ForEach(region => _taken.Remove(region));

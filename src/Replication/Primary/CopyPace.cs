@@ -1,23 +1,25 @@
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// How many regions are copied at once beside the host's requests: as many as it does not feel. One always
-/// is, or a replica would never come back. What the host's 99th percentile is beside one is looked at now and
-/// then; where it is notably longer beside more, fewer are copied at once, and one more is tried again later.
-/// No clock of its own, no thread.
+/// Limits concurrent region copies so that they do not slow the host down. One copy is always allowed, or a
+/// replica would never catch up. The baseline is the host's 99th percentile latency with one copy, measured
+/// periodically. If the latency is notably higher with more copies, the limit is lowered, and raised again by
+/// one later. Has no clock or thread of its own.
 /// </summary>
-/// <param name="most">Most regions at once, 1 or more; all of them while the host rests.</param>
+/// <param name="most">Maximum of concurrent copies, 1 or more; used while the host is idle.</param>
 internal sealed class CopyPace(int most)
 {
     private const long Millisecond = 1_000_000;
 
-    /// <summary>No request for so long: the host rests.</summary>
+    /// <summary>The host is idle after this long without a request.</summary>
     private const long RestNs = 200 * Millisecond;
 
-    /// <summary>After so long it is seen whether the host felt what was copied.</summary>
+    /// <summary>
+    /// Length of a turn. After each, the effect of the copies on the host's latency is evaluated.
+    /// </summary>
     private const long TurnNs = 500 * Millisecond;
 
-    /// <summary>Turns until more is tried again, and until one region at a time is looked at again.</summary>
+    /// <summary>Turns until the limit is raised again, and until the baseline is measured again.</summary>
     private const int TurnsUntilMore = 16, TurnsUntilOne = 16;
 
     private const double Rare = 0.01, Slower = 1.15;
@@ -33,9 +35,9 @@ internal sealed class CopyPace(int most)
     private int _answers;
     private int _slow;
 
-    /// <summary>How many regions may be under way now.</summary>
-    /// <param name="requests">Requests of the host in hand.</param>
-    /// <param name="underWay">Regions that are.</param>
+    /// <summary>How many region copies may be in flight now.</summary>
+    /// <param name="requests">Host requests in flight.</param>
+    /// <param name="underWay">Region copies in flight.</param>
     /// <param name="now">The clock, in nanoseconds.</param>
     public int RegionsAt(int requests, int underWay, long now)
     {
@@ -54,7 +56,7 @@ internal sealed class CopyPace(int most)
         return _turn % TurnsUntilOne == 0 ? 1 : _regions;
     }
 
-    /// <summary>The host asks for something.</summary>
+    /// <summary>Notes the start of a host request.</summary>
     /// <param name="now">The clock, in nanoseconds.</param>
     public void OnRequest(long now) => _lastRequest = now;
 
@@ -89,7 +91,7 @@ internal sealed class CopyPace(int most)
 
         if (_besideOne.Count > Many)
         {
-            _besideOne.Halve(); // What the host does changes.
+            _besideOne.Halve(); // The host's workload changes over time.
         }
 
         _limit = (long)(Slower * _besideOne.Above(Rare));

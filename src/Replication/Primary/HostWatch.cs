@@ -3,18 +3,18 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Measures how long the host waits: stands in for who hears of the end of its requests. No allocation once
-/// as many have been under way as ever are.
+/// Measures the latency of host requests by wrapping their completion callbacks. Allocates nothing once the
+/// peak number of requests in flight has been reached.
 /// </summary>
 /// <param name="now">The clock, in nanoseconds.</param>
-/// <param name="onAnswered">Hears how long each took.</param>
+/// <param name="onAnswered">Called with the latency of each request.</param>
 internal sealed class HostWatch(Func<long> now, Action<long> onAnswered)
 {
     private readonly Stack<Request> _free = new();
 
     /// <summary>A request begins.</summary>
-    /// <param name="completion">Who hears of its end.</param>
-    /// <returns>Who is to be told in its place.</returns>
+    /// <param name="completion">The completion callback.</param>
+    /// <returns>The callback to use instead.</returns>
     public IBlockCompletion Begin(IBlockCompletion completion)
     {
         if (!_free.TryPop(out Request? request))

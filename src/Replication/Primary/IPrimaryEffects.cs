@@ -4,30 +4,30 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// What the writer of a volume asks of its surroundings; carried out in the order it was asked, never
-/// answered from within the call. Replicas are named by their place in the volume's list; the local one is
-/// spoken to like any other, over a session of its own.
+/// Actions that a volume's writer requests from its driver. They run in request order and never complete from
+/// within the call. Replicas are identified by their place in the volume's list. The local replica is treated
+/// like any other, with its own session.
 /// </summary>
 public interface IPrimaryEffects
 {
     /// <summary>Send a message without payload.</summary>
-    /// <param name="replica">To whom; without a session it is ignored.</param>
+    /// <param name="replica">The recipient; without a session the message is dropped.</param>
     /// <param name="message">The message.</param>
     /// <typeparam name="T">Its type.</typeparam>
     void Send<T>(int replica, in T message) where T : struct, IMessage<T>, allows ref struct;
 
     /// <summary>Send a message with payload.</summary>
-    /// <param name="replica">To whom; without a session it is ignored.</param>
+    /// <param name="replica">The recipient; without a session the message is dropped.</param>
     /// <param name="message">The message.</param>
     /// <param name="payload">
-    /// The bytes; as they are until the replica has answered, or its session has ended.
+    /// The bytes; unchanged until the replica has replied or its session has ended.
     /// </param>
     /// <typeparam name="T">Type of the message.</typeparam>
     void Send<T>(int replica, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct;
 
     /// <summary>Send a message with a short payload, which is copied.</summary>
-    /// <param name="replica">To whom; without a session it is ignored.</param>
+    /// <param name="replica">The recipient; without a session the message is dropped.</param>
     /// <param name="message">The message.</param>
     /// <param name="payload">The bytes.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
@@ -37,9 +37,9 @@ public interface IPrimaryEffects
     /// <summary>
     /// End a session; ends with <see cref="VolumePrimary.OnSessionEnded"/>. The driver opens the next one.
     /// </summary>
-    /// <param name="replica">Whose.</param>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <param name="replica">The replica's place.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">A human-readable explanation.</param>
     void Close(int replica, CloseReason reason, string text);
 
     /// <summary>Whether the local replica has the current bytes of a range.</summary>
@@ -48,44 +48,44 @@ public interface IPrimaryEffects
     bool CanReadLocally(long offsetBytes, long lengthBytes);
 
     /// <summary>
-    /// Read from the local image; ends with <see cref="VolumePrimary.OnLocalReadEnded"/>, and with an error
-    /// where the local replica no longer has the current bytes by then.
+    /// Read from the local image; ends with <see cref="VolumePrimary.OnLocalReadEnded"/>, with an error if
+    /// the local replica no longer has the current data by then.
     /// </summary>
-    /// <param name="read">Names the read.</param>
+    /// <param name="read">The read's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
     void ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer);
 
     /// <summary>The bytes that came with a request or a message are no longer needed.</summary>
-    /// <param name="payload">As they came.</param>
+    /// <param name="payload">The buffer as it was received.</param>
     void ReleasePayload(in IoBuffer payload);
 
-    /// <summary>The writer has come to another stage of its life.</summary>
-    /// <param name="stage">Which.</param>
+    /// <summary>The writer has entered another stage.</summary>
+    /// <param name="stage">The new stage.</param>
     void StageChanged(PrimaryStage stage);
 
     /// <summary>
-    /// What was copied to a replica reads back as something else, and is copied again: its disk or its memory
+    /// Data copied to a replica reads back differently and is copied again. The replica's disk or memory
     /// cannot be trusted.
     /// </summary>
-    /// <param name="replica">Which.</param>
+    /// <param name="replica">The replica's place.</param>
     /// <param name="region">The region.</param>
     void StillDiffers(int replica, int region);
 
     /// <summary>
-    /// A block is lost: who has it last cannot read it as it was written, and nobody else who is there can.
-    /// Reads of it fail until the host writes it, or somebody comes who has it.
+    /// A block is lost: its newest copy is corrupt, and no other connected replica has it intact. Reads of it
+    /// fail until the host writes it, or a replica with an intact copy connects.
     /// </summary>
-    /// <param name="replica">Whose it was.</param>
+    /// <param name="replica">The replica with the corrupt copy.</param>
     /// <param name="offsetBytes">Start of the 4 KiB.</param>
     void BlockLost(int replica, long offsetBytes);
 
-    /// <summary>A scrub has found that replicas differ, and has done about it what it could.</summary>
-    /// <param name="difference">Where, and how it ended.</param>
+    /// <summary>A scrub has found that replicas differ, and has repaired them if it could.</summary>
+    /// <param name="difference">The range and the outcome.</param>
     void Differs(in ScrubDifference difference);
 
-    /// <summary>A scrub has come to its end, or was broken off.</summary>
-    /// <param name="report">What it has seen.</param>
+    /// <summary>A scrub has finished or was aborted.</summary>
+    /// <param name="report">Its results.</param>
     void ScrubEnded(ScrubReport report);
 
     /// <summary>A configuration has come into force, or the old set of a joint one can be left.</summary>

@@ -4,28 +4,28 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Notices that none of the replicas that are there has all of some region any more: the disks of all have
-/// failed in it, or the one that had it was away while the others, which miss it, could not tell it what
-/// changed. No copy can mend that. But each knows durably what it had there before: so the epoch ends, and
-/// the next one goes on from the highest claim (docs/REPLICATION.md, section 7).
+/// Detects that no connected replica has some region whole any more. Either all disks have failed in that
+/// region, or the replica that had it was absent, and the others, which miss it, could not tell it what
+/// changed. No copy can repair that. But each replica has durably recorded its earlier claim for the region,
+/// so the epoch ends and the next one continues from the highest claim (docs/REPLICATION.md, section 7).
 /// </summary>
 /// <param name="givenUp">Replicas whose claims the next epoch does not wait for.</param>
 internal sealed class Impasse(ReplicaMask givenUp)
 {
-    // So long somebody who has the region may take to come back.
+    // How long to wait for a replica that has the region to return.
     private const long PatienceNs = 1_000_000_000;
 
     private ReplicaMask _unsound;
     private long _since = long.MaxValue;
 
-    /// <summary>A replica says how it is.</summary>
+    /// <summary>Notes the condition that a replica reports.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="isSound">Whether it has lost nothing and failed in nothing.</param>
+    /// <param name="isSound">Whether it is neither voided nor failed.</param>
     public void OnState(int place, bool isSound) => _unsound = _unsound.Set(place, !isSound);
 
     /// <summary>Whether the epoch has to end.</summary>
     /// <param name="replicas">What is known of the replicas.</param>
-    /// <param name="waiting">Latecomers that have promised, and wait for a source.</param>
+    /// <param name="waiting">Joining replicas that have promised and wait for a source.</param>
     /// <param name="now">The clock.</param>
     public bool IsThere(ReplicaTable replicas, ReplicaMask waiting, long now)
     {
@@ -38,7 +38,7 @@ internal sealed class Impasse(ReplicaMask givenUp)
         return isStuck && now - _since >= PatienceNs;
     }
 
-    // Whether there is something that nobody can be brought from anybody.
+    // Whether some missing region has no source to copy it from.
     private static bool LacksSource(ReplicaTable replicas)
     {
         int first = replicas.Useful.FirstOutside(default, -1);

@@ -4,7 +4,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>How far a replica is that came while the volume serves.</summary>
+/// <summary>The progress of a replica that connected while the volume serves.</summary>
 internal enum JoinStage : byte
 {
     /// <summary>It is asked for its promise.</summary>
@@ -13,25 +13,25 @@ internal enum JoinStage : byte
     Configuring,
     /// <summary>It waits for a source.</summary>
     Waiting,
-    /// <summary>What it misses is found out.</summary>
+    /// <summary>Its missing regions are being determined.</summary>
     Comparing,
     /// <summary>It records the epoch's start, and what it misses.</summary>
     Starting,
-    /// <summary>It follows the stream, and has the rest pushed underneath.</summary>
+    /// <summary>It follows the stream while its missing regions are copied.</summary>
     Copying,
 }
 
-/// <summary>A replica on its way into the stream, and to being current.</summary>
-/// <param name="stage">Where it begins.</param>
+/// <summary>A replica that is joining the stream and catching up.</summary>
+/// <param name="stage">The initial stage.</param>
 internal sealed class Join(JoinStage stage)
 {
-    /// <summary>How far it is.</summary>
+    /// <summary>The current stage.</summary>
     public JoinStage Stage { get; set; } = stage;
 
-    /// <summary>What it has told, while it is asked for its promise.</summary>
+    /// <summary>The claim received so far, while it is asked for its promise.</summary>
     public ReplicaClaim? Claim { get; set; }
 
-    /// <summary>Where it stood when its session was opened, if the promise was ours already.</summary>
+    /// <summary>Its state when the session opened, if it had already promised to this writer.</summary>
     public Standing? Standing { get; init; }
 
     /// <summary>Last number that it and the volume have in common.</summary>
@@ -40,7 +40,7 @@ internal sealed class Join(JoinStage stage)
     /// <summary>Whether it failed to bring data to stable media.</summary>
     public bool HasFailed { get; set; }
 
-    /// <summary>Whom it is compared with.</summary>
+    /// <summary>The replica that it is compared with.</summary>
     public int Source { get; set; } = -1;
 
     /// <summary>Pages of versions that were compared.</summary>
@@ -49,22 +49,22 @@ internal sealed class Join(JoinStage stage)
     /// <summary>Regions that it misses, as far as is known.</summary>
     public GrainMap? Missing { get; set; }
 
-    /// <summary>Those regions as it is told them; it knows itself what it had there.</summary>
+    /// <summary>Those regions as sent to the replica, which adds its earlier claims itself.</summary>
     public MissingRun[] MissingRuns =>
         [.. Missing!.EachRun().Select(run => new MissingRun(run.First, run.Count, default, default))];
 
-    /// <summary>What it misses, as it has told; null before.</summary>
+    /// <summary>The missing regions that it has reported; null before its report.</summary>
     public CopyBacklog? Backlog { get; set; }
 
     /// <summary>What comparing its regions has shown; null before the first copy.</summary>
     public RewriteStreak? Rewrites { get; set; }
 
-    /// <summary>Whether it has told all that it misses.</summary>
+    /// <summary>Whether its list of missing regions is complete.</summary>
     public bool IsListed { get; set; }
 
     /// <summary>
-    /// What it misses behind the end of the volume: it has grown already, by a configuration that is not in
-    /// force yet.
+    /// Missing regions past the end of the volume: the replica has already grown, under a configuration that
+    /// is not in force yet.
     /// </summary>
     public List<MissingRun> BehindEnd { get; } = [];
 
@@ -74,10 +74,10 @@ internal sealed class Join(JoinStage stage)
     /// <summary>Regions that a source could not read; another one is asked next.</summary>
     public Dictionary<int, int> Unreadable { get; } = [];
 
-    /// <summary>Regions about which it was asked whether they are whole, by the question.</summary>
+    /// <summary>Regions that it has yet to confirm as whole, by request ID.</summary>
     public Dictionary<uint, int> Closing { get; } = [];
 
-    /// <summary>Takes a part of what it misses.</summary>
+    /// <summary>Adds a part of its list of missing regions.</summary>
     /// <param name="entries">The part.</param>
     /// <param name="regions">Regions of the volume.</param>
     public void AddMissing(scoped in ClaimEntries entries, int regions)
@@ -118,8 +118,8 @@ internal sealed class Join(JoinStage stage)
     }
 
     /// <summary>
-    /// It misses what its source misses as it tells the versions of a page: of that the source knows no new
-    /// ones.
+    /// Marks the regions of a version page as missing that the source misses too: the source does not know
+    /// their current versions.
     /// </summary>
     /// <param name="source">What the source misses.</param>
     /// <param name="page">The page.</param>
@@ -133,7 +133,7 @@ internal sealed class Join(JoinStage stage)
         }
     }
 
-    /// <summary>It misses what an operation touches.</summary>
+    /// <summary>Marks the regions that an operation touches as missing.</summary>
     /// <param name="operation">The operation.</param>
     public void Miss(in WindowOperation operation)
     {
@@ -142,8 +142,8 @@ internal sealed class Join(JoinStage stage)
     }
 
     /// <summary>
-    /// It misses what its source may not have received when it tells its versions: the source's session may
-    /// have been renewed.
+    /// Marks as missing the operations that the source may not have received when it reports its versions:
+    /// the source's session may have been reopened.
     /// </summary>
     /// <param name="window">Operations.</param>
     /// <param name="applied">A of the source.</param>
@@ -156,9 +156,9 @@ internal sealed class Join(JoinStage stage)
     }
 }
 
-/// <summary>Where a replica stands in this epoch.</summary>
+/// <summary>A replica's state in this epoch.</summary>
 /// <param name="Applied">A.</param>
 /// <param name="Durable">D.</param>
-/// <param name="IsReconciled">Whether it is of this epoch's history, and nothing is wrong with it.</param>
+/// <param name="IsReconciled">Whether it shares this epoch's history and is sound.</param>
 /// <param name="IsCurrent">Whether nothing is missing.</param>
 internal sealed record Standing(ulong Applied, ulong Durable, bool IsReconciled, bool IsCurrent);

@@ -2,17 +2,17 @@ using System.Numerics;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>How many requests took how long, to a sixteenth of a doubling.</summary>
+/// <summary>A latency histogram with 16 buckets per power of two.</summary>
 internal sealed class LatencyCounts
 {
     private const int Parts = 16;
 
     private readonly float[] _counts = new float[64 * Parts];
 
-    /// <summary>Requests in all.</summary>
+    /// <summary>Total number of requests.</summary>
     public float Count { get; private set; }
 
-    /// <summary>One more.</summary>
+    /// <summary>Records a request.</summary>
     /// <param name="latencyNs">How long it took.</param>
     public void Add(long latencyNs)
     {
@@ -20,7 +20,7 @@ internal sealed class LatencyCounts
         Count++;
     }
 
-    /// <summary>Each counts half.</summary>
+    /// <summary>Halves all counts.</summary>
     public void Halve()
     {
         Count /= 2;
@@ -30,7 +30,7 @@ internal sealed class LatencyCounts
         }
     }
 
-    /// <summary>What a share of them took longer than, in nanoseconds.</summary>
+    /// <summary>The latency that the given share of requests exceeded, in nanoseconds.</summary>
     /// <param name="share">Above 0 and below 1.</param>
     public long Above(double share)
     {

@@ -6,9 +6,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// An epoch that begins with one replica that has everything, and others that lag (docs/REPLICATION.md,
-/// section 6.5): the one that leads gets first what it lacks; the others start with all that is uncertain
-/// missing, and have it copied while the volume serves.
+/// An epoch that begins with one complete replica, the leader, and lagging followers (docs/REPLICATION.md,
+/// section 6.5). The leader first gets what it lacks. The followers start with all uncertain regions missing,
+/// and get them copied while the volume serves.
 /// </summary>
 internal sealed class LedStart
 {
@@ -16,7 +16,7 @@ internal sealed class LedStart
     private readonly ReplicaClaim _claim;
     private readonly bool _hasParted;
 
-    // By region, followers that get it before the start, as the leader does.
+    // For each region, the followers that get it before the start, as the leader does.
     private readonly Dictionary<int, ReplicaMask> _reconciled = [];
 
     private LedStart(ReconcilePlan plan, ReplicaClaim claim, bool hasParted, int leader, GrainMap lacks)
@@ -28,20 +28,20 @@ internal sealed class LedStart
         Lacks = lacks;
     }
 
-    /// <summary>Who leads.</summary>
+    /// <summary>The leader's place.</summary>
     public int Leader { get; }
 
-    /// <summary>Regions that it gets before the epoch starts.</summary>
+    /// <summary>Regions that the leader gets before the epoch starts.</summary>
     public GrainMap Lacks { get; }
 
-    /// <summary>What the others have told of what they miss.</summary>
+    /// <summary>The missing regions that the followers have reported.</summary>
     public Join?[] Joins { get; } = new Join?[ReplicaMask.Places];
 
     /// <summary>
-    /// Regions whose version at the leader is that of the start: what was copied to it, and where its version
-    /// may be of an operation that it dropped. The others keep theirs, so that who has the same misses
-    /// nothing; but not where its history has parted from the volume's: there its numbers stand for other
-    /// operations (seed 975005982).
+    /// Regions that get the start's version on the leader: those copied to it, and those whose version may
+    /// belong to an operation that it dropped. Other regions keep their version, so that a replica with the
+    /// same version misses nothing. The exception is a leader whose history has diverged from the volume's:
+    /// its numbers stand for other operations (seed 975005982).
     /// </summary>
     public GrainMap Stamped
     {
@@ -60,7 +60,7 @@ internal sealed class LedStart
                 stamped.AddWithin(first, last - first + 1);
             }
 
-            // Versions of what was written while it was missing, which it does not hold (seed 931005496).
+            // Missing regions have versions of writes whose data the leader lacks (seed 931005496).
             foreach (MissingRun run in _claim.Missing)
             {
                 stamped.AddWithin(run.FirstRegion, run.Count);
@@ -71,8 +71,8 @@ internal sealed class LedStart
     }
 
     /// <summary>
-    /// Uncertain regions that may hold at the leader what is not on stable media on W: before C passes the
-    /// start, W have them.
+    /// Uncertain regions in which the leader may hold data that is not durable on W replicas. W replicas must
+    /// have them before C passes the start.
     /// </summary>
     public IEnumerable<int> Touched
     {
@@ -93,12 +93,12 @@ internal sealed class LedStart
         }
     }
 
-    /// <summary>Chooses who leads: the sound one that lacks least.</summary>
-    /// <param name="plan">What is uncertain.</param>
-    /// <param name="claims">The claims that it was made of.</param>
+    /// <summary>Chooses the leader: the sound replica that lacks the fewest regions.</summary>
+    /// <param name="plan">The plan with the uncertain regions.</param>
+    /// <param name="claims">The claims that the plan is based on.</param>
     /// <param name="history">The history that the volume goes on from.</param>
-    /// <param name="targets">Who is to start.</param>
-    /// <returns>The start; null where nobody can lead, or nobody would follow.</returns>
+    /// <param name="targets">The replicas that are to start the epoch.</param>
+    /// <returns>The start; null if no replica can lead, or none would follow.</returns>
     public static LedStart? TryPlan(
         ReconcilePlan plan, ReplicaClaim?[] claims, Lineage history, ReplicaMask targets)
     {
@@ -122,14 +122,14 @@ internal sealed class LedStart
         return best;
     }
 
-    /// <summary>Who gets a region of <see cref="Lacks"/> before the epoch starts.</summary>
+    /// <summary>The replicas that get a region of <see cref="Lacks"/> before the epoch starts.</summary>
     /// <param name="region">The region.</param>
     public ReplicaMask TargetsOf(int region) => _reconciled.GetValueOrDefault(region).With(Leader);
 
-    /// <summary>What a follower starts without: all that is uncertain.</summary>
+    /// <summary>The missing regions that a follower starts with: all uncertain ones.</summary>
     /// <param name="place">The follower.</param>
     /// <param name="epoch">The new epoch.</param>
-    /// <param name="position">Its position, which the follower claims where it was reconciled.</param>
+    /// <param name="position">The epoch's position, which the follower claims in reconciled regions.</param>
     public MissingRun[] MissingAt(int place, Epoch epoch, Sequence position)
     {
         var runs = new List<MissingRun>();

@@ -3,7 +3,7 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The epochs of a volume's history, the newest last: tells where a replica's history parted from it.
+/// The epochs of a volume's history, newest last. Finds where a replica's history diverged from it.
 /// </summary>
 internal sealed class Lineage
 {
@@ -14,7 +14,7 @@ internal sealed class Lineage
     /// <summary>The epoch before the newest; 0 without one.</summary>
     public ulong Former => _points.Count > 1 ? _points[^2].Epoch : 0;
 
-    /// <summary>The history of whom the volume goes on from, and a new epoch.</summary>
+    /// <summary>The newest history among the claims, extended by a new epoch.</summary>
     /// <param name="claims">All claims, at least one.</param>
     /// <param name="epoch">The new epoch and its first sequence.</param>
     public static Lineage Of(ReadOnlySpan<ReplicaClaim?> claims, HistoryPoint epoch)
@@ -31,8 +31,8 @@ internal sealed class Lineage
     }
 
     /// <summary>
-    /// Whether a replica knows of operations in epochs behind an earlier one, or has lost its memory there:
-    /// then whoever used the volume in the earlier one does not know any more what it holds.
+    /// Whether any replica knows of operations, or was voided, in an epoch after the given one. If so,
+    /// anything that a user of the volume cached in the given epoch may be stale.
     /// </summary>
     /// <param name="claims">All claims.</param>
     /// <param name="earlier">The earlier epoch.</param>
@@ -56,8 +56,8 @@ internal sealed class Lineage
     }
 
     /// <summary>
-    /// Last number that a replica's history and this one have in common. Where another epoch follows, numbers
-    /// were left out: what was seen of the one before ends below them.
+    /// Last sequence that a replica's history and this one have in common. If another epoch follows, there is
+    /// a gap before it, and all known operations of the previous epoch are below that gap.
     /// </summary>
     /// <param name="theirs">The replica's history.</param>
     /// <param name="applied">Its A.</param>
@@ -78,10 +78,10 @@ internal sealed class Lineage
     }
 
     /// <summary>
-    /// Last number that all have in common whose history is not the newest one; the highest number there is
-    /// when all are of the newest. Numbers above it may stand for different operations.
+    /// Last sequence shared with all replicas whose history is not the newest; the maximum value if all have
+    /// the newest history. Sequences above it may stand for different operations.
     /// </summary>
-    /// <param name="claims">The claims that this history was made of.</param>
+    /// <param name="claims">The claims that this history is based on.</param>
     public ulong CommonOfParted(ReadOnlySpan<ReplicaClaim?> claims)
     {
         ulong common = ulong.MaxValue;

@@ -5,9 +5,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Who decides, who is in which place, and how large the volume is; and the way from one configuration to the
-/// next (docs/REPLICATION.md, rule 18). The next one is in force once it is durable on W of everybody who
-/// decided before and of everybody who will, and on all who follow the stream.
+/// Tracks the voting replicas, their places and the volume's size, and moves from one configuration to the
+/// next (docs/REPLICATION.md, rule 18). The next one is in force once it is durable on W of the old voters,
+/// on W of the new voters, and on all replicas in the stream.
 /// </summary>
 internal sealed class Membership
 {
@@ -39,28 +39,29 @@ internal sealed class Membership
     /// <summary>The size in force.</summary>
     public long SizeBytes { get; private set; }
 
-    /// <summary>Number of the newest configuration, in force or not: what promises name.</summary>
+    /// <summary>Number of the newest configuration, in force or not. Promises carry it.</summary>
     public ConfigurationNumber Newest => new((_next ?? Current).Number);
 
     /// <summary>Whether the newest one is not in force yet.</summary>
     public bool IsChanging => _next is not null;
 
     /// <summary>
-    /// Everything up to it must be durable on W of both sets before the old one can be left; 0: no such.
+    /// Everything up to this sequence must be durable on W of both sets before the old set can be dropped; 0
+    /// for none.
     /// </summary>
     public ulong SettlesAt { get; set; }
 
-    /// <summary>Who is in a place; null for nobody.</summary>
+    /// <summary>The replica in a place; null if the place is free.</summary>
     /// <param name="place">The place.</param>
     public ReplicaMember? this[int place] => _members[place];
 
-    /// <summary>Whether a replica decides, or is to.</summary>
+    /// <summary>Whether a replica votes in the current or the next configuration.</summary>
     /// <param name="place">Its place.</param>
     public bool Decides(int place) => Current.Members.Has(place) || (_next?.Members.Has(place) ?? false);
 
     /// <summary>
-    /// Whether all who decide are known by name. Where replicas are named by their files alone, one that is
-    /// away is not; then nobody is told who decides.
+    /// Whether the identities of all voting replicas are known. If replicas are given only by their files,
+    /// the identity of an absent one is unknown, and then no configuration is sent.
     /// </summary>
     public bool IsNamed
     {
@@ -76,9 +77,9 @@ internal sealed class Membership
         }
     }
 
-    /// <summary>A replica gets a place: it learns what the volume holds, and decides nothing yet.</summary>
+    /// <summary>Gives a replica a place as a learner: it receives data but does not vote yet.</summary>
     /// <param name="place">A free place, or that of one whose disk was lost.</param>
-    /// <param name="member">Who.</param>
+    /// <param name="member">The replica's identity.</param>
     public void Add(int place, ReplicaMember member)
     {
         _confirmed = _members[place] == member ? _confirmed : _confirmed.Without(place);
@@ -89,7 +90,7 @@ internal sealed class Membership
     /// <param name="number">What it has recorded.</param>
     public bool IsOutdated(ulong number) => number < Newest.Value && IsNamed;
 
-    /// <summary>The next configuration is to come into force.</summary>
+    /// <summary>Begins the change to the next configuration.</summary>
     /// <param name="next">Above the newest one; all of its members have places.</param>
     /// <param name="sizeBytes">Not smaller than before.</param>
     public void Begin(VolumeConfiguration next, long sizeBytes)
@@ -135,7 +136,7 @@ internal sealed class Membership
     public void Confirm(int place) => _confirmed = _confirmed.With(place);
 
     /// <summary>Puts the next configuration into force, if enough have it.</summary>
-    /// <param name="volume">What serves.</param>
+    /// <param name="volume">The serving state machine.</param>
     /// <returns>Whether it is in force now, and was not before.</returns>
     public bool TryFinish(VolumeMachine volume)
     {
@@ -154,27 +155,27 @@ internal sealed class Membership
         foreach (int place in gone)
         {
             _members[place] = null;
-            _effects.Close(place, CloseReason.WrongConfiguration, "it is no replica of the volume any more");
+            _effects.Close(place, CloseReason.WrongConfiguration, "the replica was removed from the volume");
         }
 
         return true;
     }
 
     /// <summary>Whether W of the new set hold all that the old set of a joint configuration does.</summary>
-    /// <param name="volume">What serves.</param>
+    /// <param name="volume">The serving state machine.</param>
     public bool IsSettled(VolumeMachine volume) => volume.Replicas.HeldDurable >= (long)SettlesAt;
 
     private bool IsDurable(VolumeConfiguration next, ReplicaMask inStream) =>
         Current.HasWriteQuorum(_confirmed) && next.HasWriteQuorum(_confirmed) && _confirmed.HasAll(inStream);
 
-    // As messages have them: by number, which is not the order of places where one was given anew.
+    // Sorted by replica number, as in messages. That differs from place order if a place was reused.
     private ReplicaMember[] MembersOf(ReplicaGroup group)
     {
         var members = new List<ReplicaMember>();
         foreach (int place in group.Members)
         {
             members.Add(_members[place] ??
-                throw new InvalidOperationException($"nobody is in place {place} of the configuration"));
+                throw new InvalidOperationException($"no replica is in place {place} of the configuration"));
         }
 
         members.Sort(static (one, other) => one.Replica.Value.CompareTo(other.Replica.Value));

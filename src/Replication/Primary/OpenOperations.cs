@@ -6,11 +6,11 @@ namespace Ublk.Replication.Primary;
 internal static class OpenOperations
 {
     /// <summary>
-    /// Whether source and targets of a copy have applied all that was ever written to its region. Then the
-    /// source has all that its targets have, and nothing is on its way that a piece could meet.
+    /// Whether the source and targets of a copy have applied every write to its region. If so, the source has
+    /// all that the targets have, and no operation in flight can collide with a copied piece.
     /// </summary>
     /// <param name="copy">The copy.</param>
-    /// <param name="volume">What serves.</param>
+    /// <param name="volume">The serving state machine.</param>
     public static bool AreNoneOn(RegionCopy copy, VolumeMachine volume)
     {
         WriteWindow window = volume.Window;

@@ -7,8 +7,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Reads that a replica answers by message: a peer because the local image is stale, or there is none; the
-/// local one because it compares what it reads with its checksums.
+/// Reads that a replica serves by message: a peer if the local image is stale or absent, or the local replica
+/// if it verifies reads against its checksums.
 /// </summary>
 internal sealed class PeerReads
 {
@@ -17,10 +17,10 @@ internal sealed class PeerReads
     private readonly List<PendingRead> _pending = [];
     private readonly RequestIds _ids;
 
-    /// <summary>None under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="epoch">The epoch.</param>
-    /// <param name="ids">Names questions.</param>
-    /// <param name="effects">Sends the questions.</param>
+    /// <param name="ids">Allocates request IDs.</param>
+    /// <param name="effects">Sends the requests.</param>
     public PeerReads(Epoch epoch, RequestIds ids, IPrimaryEffects effects)
     {
         _ids = ids;
@@ -28,9 +28,9 @@ internal sealed class PeerReads
         _effects = effects;
     }
 
-    /// <summary>Asks a peer.</summary>
+    /// <summary>Sends a read request to a peer.</summary>
     /// <param name="place">The peer.</param>
-    /// <param name="read">Names the read.</param>
+    /// <param name="read">The read's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
     /// <param name="acknowledged">The peer must have applied everything up to this.</param>
@@ -42,13 +42,13 @@ internal sealed class PeerReads
             _epoch, id, offsetBytes, buffer.LengthBytes, new Sequence(acknowledged)));
     }
 
-    /// <summary>Takes an answer.</summary>
-    /// <param name="place">Who answers.</param>
+    /// <summary>Handles a reply.</summary>
+    /// <param name="place">The sender's place.</param>
     /// <param name="reply">The answer.</param>
     /// <param name="payload">The bytes; released here.</param>
-    /// <param name="read">The read, as it was named.</param>
+    /// <param name="read">The read's ID.</param>
     /// <param name="status">How it ended.</param>
-    /// <returns>False when nobody asked.</returns>
+    /// <returns>False if no pending read matches.</returns>
     public bool TryTake(
         int place, in ReadReply reply, in IoBuffer payload, out ulong read, out BlockStatus status)
     {
@@ -77,8 +77,8 @@ internal sealed class PeerReads
     }
 
     /// <summary>A peer is gone.</summary>
-    /// <param name="place">Which.</param>
-    /// <param name="ended">Hears of each of its reads.</param>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="ended">Called for each of its pending reads.</param>
     public void OnLost(int place, Action<ulong> ended)
     {
         foreach (PendingRead pending in _pending.FindAll(pending => pending.Place == place))

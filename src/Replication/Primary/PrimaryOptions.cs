@@ -4,12 +4,12 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>Where a writer is in its life.</summary>
+/// <summary>The lifecycle stage of a writer.</summary>
 public enum PrimaryStage : byte
 {
     /// <summary>Asks for promises. Nothing has been changed anywhere.</summary>
     Claiming,
-    /// <summary>Has enough claims: tells the configuration and the size to who does not know them.</summary>
+    /// <summary>Has enough claims; sends the configuration and size to replicas that lack them.</summary>
     Configuring,
     /// <summary>Asks which regions differ.</summary>
     Comparing,
@@ -19,16 +19,16 @@ public enum PrimaryStage : byte
     Starting,
     /// <summary>Serves the host.</summary>
     Serving,
-    /// <summary>Serves no more: released, or another writer was promised.</summary>
+    /// <summary>No longer serves: the volume was released, or promised to another writer.</summary>
     Ended,
     /// <summary>
-    /// This attempt is over: a higher epoch is promised, or a replica it was copying from is gone, before it
-    /// served; or none of the replicas has some region any more. Try again with a higher epoch.
+    /// This attempt has failed. Either a higher epoch was promised or a source replica was lost before
+    /// serving began, or no replica has some region any more. Try again with a higher epoch.
     /// </summary>
     Failed,
 }
 
-/// <summary>One attachment of a volume: who writes, in which epoch, over which replicas.</summary>
+/// <summary>One attachment of a volume: its writer, epoch and replicas.</summary>
 public sealed record PrimaryOptions
 {
     /// <summary>The volume.</summary>
@@ -37,25 +37,23 @@ public sealed record PrimaryOptions
     /// <summary>Number of the attachment, from the cluster metadata.</summary>
     public required Epoch Epoch { get; init; }
 
-    /// <summary>This life of this process.</summary>
+    /// <summary>Identifies this run of the process.</summary>
     public required Writer Writer { get; init; }
 
     /// <summary>
-    /// Nonce of an earlier writer of this node that is known to be dead, 0 for none: nobody waits for the
-    /// time that it was granted.
+    /// Nonce of an earlier writer of this node that is known to be dead, 0 for none. Replicas do not wait for
+    /// its lease to expire.
     /// </summary>
     public ulong Former { get; init; }
 
-    /// <summary>Who decides.</summary>
+    /// <summary>The voting replicas.</summary>
     public required VolumeConfiguration Configuration { get; init; }
 
-    /// <summary>
-    /// Who is in which place, null for nobody. Who decides nothing yet learns what the volume holds.
-    /// </summary>
+    /// <summary>The replica in each place; null for a free place. Non-voters are learners.</summary>
     public required IReadOnlyList<ReplicaMember?> Members { get; init; }
 
     /// <summary>
-    /// Replicas that an operator has declared lost for good: recovery does not wait for what they might hold.
+    /// Replicas that an operator has declared permanently lost. Recovery does not wait for their claims.
     /// </summary>
     public ReplicaMask GivenUp { get; init; }
 
@@ -72,28 +70,31 @@ public sealed record PrimaryOptions
     public int LeaseMs { get; init; } = 2000;
 
     /// <summary>
-    /// With enough claims, so long in nanoseconds others are waited for, so that they need no resync.
+    /// How long to wait for more claims once there are enough, in nanoseconds. Replicas that reply in time
+    /// need no resync.
     /// </summary>
     public long ClaimGraceNs { get; init; } = 200_000_000;
 
     /// <summary>
-    /// Who owes an answer for so long, in nanoseconds, while replicas are made the same, is left behind where
-    /// the others are enough: its disk stands still, or nearly.
+    /// Reply timeout while reconciling, in nanoseconds. A replica that exceeds it has a stalled or very slow
+    /// disk, and is left behind if the others are enough.
     /// </summary>
     public long AnswerLimitNs { get; init; } = 10_000_000_000;
 
     /// <summary>Regions that are compared and copied at once while the host has no request.</summary>
     public int RegionsAtOnce { get; init; } = 8;
 
-    /// <summary>After so many regions in a row that differ all over, most are not compared first.</summary>
+    /// <summary>
+    /// After this many consecutive regions that differ almost entirely, most are copied without a comparison.
+    /// </summary>
     public int RewriteStreak { get; init; } = 64;
 
-    /// <summary>Least time between two copies that nobody waits for, in nanoseconds; 0 for none.</summary>
+    /// <summary>Minimum time between two background copies, in nanoseconds; 0 for none.</summary>
     public long CopyIntervalNs { get; init; }
 
     /// <summary>
-    /// So many regions are compared and copied before the volume is served; with more, who lags is left for a
-    /// resync where the others are enough.
+    /// Up to this many regions are compared and copied before the volume is served. With more, lagging
+    /// replicas are left for a resync if the others are enough.
     /// </summary>
     public int RegionsBeforeServing { get; init; } = 8;
 

@@ -10,7 +10,7 @@ internal sealed partial class Promotion
 {
     private int _nextRegion;
 
-    // All that is uncertain, to everybody; or what the one lacks that leads, to that.
+    // All uncertain regions, to all targets; or, in a led start, the regions that the leader lacks.
     private GrainMap Copied => Led?.Lacks ?? _plan!.Uncertain;
 
     private RegionCopy? NextCopy()
@@ -70,8 +70,8 @@ internal sealed partial class Promotion
         _effects.Send(place, StartAt(Position, Math.Min(common, Position - 1)));
     }
 
-    // Every region that might have differed has the epoch's position as its version, on all who are
-    // reconciled.
+    // On all reconciled replicas, every region that might have differed gets the epoch's position as its
+    // version.
     private void SendStamps(int place, GrainMap stamped)
     {
         const int Page = MessageLimits.RegionsPerVersionPage;

@@ -8,8 +8,8 @@ internal sealed partial class Promotion
 {
     private ReplicaMask _lagging;
 
-    // Who lags, where the others are enough without it, is treated as if it had come a moment later: it gets
-    // what it misses by a resync. The one first without whom the fewest regions are uncertain.
+    // If the others are enough without it, a lagging replica is treated as if it had connected a moment
+    // later, and gets a resync. The replica whose removal leaves the fewest uncertain regions goes first.
     private void LeaveLagging()
     {
         while (_plan!.Uncertain.Count > _options.RegionsBeforeServing)
@@ -35,7 +35,7 @@ internal sealed partial class Promotion
         }
     }
 
-    // The versions that this compares are here: they were asked of everybody where any two differ.
+    // The versions needed here are available: if any two replicas differ in a page, all were asked for it.
     private (ReconcilePlan Plan, Lineage History)? TryPlanWithout(int place)
     {
         ReplicaClaim?[] others = ClaimsOf(_complete.Without(place));

@@ -6,9 +6,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The way from an epoch's number to its first operation: promises and claims, the regions that differ, the
-/// copies that make W replicas agree, the start record on W of them (docs/REPLICATION.md, section 6). One
-/// attempt, one epoch: when a replica that is needed goes away in the middle, the next attempt asks anew.
+/// Takes an epoch from its number to its first operation: collects promises and claims, finds the regions
+/// that differ, copies until W replicas agree, and records the start on W of them (docs/REPLICATION.md,
+/// section 6). Each attempt is one epoch: if a needed replica is lost midway, the next attempt starts over.
 /// </summary>
 internal sealed partial class Promotion : IReplicaAnswers
 {
@@ -25,11 +25,11 @@ internal sealed partial class Promotion : IReplicaAnswers
     private ReplicaMask _started;
     private long _enoughAt = long.MaxValue;
 
-    /// <summary>Begins to ask.</summary>
+    /// <summary>Starts in the claiming stage.</summary>
     /// <param name="options">The attachment.</param>
-    /// <param name="ids">Names questions.</param>
+    /// <param name="ids">Allocates request IDs.</param>
     /// <param name="effects">Sends messages.</param>
-    /// <param name="membership">Who decides.</param>
+    /// <param name="membership">The voting replicas.</param>
     public Promotion(
         PrimaryOptions options, RequestIds ids, IPrimaryEffects effects, Membership membership)
     {
@@ -49,7 +49,7 @@ internal sealed partial class Promotion : IReplicaAnswers
     /// <inheritdoc/>
     public RegionCopies Copies { get; }
 
-    /// <summary>How far it is: up to Starting, or Failed.</summary>
+    /// <summary>The current stage: up to Starting, or Failed.</summary>
     public PrimaryStage Stage { get; private set; } = PrimaryStage.Claiming;
 
     /// <summary>First sequence of the epoch, once reconciling has begun.</summary>
@@ -65,15 +65,13 @@ internal sealed partial class Promotion : IReplicaAnswers
     public bool IsDone => Stage == PrimaryStage.Starting && (Led is null || _started.Has(Led.Leader)) &&
         _options.Configuration.HasWriteQuorum(_started);
 
-    /// <summary>
-    /// Who has everything, where the others start with what they miss; null where all are the same.
-    /// </summary>
+    /// <summary>The led start, if followers start with missing regions; null if all start equal.</summary>
     public LedStart? Led { get; private set; }
 
-    /// <summary>Histories of the epoch, for those that come later.</summary>
+    /// <summary>The volume's history up to this epoch, for replicas that join later.</summary>
     public Lineage? History { get; private set; }
 
-    /// <summary>Whether anybody has written in an epoch behind an earlier one, and before this one.</summary>
+    /// <summary>Whether the volume was written in an epoch between an earlier one and this one.</summary>
     /// <param name="earlier">The earlier epoch.</param>
     public bool WasWrittenSince(Epoch earlier) => Lineage.WasWrittenSince(_claims, earlier.Value);
 
@@ -83,7 +81,7 @@ internal sealed partial class Promotion : IReplicaAnswers
 
     private ulong Position => FirstSequence - 1;
 
-    /// <summary>A replica is there: it is asked for its promise.</summary>
+    /// <summary>Asks a newly connected replica for its promise.</summary>
     /// <param name="place">Its place.</param>
     public void OnSession(int place)
     {
@@ -110,7 +108,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         else if (Stage == PrimaryStage.Reconciling && _lagging.Has(place))
         {
             _lagging = _lagging.Without(place);
-            Copies.Drop(place); // It may have been asked for what nobody else can read.
+            Copies.Drop(place); // It may have been asked for a block that no other replica can read.
         }
         else if (Stage == PrimaryStage.Starting && (!_started.Has(place) || Led?.Leader == place))
         {
@@ -144,7 +142,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
     }
 
-    /// <summary>A higher epoch is promised somewhere: the volume cannot be had in this one.</summary>
+    /// <summary>Fails this attempt, because a replica has promised a higher epoch.</summary>
     public void OnOutbid() => Fail();
 
     /// <inheritdoc/>
@@ -174,7 +172,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
     }
 
-    /// <summary>Time passes: enough claims wait a moment for others, and for no answer for ever.</summary>
+    /// <summary>Checks the grace period for further claims, and the reply timeout.</summary>
     /// <param name="now">The clock.</param>
     public void OnTick(long now)
     {
@@ -200,8 +198,8 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
     }
 
-    /// <summary>A replica has the configuration, and its image the volume's size.</summary>
-    /// <param name="place">Whose.</param>
+    /// <summary>A replica has recorded the configuration and resized its image to match.</summary>
+    /// <param name="place">The replica's place.</param>
     public void OnConfigured(int place)
     {
         _unconfigured = _unconfigured.Without(place);
@@ -222,7 +220,7 @@ internal sealed partial class Promotion : IReplicaAnswers
     }
 
     /// <summary>A replica has, or has not, recorded the start.</summary>
-    /// <param name="place">Whose.</param>
+    /// <param name="place">The replica's place.</param>
     /// <param name="started">The answer.</param>
     public void OnStarted(int place, in EpochStarted started)
     {
@@ -245,8 +243,8 @@ internal sealed partial class Promotion : IReplicaAnswers
         new Sequence(FirstSequence), new Sequence(position), new Sequence(common),
         new Epoch(History!.Former));
 
-    // Whoever has not answered by then: the next attempt hears from it once its disk has answered, or goes on
-    // without it.
+    // Drops replicas whose reply has timed out. The next attempt includes such a replica if its disk has
+    // responded by then, or continues without it.
     private void LeaveSilent(long now)
     {
         ReplicaMask silent = Stage switch
@@ -260,7 +258,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         {
             foreach (int place in silent)
             {
-                _effects.Close(place, CloseReason.TimedOut, "its disk does not answer");
+                _effects.Close(place, CloseReason.TimedOut, "the replica's disk does not answer");
             }
 
             Fail();
@@ -270,7 +268,7 @@ internal sealed partial class Promotion : IReplicaAnswers
     private ReplicaClaim?[] ClaimsOf(ReplicaMask places) =>
         [.. _claims.Select((claim, place) => places.Has(place) ? claim : null)];
 
-    // Before anything is compared, so that all are of one size.
+    // Runs before any comparison, so that all images have the same size.
     private void Configure()
     {
         Stage = PrimaryStage.Configuring;

@@ -6,12 +6,12 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Pieces on their way to replicas. Each replica takes so many at once and refuses more, so the others wait
-/// here, in their order.
+/// Queues the copied pieces for each replica. A replica accepts a limited number at once and refuses more, so
+/// the rest wait here in order.
 /// </summary>
 /// <param name="effects">Sends messages.</param>
 /// <param name="isWanted">
-/// Whether a piece is still to be sent, by the name of its question: its bytes are there as long as it is.
+/// Whether the piece with a request ID still has to be sent. Its payload is valid only while this is true.
 /// </param>
 internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted)
 {
@@ -22,9 +22,9 @@ internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted
         [.. Enumerable.Range(0, ReplicaMask.Places).Select(_ => new Queue<(CopyChunk, IoBuffer)>())];
 
     /// <summary>Sends a piece, now or when others are answered.</summary>
-    /// <param name="place">To whom.</param>
-    /// <param name="chunk">It, with the name of its question.</param>
-    /// <param name="payload">Its bytes; empty without.</param>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="chunk">The piece, with its request ID.</param>
+    /// <param name="payload">Its payload; empty if it has none.</param>
     public void Add(int place, in CopyChunk chunk, in IoBuffer payload)
     {
         _waiting[place].Enqueue((chunk, payload));
@@ -32,8 +32,8 @@ internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted
     }
 
     /// <summary>A replica has answered a piece.</summary>
-    /// <param name="place">Which.</param>
-    /// <param name="id">The question's name.</param>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="id">The request ID.</param>
     public void OnAnswered(int place, uint id)
     {
         if (_sent[place].Remove(id))
@@ -42,8 +42,8 @@ internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted
         }
     }
 
-    /// <summary>A replica is gone, with all that was on its way there.</summary>
-    /// <param name="place">Which.</param>
+    /// <summary>Drops all sent and queued pieces of a replica that is gone.</summary>
+    /// <param name="place">The replica's place.</param>
     public void Drop(int place)
     {
         _sent[place].Clear();

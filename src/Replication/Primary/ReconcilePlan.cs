@@ -6,8 +6,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Which regions may differ between replicas, and whose bytes count in each (docs/REPLICATION.md, section 6
-/// steps 3 and 4). Computed from claims alone.
+/// The regions that may differ between replicas, and the source of each (docs/REPLICATION.md, section 6 steps
+/// 3 and 4). Computed from claims alone.
 /// </summary>
 internal sealed class ReconcilePlan
 {
@@ -16,7 +16,7 @@ internal sealed class ReconcilePlan
     private readonly long _sizeBytes;
     private readonly ulong _common;
 
-    /// <summary>Begins with claims that are enough.</summary>
+    /// <summary>Creates a plan from a sufficient set of claims.</summary>
     /// <param name="claims">One for each place.</param>
     /// <param name="history">The history that the volume goes on from.</param>
     /// <param name="local">Place of the local replica; −1 without one.</param>
@@ -43,8 +43,8 @@ internal sealed class ReconcilePlan
     private bool HavePartedHistories => _common != ulong.MaxValue;
 
     /// <summary>
-    /// Pages of versions that must be looked at: those that differ, and where histories have parted all, as
-    /// numbers that came afterwards may be the same by chance.
+    /// The version pages to compare: those that differ, or all if histories have diverged, because later
+    /// sequences may then be equal by chance.
     /// </summary>
     public List<long> PagesToCompare()
     {
@@ -64,7 +64,7 @@ internal sealed class ReconcilePlan
         return [.. pages];
     }
 
-    /// <summary>Finds all regions that may differ; the versions of those pages are here.</summary>
+    /// <summary>Finds all regions that may differ. The given version pages must have arrived.</summary>
     /// <param name="pages">The pages to compare.</param>
     public void Find(List<long> pages)
     {
@@ -98,12 +98,12 @@ internal sealed class ReconcilePlan
         }
     }
 
-    /// <summary>The bytes of a region.</summary>
+    /// <summary>The byte range of a region.</summary>
     /// <param name="region">The region.</param>
     public (long OffsetBytes, int LengthBytes) RangeOf(int region) =>
         StoreFormat.RangeOfRegion(region, _sizeBytes);
 
-    /// <summary>Whose bytes of a region count: the highest claim.</summary>
+    /// <summary>The source of a region: the replica with the highest claim.</summary>
     /// <param name="region">The region.</param>
     public int SourceOf(int region)
     {
@@ -119,7 +119,7 @@ internal sealed class ReconcilePlan
         return best;
     }
 
-    /// <summary>Uncertain regions of which a replica does not have all that counts.</summary>
+    /// <summary>Uncertain regions in which a replica may lack some of the authoritative data.</summary>
     /// <param name="place">Its place.</param>
     public GrainMap LacksOf(int place)
     {
@@ -170,7 +170,7 @@ internal sealed class ReconcilePlan
             }
         }
 
-        // Of one operation that several have, any copy is the same.
+        // If several replicas have an operation, any of their copies will do.
         return [.. overlays.OrderBy(overlay => overlay.Sequence).DistinctBy(overlay => overlay.Sequence)];
     }
 
@@ -191,7 +191,7 @@ internal sealed class ReconcilePlan
         one.VersionDigests.TryGetValue(page, out Digest mine) &&
         other.VersionDigests.TryGetValue(page, out Digest theirs) && mine == theirs;
 
-    // A number that came after histories have parted says nothing to those of the others.
+    // Sequences from after histories diverged cannot be compared across those histories.
     private bool HasDifferentVersions(long region)
     {
         ulong? version = null;
@@ -225,7 +225,8 @@ internal sealed class ReconcilePlan
         return RankOf(place).CompareTo(RankOf(best)) > 0;
     }
 
-    // Among equal claims: one whose memory is whole, one whose disk is well, the local one.
+    // Among equal claims, prefer a replica that is not voided, then one that has not failed, then the local
+    // one.
     private (bool, bool, bool) RankOf(int place) =>
         (!_claims[place]!.IsVoid, !Failed.Has(place), place == _local);
 }

@@ -6,8 +6,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The copies of regions under way, a few at once: their questions, and who answers which. A piece that is
-/// pushed to several replicas is released when the last of them has it.
+/// Runs a few region copies at once, and matches replies to their requests. A piece that is pushed to several
+/// replicas is released when the last of them has it.
 /// </summary>
 internal sealed class RegionCopies
 {
@@ -19,9 +19,9 @@ internal sealed class RegionCopies
     private readonly PushLine _pushes;
     private bool _isBeginning;
 
-    /// <summary>None under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="options">The attachment.</param>
-    /// <param name="ids">Names questions.</param>
+    /// <param name="ids">Allocates request IDs.</param>
     /// <param name="effects">Sends messages.</param>
     public RegionCopies(PrimaryOptions options, RequestIds ids, IPrimaryEffects effects)
     {
@@ -42,15 +42,13 @@ internal sealed class RegionCopies
     /// <summary>The clock, as of this event.</summary>
     public long Now { get; set; }
 
-    /// <summary>
-    /// The region to take up next, given how many are under way; null where none may begin now.
-    /// </summary>
+    /// <summary>The next copy, given the number in flight; null if none may begin now.</summary>
     public required Func<int, RegionCopy?> Next { get; init; }
 
-    /// <summary>Where the stream is; none before there is one.</summary>
+    /// <summary>The stream's position; none before the stream exists.</summary>
     public required Func<Sequence> Position { get; init; }
 
-    /// <summary>Who, besides the targets, may have what a source cannot read.</summary>
+    /// <summary>Replicas besides the targets that may have a block that the source cannot read.</summary>
     public required Func<ReplicaMask> Others { get; init; }
 
     /// <summary>Whether source and targets have applied every operation on a region.</summary>
@@ -62,15 +60,15 @@ internal sealed class RegionCopies
     /// <summary>Called when a replica could not answer.</summary>
     public required Action<RegionCopy, int, AnswerStatus> OnFailed { get; init; }
 
-    /// <summary>Whether none is under way.</summary>
+    /// <summary>Whether none is in flight.</summary>
     public bool IsIdle => _current.Count == 0;
 
-    /// <summary>Takes up as many regions as may begin now.</summary>
+    /// <summary>Starts as many copies as are allowed now.</summary>
     public void Begin()
     {
         if (_isBeginning)
         {
-            return; // One that had nothing to do has ended at once; the loop below goes on.
+            return; // Re-entered by a copy that had nothing to do; the loop below continues.
         }
 
         _isBeginning = true;
@@ -83,7 +81,7 @@ internal sealed class RegionCopies
         _isBeginning = false;
     }
 
-    /// <summary>Who has owed an answer for so long.</summary>
+    /// <summary>The replicas with a reply outstanding for at least the given time.</summary>
     /// <param name="limitNs">How long, in nanoseconds.</param>
     public ReplicaMask SilentFor(long limitNs)
     {
@@ -119,7 +117,7 @@ internal sealed class RegionCopies
         _current.Clear();
     }
 
-    /// <summary>Digests have come.</summary>
+    /// <summary>Handles received digests.</summary>
     public void OnDigests(int place, in Digests digests, in IoBuffer payload)
     {
         if (TryTake(digests.Id, place, QuestionKind.Digests, out Question question))
@@ -142,7 +140,7 @@ internal sealed class RegionCopies
         }
     }
 
-    /// <summary>Blocks have come; more of the same question may follow.</summary>
+    /// <summary>Handles received blocks; more may follow for the same request.</summary>
     public void OnChunk(int place, in CopyChunk chunk, in IoBuffer payload)
     {
         bool isKnown = _questions.TryGetValue(chunk.Id.Value, out Question question) &&
@@ -168,7 +166,7 @@ internal sealed class RegionCopies
         }
     }
 
-    /// <summary>What one replica alone has has come.</summary>
+    /// <summary>Handles the data of an overlay: an operation that the source lacks.</summary>
     public void OnRead(int place, in ReadReply reply, in IoBuffer payload)
     {
         bool isKnown = TryTake(reply.Id, place, QuestionKind.Overlay, out Question question);
@@ -235,7 +233,7 @@ internal sealed class RegionCopies
         Sequence.None));
 
     /// <summary>Pushes a piece.</summary>
-    /// <returns>To how many.</returns>
+    /// <returns>The number of recipients.</returns>
     internal int Push(RegionCopy copy, in CopyChunk chunk, in IoBuffer payload, ReplicaMask to)
     {
         bool hasBytes = chunk.PayloadBytes > 0;

@@ -6,9 +6,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <content>
-/// What was pushed is read back at the targets alone, and held against what the source had: that is the same
-/// as comparing both once more, as long as no operation has touched the region since. Elsewhere in it nothing
-/// differed. So a region that is new to its target needs no other comparison.
+/// Pushed blocks are read back on the targets only, and checked against the source's digests. As long as no
+/// operation has touched the region since, that equals a second full comparison, because the other blocks did
+/// not differ. So a region that is new to its target needs no other comparison.
 /// </content>
 internal sealed partial class RegionCopy
 {
@@ -16,8 +16,7 @@ internal sealed partial class RegionCopy
     private bool _isInDoubt;
 
     /// <summary>
-    /// The source cannot give all of a new region as it was written: it is compared like any other, which
-    /// finds out what to do.
+    /// Falls back to a normal comparison if the source finds a corrupt block in a new region.
     /// </summary>
     /// <param name="status">Its answer.</param>
     /// <returns>Whether the copy goes on.</returns>
@@ -36,7 +35,8 @@ internal sealed partial class RegionCopy
         return true;
     }
 
-    // The question for a digest has the target note from now on what operations touch, or it takes no piece.
+    // The digest request makes the target track the blocks that operations touch. Without it, the target
+    // accepts no piece.
     private void PushAll()
     {
         int blocks = (LengthBytes + Block - 1) / Block;
@@ -59,7 +59,7 @@ internal sealed partial class RegionCopy
         Fetch();
     }
 
-    // Of a region that was not compared these bytes are all that is known.
+    // The region was not compared, so the source's digests are computed from the data as it passes.
     private void NoteNew(in CopyChunk chunk, in IoBuffer payload)
     {
         if (_step != CopyStep.PushingAll)
@@ -99,7 +99,7 @@ internal sealed partial class RegionCopy
         _asked--;
         if (_step == CopyStep.ReadingBack)
         {
-            // Before the epoch has started nobody writes but who copies.
+            // Before the epoch has started, only copies write.
             bool isTouched = _position != Sequence.None && issued > _position.Value;
             bool isSame = !digests.IsEmpty &&
                 _digests[Source].AsSpan(_firstPushed * Digest.SizeBytes).StartsWith(digests);

@@ -7,10 +7,10 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <content>
-/// Blocks that the source cannot read as they were written. It knows their checksum; whoever has bytes that
-/// match it has what was written, and from there everybody gets it. Where nobody has, everybody gets the
-/// checksum alone: the block is unreadable then until the host writes it, instead of showing something older,
-/// and whoever comes later with the right bytes brings it back.
+/// Rescues blocks that are corrupt on the source. The source knows the block's checksum, so any replica with
+/// matching data has the correct block, and it is copied from there to all others. If no replica has it, all
+/// get only the checksum. The block is then unreadable, instead of showing older data, until the host writes
+/// it or a replica with the correct data joins and restores it.
 /// </content>
 internal sealed partial class RegionCopy
 {
@@ -26,7 +26,7 @@ internal sealed partial class RegionCopy
     private int _rescued;
     private int _readings;
 
-    /// <summary>Whom a corrupt block is asked of now; −1 for nobody.</summary>
+    /// <summary>The replica being asked for a good copy of a corrupt block; −1 for none.</summary>
     public int Rescuer { get; private set; } = -1;
 
     private bool IsRescuing => Rescuer >= 0;
@@ -36,8 +36,8 @@ internal sealed partial class RegionCopy
     public bool MustBeRead(int place) => place == Source || _authorities.Has(place);
 
     /// <summary>
-    /// Who was asked for a block in place of the source does not have it, or cannot read it. The latter may
-    /// have it all the same, and be the only one: it is asked again before it is told that the block is lost.
+    /// The rescuer does not have the block, or cannot read it. After a read error it may still hold the only
+    /// good copy, so it is asked again before it is told that the block is lost.
     /// </summary>
     /// <param name="status">Its answer.</param>
     public void OnNotRescued(AnswerStatus status)
@@ -50,7 +50,7 @@ internal sealed partial class RegionCopy
         RescueNext();
     }
 
-    /// <summary>Who was to tell what it alone has of an operation cannot read that right any more.</summary>
+    /// <summary>The replica that was asked for an overlay found its data corrupt.</summary>
     public void OnCorruptOverlay()
     {
         Overlay overlay = _overlays[_nextOverlay - 1];
@@ -63,7 +63,7 @@ internal sealed partial class RegionCopy
             return;
         }
 
-        // What it should hold there counts all the same.
+        // That replica's checksums for these blocks are still authoritative.
         _overlayTried = default;
         int first = (int)((overlay.OffsetBytes - OffsetBytes) / Block);
         int last = (int)((overlay.OffsetBytes + overlay.LengthBytes - 1 - OffsetBytes) / Block);
@@ -86,8 +86,8 @@ internal sealed partial class RegionCopy
     private ReadOnlySpan<byte> DigestOf(int place, int block) =>
         _digests[place].AsSpan(block * Digest.SizeBytes, Digest.SizeBytes);
 
-    // All of them at first, so that it is told that they are lost; then those that somebody can still read,
-    // or takes for readable.
+    // The first round takes all corrupt blocks, so that their loss is reported. Later rounds take those that
+    // some replica can still read, or considers readable.
     private void FindCorrupt()
     {
         _corrupt.Clear();
@@ -103,11 +103,11 @@ internal sealed partial class RegionCopy
         }
     }
 
-    // A source that serves is mended by a scrub.
+    // While the volume serves, repairing the source is left to a scrub.
     private ReplicaMask Everybody(int block) =>
         _mendsSource || _authorityOf.ContainsKey(block) ? Targets.With(Source) : Targets.Without(Source);
 
-    // Who has what was found, or knows that it is lost: that is the best there is as long as nobody has it.
+    // Replicas that have the rescued block or, as long as no good copy is found, know that it is lost.
     private ReplicaMask Settled(int block, uint checksum)
     {
         ReplicaMask settled = default;
@@ -149,7 +149,7 @@ internal sealed partial class RegionCopy
                 if (Targets.Has(rescuer) && !IsUnread(rescuer) &&
                     CorruptDigest.Is(DigestOf(rescuer, lost.Block), out _))
                 {
-                    continue; // One that could not read all of it may have this block all the same.
+                    continue; // Known corrupt. A target that sent no digests may still have the block.
                 }
 
                 ulong[] wanted = new ulong[_wanted.Length];

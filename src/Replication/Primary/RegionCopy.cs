@@ -6,12 +6,12 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Makes one region the same on several replicas. When reconciling, what others have applied beyond the
-/// source's claim is laid over the source and whoever lacks it first: so it is never overwritten where it is.
-/// Then digests of blocks of 4 KiB are compared, while the volume serves all of one position of the stream;
-/// the source is asked for blocks that differ anywhere, and they are pushed to the replicas that lack them.
-/// What was pushed is read back before it counts. What the source itself cannot read right any more is looked
-/// for elsewhere first.
+/// Makes one region identical on several replicas. When reconciling, operations that other replicas applied
+/// beyond the source's claim (overlays) are first written to the source and to each target that lacks them,
+/// so that the copy never overwrites them. Then digests of 4 KiB blocks are compared; while the volume
+/// serves, all are taken at one stream position. Blocks that differ are read from the source, pushed to the
+/// replicas that lack them, and read back before they count. Blocks that are corrupt on the source are first
+/// looked for on other replicas.
 /// </summary>
 internal sealed partial class RegionCopy
 {
@@ -34,17 +34,17 @@ internal sealed partial class RegionCopy
     private int _rounds;
 
     /// <summary>Copies a region, or a part of it at the volume's end.</summary>
-    /// <param name="owner">Asks and pushes.</param>
+    /// <param name="owner">Sends requests and pieces.</param>
     /// <param name="region">The region.</param>
-    /// <param name="range">Its bytes.</param>
-    /// <param name="source">Whose bytes count.</param>
-    /// <param name="targets">Who is to have them.</param>
+    /// <param name="range">Its byte range.</param>
+    /// <param name="source">The replica with the authoritative data.</param>
+    /// <param name="targets">The replicas to copy to.</param>
     /// <param name="failed">
-    /// Who failed to bring data to stable media: what is read there may be in memory only and count as
-    /// written, so every block is written anew, also where it is the same, and also at the source.
+    /// Replicas that failed to bring data to stable media. What they read may be only in the cache yet marked
+    /// clean, so every block is rewritten, even if it is equal, and even on the source.
     /// </param>
-    /// <param name="overlays">What comes from others afterwards, in this order.</param>
-    /// <param name="mendsSource">Whether the source may be given such blocks too.</param>
+    /// <param name="overlays">Operations from other replicas to lay over the source, in this order.</param>
+    /// <param name="mendsSource">Whether rescued blocks may be written to the source too.</param>
     public RegionCopy(
         RegionCopies owner, int region, (long OffsetBytes, int LengthBytes) range, int source,
         ReplicaMask targets, ReplicaMask failed, IReadOnlyList<Overlay> overlays, bool mendsSource)
@@ -69,22 +69,22 @@ internal sealed partial class RegionCopy
     /// <summary>Its length.</summary>
     public int LengthBytes { get; }
 
-    /// <summary>Whose bytes count.</summary>
+    /// <summary>The replica with the authoritative data.</summary>
     public int Source { get; }
 
-    /// <summary>Who is to have them; the source only when it failed.</summary>
+    /// <summary>The replicas to copy to; includes the source only if it has failed.</summary>
     public ReplicaMask Targets { get; }
 
     /// <summary>Whether all of it is expected to differ: then it is not compared first.</summary>
     public bool IsNew { get; init; }
 
-    /// <summary>Blocks that differed before anything was pushed; null where it was not compared.</summary>
+    /// <summary>Blocks that differed before anything was pushed; null if it was not compared.</summary>
     public int? DifferingBlocks { get; private set; }
 
     /// <summary>Highest operation issued in the range at the source when it was read last.</summary>
     public ulong Issued { get; private set; }
 
-    /// <summary>The question for blocks, which has several answers.</summary>
+    /// <summary>The ID of the request for blocks, which has several replies.</summary>
     public RequestId BlocksQuestion { get; set; }
 
     /// <summary>Begins, or goes on with the next step.</summary>
@@ -113,10 +113,10 @@ internal sealed partial class RegionCopy
         }
     }
 
-    /// <summary>Digests have come.</summary>
-    /// <param name="place">Whose.</param>
+    /// <summary>Handles received digests.</summary>
+    /// <param name="place">The replica's place.</param>
     /// <param name="issued">Highest operation issued in the range there.</param>
-    /// <param name="digests">One of 16 bytes for each block; none where they cannot be read.</param>
+    /// <param name="digests">One of 16 bytes for each block; none if they cannot be read.</param>
     public void OnDigests(int place, ulong issued, ReadOnlySpan<byte> digests)
     {
         if (_step == CopyStep.Comparing)
@@ -162,7 +162,7 @@ internal sealed partial class RegionCopy
         }
         else
         {
-            // What else is mended than what targets lack is seen by a new comparison only.
+            // Repairs beyond the blocks that targets lack can only be verified by a new comparison.
             bool isPlain = _corrupt.Count == 0 && _authorities.IsEmpty && _failed.IsEmpty;
             _step = isPlain ? CopyStep.Pushing : CopyStep.Mending;
             Rescue();
@@ -171,7 +171,7 @@ internal sealed partial class RegionCopy
 
     private int CountWanted() => _wanted.Sum(System.Numerics.BitOperations.PopCount);
 
-    // Behind what had to be rescued.
+    // Runs after corrupt blocks have been rescued.
     private void Fetch()
     {
         _blocksLeft = CountWanted();
@@ -185,9 +185,9 @@ internal sealed partial class RegionCopy
         }
     }
 
-    /// <summary>Wanted blocks have come.</summary>
-    /// <param name="chunk">They.</param>
-    /// <param name="payload">Their bytes; to be released when nobody needs them.</param>
+    /// <summary>Handles requested blocks.</summary>
+    /// <param name="chunk">The chunk.</param>
+    /// <param name="payload">Their data; released when it is no longer needed.</param>
     public void OnChunk(in CopyChunk chunk, in IoBuffer payload)
     {
         if (IsRescuing)
@@ -216,7 +216,7 @@ internal sealed partial class RegionCopy
         StepWhenDone();
     }
 
-    /// <summary>What one replica alone has of an operation has come.</summary>
+    /// <summary>Handles the data of an overlay: an operation that the source lacks.</summary>
     /// <param name="reply">The answer.</param>
     /// <param name="payload">The bytes.</param>
     public void OnOverlay(in ReadReply reply, in IoBuffer payload)
@@ -237,10 +237,10 @@ internal sealed partial class RegionCopy
         StepWhenDone();
     }
 
-    // Once: what is read afterwards was written by this copy.
+    // Only in the first round: later rounds read what this copy has written.
     private bool MustWriteAnew(int place) => _rounds == 1 && _failed.Has(place);
 
-    // What the source cannot read is another matter.
+    // Blocks that are corrupt on the source are handled separately.
     private ulong[] Difference(ReadOnlySpan<byte> source, ReadOnlySpan<byte> target, ulong[] wanted)
     {
         ulong[] lacks = new ulong[wanted.Length];
@@ -309,12 +309,12 @@ internal sealed partial class RegionCopy
     }
 }
 
-/// <summary>How far a copy is.</summary>
+/// <summary>The steps of a copy.</summary>
 internal enum CopyStep : byte
 {
     /// <summary>Nothing is known of the region yet.</summary>
     None,
-    /// <summary>Source and targets tell their digests.</summary>
+    /// <summary>Source and targets send their digests.</summary>
     Comparing,
     /// <summary>Targets get what they lack.</summary>
     Pushing,
@@ -322,14 +322,14 @@ internal enum CopyStep : byte
     PushingAll,
     /// <summary>What was pushed is read at the targets.</summary>
     ReadingBack,
-    /// <summary>Targets get what they lack, and more is to be mended than that.</summary>
+    /// <summary>Targets get what they lack, and further repairs are needed.</summary>
     Mending,
 }
 
 /// <summary>A part of an operation that is beyond the claim of a region's source.</summary>
 /// <param name="Source">A replica that has applied it.</param>
 /// <param name="Holders">
-/// All who have: they may have applied later ones over it, but none without it.
+/// All replicas that have applied it. They may have applied later operations over it, but none without it.
 /// </param>
 /// <param name="Sequence">The operation.</param>
 /// <param name="OffsetBytes">Start of the part.</param>

@@ -4,7 +4,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>What one replica has told a candidate about itself.</summary>
+/// <summary>The state that one replica has reported to a candidate writer.</summary>
 internal sealed class ReplicaClaim
 {
     private readonly HistoryPoint[] _history;
@@ -41,10 +41,10 @@ internal sealed class ReplicaClaim
     /// <summary>Number of the newest configuration that it has recorded; 0 for none.</summary>
     public ulong Configuration { get; }
 
-    /// <summary>Parts of its lists that have come.</summary>
+    /// <summary>Number of list parts received.</summary>
     public int Parts { get; private set; }
 
-    /// <summary>Whether all its lists have come.</summary>
+    /// <summary>Whether all its lists have been received.</summary>
     public bool IsComplete { get; private set; }
 
     /// <summary>Whether it may have lost what it had acknowledged.</summary>
@@ -68,14 +68,14 @@ internal sealed class ReplicaClaim
 
     public IReadOnlyDictionary<long, Digest> VersionDigests => _digests;
 
-    /// <summary>Whether it has told which of its regions may hold what is not on stable media on W.</summary>
+    /// <summary>Whether it has reported which regions may hold data that is not durable on W.</summary>
     public bool TellsUncommitted { get; private set; }
 
-    /// <summary>Regions that may, if it tells.</summary>
+    /// <summary>Those regions, if it has reported them.</summary>
     public IReadOnlySet<long> Uncommitted => _uncommitted;
 
     /// <summary>
-    /// Highest sequence that it speaks of anywhere; of an epoch without operations the one before its first.
+    /// Highest sequence anywhere in the claim. For an epoch without operations, the one before its first.
     /// </summary>
     public ulong HighestSequence
     {
@@ -97,8 +97,8 @@ internal sealed class ReplicaClaim
         }
     }
 
-    /// <summary>A history as the store has it.</summary>
-    /// <param name="entries">As a message has it.</param>
+    /// <summary>Converts a history to the store's form.</summary>
+    /// <param name="entries">The history as in a message.</param>
     public static HistoryPoint[] HistoryOf(scoped in MessageList<HistoryEntry> entries)
     {
         var history = new HistoryPoint[entries.Count];
@@ -181,11 +181,11 @@ internal sealed class ReplicaClaim
         _pages[versions.Page] = page;
     }
 
-    /// <summary>Whether the versions of a page are here, or known to be 0.</summary>
+    /// <summary>Whether the versions of a page have been received, or are known to be 0.</summary>
     /// <param name="page">The page.</param>
     public bool HasPage(long page) => _pages.ContainsKey(page) || !_digests.ContainsKey(page);
 
-    /// <summary>The version of a region whose page is here.</summary>
+    /// <summary>The version of a region whose page has been received.</summary>
     /// <param name="region">The region.</param>
     public ulong VersionOf(long region) =>
         _pages.TryGetValue(region / MessageLimits.RegionsPerVersionPage, out ulong[]? page)
@@ -202,7 +202,7 @@ internal sealed class ReplicaClaim
     /// <param name="region">The region.</param>
     public bool IsMissing(long region) => TryGetMissing(region, out _);
 
-    // They come by place, and may be very many.
+    // Binary search: the runs are sorted by region, and there may be very many.
     private bool TryGetMissing(long region, out MissingRun found)
     {
         int low = 0, high = _missing.Count;

@@ -2,11 +2,11 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>Names the questions of one writer, so that no two under way have one name.</summary>
+/// <summary>Allocates the request IDs of one writer, unique among its requests in flight.</summary>
 internal sealed class RequestIds
 {
     private uint _last;
 
-    /// <summary>A name that was not given for four thousand million questions.</summary>
+    /// <summary>The next ID. IDs repeat after about four billion requests.</summary>
     public RequestId Next() => new(++_last);
 }

@@ -6,10 +6,10 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Compares all replicas that count, region by region, each region at one position of the stream, so that a
-/// busy volume gives no false alarm; what differs is repaired from the majority (docs/REPLICATION.md,
-/// section 7). A repair is an operation like any of the host's: it has its place in history, its intents and
-/// its quorum, and who is away gets it by resync.
+/// Compares all replicas that count, region by region, and repairs differences from the majority
+/// (docs/REPLICATION.md, section 7). Each region is compared at one stream position, so that a busy volume
+/// gives no false alarm. A repair is an operation like any of the host's: it has a sequence, intents and a
+/// quorum, and an absent replica gets it by resync.
 /// </summary>
 internal sealed class Scrub
 {
@@ -20,17 +20,17 @@ internal sealed class Scrub
     private long _nextStart;
     private int _next;
 
-    /// <summary>Nothing to do.</summary>
+    /// <summary>Starts idle.</summary>
     /// <param name="options">The attachment.</param>
-    /// <param name="ids">Names questions.</param>
+    /// <param name="ids">Allocates request IDs.</param>
     /// <param name="effects">Sends messages.</param>
     public Scrub(PrimaryOptions options, RequestIds ids, IPrimaryEffects effects) =>
         _world = new ScrubWorld(options.Epoch, ids, effects);
 
     /// <summary>Begins with the first region.</summary>
-    /// <param name="options">How fast.</param>
-    /// <param name="volume">What serves.</param>
-    /// <param name="membership">Who is in it, and how large it is.</param>
+    /// <param name="options">The scrub's speed limits.</param>
+    /// <param name="volume">The serving state machine.</param>
+    /// <param name="membership">The volume's replicas and size.</param>
     public void Begin(ScrubOptions options, VolumeMachine volume, Membership membership)
     {
         _options = options;
@@ -47,7 +47,7 @@ internal sealed class Scrub
         _next = 0;
     }
 
-    /// <summary>Time has passed, or something has happened.</summary>
+    /// <summary>Advances the scrub after a tick or another event.</summary>
     /// <param name="now">The clock.</param>
     public void Step(long now)
     {
@@ -72,7 +72,7 @@ internal sealed class Scrub
                 _report = region.Report(_report);
             }
 
-            // One with nobody to compare is done at once.
+            // A region with no second replica to compare is done at once.
             while (region.IsFree && _next < _world.Regions && now >= _nextStart)
             {
                 _nextStart = _options.IntervalNs == 0 ? long.MinValue : now + _options.IntervalNs;
@@ -89,8 +89,8 @@ internal sealed class Scrub
         }
     }
 
-    /// <summary>An operation has its place behind what is being compared.</summary>
-    /// <param name="operation">It.</param>
+    /// <summary>Notes an operation that was sequenced after the position being compared.</summary>
+    /// <param name="operation">The operation.</param>
     public void OnOperation(in WindowOperation operation)
     {
         foreach (ScrubRegion region in _report is null ? [] : _regions)
@@ -109,10 +109,10 @@ internal sealed class Scrub
         }
     }
 
-    /// <summary>Takes digests, if they are an answer to a question of its own.</summary>
-    /// <param name="place">Whose.</param>
-    /// <param name="digests">They.</param>
-    /// <param name="payload">The bytes; given back here when taken.</param>
+    /// <summary>Handles digests if they are the reply to a scrub request.</summary>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="digests">The digests.</param>
+    /// <param name="payload">The bytes; released here if handled.</param>
     public bool TryTake(int place, in Digests digests, in IoBuffer payload)
     {
         foreach (ScrubRegion region in _regions)
@@ -131,10 +131,10 @@ internal sealed class Scrub
         return false;
     }
 
-    /// <summary>Takes blocks, if they are an answer to a question of its own.</summary>
-    /// <param name="place">Whose.</param>
-    /// <param name="chunk">They.</param>
-    /// <param name="payload">The bytes; ours when taken.</param>
+    /// <summary>Handles blocks if they are the reply to a scrub request.</summary>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="chunk">The chunk.</param>
+    /// <param name="payload">The bytes; owned by the scrub if handled.</param>
     public bool TryTake(int place, in CopyChunk chunk, in IoBuffer payload)
     {
         foreach (ScrubRegion region in _regions)
@@ -157,8 +157,8 @@ internal sealed class Scrub
 }
 
 /// <summary>What the regions of one scrub share.</summary>
-/// <param name="epoch">The primary's.</param>
-/// <param name="ids">Names questions.</param>
+/// <param name="epoch">The primary's epoch.</param>
+/// <param name="ids">Allocates request IDs.</param>
 /// <param name="effects">Sends messages.</param>
 internal sealed class ScrubWorld(Wire.Ids.Epoch epoch, RequestIds ids, IPrimaryEffects effects)
 {

@@ -11,12 +11,12 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The comparison of one region, and the repair of what differs in it: the bytes that most replicas have are
-/// fetched from one of them and written again, unless the host has written there since they were compared.
-/// Then the region is compared anew, until nothing differs or nothing more can be done. Used for one region
-/// after the other; no allocation once all replicas were seen.
+/// Compares one region and repairs its differences. The majority's data is fetched from one replica and
+/// written again, unless the host has written there since the comparison. Then the region is compared again,
+/// until nothing differs or nothing more can be done. Reused for one region after another; allocates nothing
+/// once all replicas have been seen.
 /// </summary>
-/// <param name="world">What it shares with others.</param>
+/// <param name="world">State shared by all regions of the scrub.</param>
 internal sealed class ScrubRegion(ScrubWorld world)
 {
     private const int Block = MessageLimits.CopyBlockBytes;
@@ -57,8 +57,8 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
     private int BlockCount => (_length + Block - 1) / Block;
 
-    /// <summary>Takes up a region.</summary>
-    /// <param name="region">Which.</param>
+    /// <summary>Starts on a region.</summary>
+    /// <param name="region">The region.</param>
     public void Begin(int region)
     {
         _region = region;
@@ -71,7 +71,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         Compare();
     }
 
-    /// <summary>What has waited goes on.</summary>
+    /// <summary>Compares again if a retry is due.</summary>
     public void Step()
     {
         if (!IsFree && !IsDone && world.Now >= _compareAt)
@@ -80,7 +80,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
     }
 
-    /// <summary>The host has changed something behind the position that is compared.</summary>
+    /// <summary>Notes a host write after the position being compared.</summary>
     public void OnOperation(long offsetBytes, long lengthBytes)
     {
         long start = Math.Max(0, offsetBytes - _offset);
@@ -92,7 +92,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
     }
 
     /// <summary>
-    /// A replica is gone: also one that has told its digests is not there to be asked for bytes.
+    /// Retries if a needed replica is gone. Even if it has sent its digests, it can no longer supply data.
     /// </summary>
     public void OnLost(int place)
     {
@@ -102,7 +102,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
     }
 
-    /// <summary>Digests have come.</summary>
+    /// <summary>Handles received digests.</summary>
     /// <returns>Whether they were asked for here.</returns>
     public bool TryTake(int place, in Digests digests, in IoBuffer payload)
     {
@@ -134,7 +134,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         return true;
     }
 
-    /// <summary>Blocks have come from whom they were asked of.</summary>
+    /// <summary>Handles blocks received from the source.</summary>
     /// <returns>Whether they were asked for here.</returns>
     public bool TryTake(int place, in CopyChunk chunk, in IoBuffer payload)
     {
@@ -165,9 +165,9 @@ internal sealed class ScrubRegion(ScrubWorld world)
         return true;
     }
 
-    /// <summary>Tells what differed, and is free for another region.</summary>
-    /// <param name="report">Of the regions before.</param>
-    /// <returns>With this one.</returns>
+    /// <summary>Reports the differences, and frees this object for another region.</summary>
+    /// <param name="report">The report of the previous regions.</param>
+    /// <returns>The report including this region.</returns>
     public ScrubReport Report(ScrubReport report)
     {
         long repaired = 0, left = 0;
@@ -218,7 +218,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         IsDone = world.Membership.Current.Members.Count < 2 || _attempts++ == MaxAttempts;
         if (IsDone || _compared.Count < 2)
         {
-            Retry(); // Who is away may come back.
+            Retry(); // An absent replica may return.
             return;
         }
 
@@ -282,7 +282,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
         else if (isAnyHopeless && !_compared.HasAll(world.Membership.Current.Members))
         {
-            Retry(); // Who is absent may know better.
+            Retry(); // An absent replica may complete a majority.
         }
         else
         {
@@ -290,7 +290,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
     }
 
-    // Another one with every attempt: what it has need not be what it can still read.
+    // Each attempt picks another source: a replica may no longer be able to read the data that it has.
     private int Choose(ReplicaMask from)
     {
         int skip = _attempts % from.Count;
@@ -327,7 +327,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         return true;
     }
 
-    // Who has what more than half of those have that can read the block; nobody if there is no such.
+    // The majority that agrees on the block, among the replicas that can read it; empty if there is none.
     private ReplicaMask MostOf(int block)
     {
         ReplicaMask readable = default;
@@ -359,7 +359,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
     private ReadOnlySpan<byte> DigestOf(int place, int block) =>
         _digests[place].AsSpan(block * Digest.SizeBytes, Digest.SizeBytes);
 
-    // The bytes are what most had, and nothing of the host lies between.
+    // Whether the data matches the majority's digests, and the host has not written there since.
     private bool IsAsCompared(int first, int count, ReadOnlySpan<byte> bytes)
     {
         Span<byte> digest = stackalloc byte[Digest.SizeBytes];

@@ -19,16 +19,16 @@ public enum ScrubOutcome : byte
 {
     /// <summary>What most replicas have was written again; all have it now.</summary>
     Repaired,
-    /// <summary>No bytes are on more than half of the replicas: nobody knows which are right.</summary>
+    /// <summary>No content is on more than half of the replicas, so the correct one is unknown.</summary>
     NoMajority,
-    /// <summary>A repair did not hold, or could not be made.</summary>
+    /// <summary>The repair failed, or the blocks still differed afterwards.</summary>
     NotRepaired,
 }
 
 /// <summary>Blocks that differed between replicas.</summary>
 /// <param name="OffsetBytes">Start, a multiple of 4 KiB.</param>
 /// <param name="LengthBytes">Length.</param>
-/// <param name="Replicas">Who was wrong; without a majority, all that were compared.</param>
+/// <param name="Replicas">The replicas with wrong data; without a majority, all compared ones.</param>
 /// <param name="Outcome">What became of them.</param>
 public readonly record struct ScrubDifference(
     long OffsetBytes, long LengthBytes, ReplicaMask Replicas, ScrubOutcome Outcome);
@@ -39,18 +39,18 @@ public sealed record ScrubReport
     /// <summary>Regions of 1 MiB that were compared.</summary>
     public long RegionsCompared { get; init; }
 
-    /// <summary>Regions that were not: fewer than two replicas were in sync, or they had no time.</summary>
+    /// <summary>Regions skipped because fewer than two replicas were in sync, or they were busy.</summary>
     public long RegionsNotCompared { get; init; }
 
     /// <summary>Replicas of the volume that were absent from at least one comparison.</summary>
     public ReplicaMask Absent { get; init; }
 
-    /// <summary>Blocks of 4 KiB that differed and do no more.</summary>
+    /// <summary>Blocks of 4 KiB that differed and were repaired.</summary>
     public long BlocksRepaired { get; init; }
 
     /// <summary>Blocks that still differ.</summary>
     public long BlocksNotRepaired { get; init; }
 
-    /// <summary>The volume was given up before the scrub was through.</summary>
+    /// <summary>Whether the volume stopped serving before the scrub finished.</summary>
     public bool IsBrokenOff { get; init; }
 }

@@ -6,12 +6,12 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>Operations of the window as messages, and answers as the window takes them.</summary>
+/// <summary>Converts window operations to messages, and replies to the window's statuses.</summary>
 internal static class StreamMessages
 {
     /// <summary>An operation for a replica.</summary>
     /// <param name="operation">The operation.</param>
-    /// <param name="epoch">The primary's.</param>
+    /// <param name="epoch">The primary's epoch.</param>
     /// <param name="committed">C.</param>
     /// <param name="view">Which replicas count now.</param>
     public static Write WriteOf(in WindowOperation operation, Epoch epoch, ulong committed, View view) => new(
@@ -31,7 +31,7 @@ internal static class StreamMessages
     /// <summary>Asks a replica for blocks of a region.</summary>
     /// <param name="effects">Sends it.</param>
     /// <param name="place">The replica.</param>
-    /// <param name="request">The region, and the name of the question.</param>
+    /// <param name="request">The region and the request ID.</param>
     /// <param name="wanted">Which blocks (<see cref="BlockBits"/>).</param>
     public static void AskBlocks(
         IPrimaryEffects effects, int place, in CopyRequest request, ulong[] wanted) => effects.SendBytes(
@@ -54,7 +54,7 @@ internal static class StreamMessages
     }
 
     /// <summary>Tells a replica what it lacks, ahead of the start that it joins with.</summary>
-    /// <param name="effects">Sends.</param>
+    /// <param name="effects">Sends messages.</param>
     /// <param name="place">Its place.</param>
     /// <param name="epoch">The epoch.</param>
     /// <param name="runs">The regions.</param>

@@ -4,12 +4,12 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <content>What replicas answer, and who takes it.</content>
+/// <content>Dispatches the replicas' replies.</content>
 public sealed partial class VolumePrimary
 {
     private void OnApplied(int place, in Applied applied)
     {
-        // Before its start it speaks of what it was sent before, which the start makes uncertain.
+        // Until its start is recorded, it replies to earlier operations, which the start makes uncertain.
         bool isOfBefore = _admissions.IsJoining(place);
         if (applied.Epoch == _options.Epoch && !isOfBefore)
         {
@@ -84,7 +84,7 @@ public sealed partial class VolumePrimary
         _promotion.OnStarted(place, started);
         if (_volume is not null && _promotion.Started.Has(place))
         {
-            Admit(place); // Later than those that serving began with.
+            Admit(place); // It recorded its start after serving began.
         }
     }
 
@@ -93,7 +93,7 @@ public sealed partial class VolumePrimary
         if (configured.Status != AnswerStatus.Ok)
         {
             _effects.Close(
-                place, CloseReason.Failed, $"the configuration was not taken: {configured.Status}");
+                place, CloseReason.Failed, $"the configuration was not accepted: {configured.Status}");
         }
         else if (configured.Number != _membership.Newest)
         {

@@ -3,10 +3,10 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <content>What follows from an event: serving begins, a configuration is in force, it is over.</content>
+/// <content>Transitions after an event: serving begins or ends, or a configuration takes effect.</content>
 public sealed partial class VolumePrimary
 {
-    // The end of every event.
+    // Runs at the end of every event.
     private void Step()
     {
         if (_volume is null && _promotion.IsDone)
@@ -27,12 +27,13 @@ public sealed partial class VolumePrimary
                 }
                 else if (_isOpen[place] && _promotion.Targets.Has(place))
                 {
-                    // Its start is on its way: it is sent everything, and counts once it has recorded that.
+                    // Its start is in flight. It is sent all operations, and counts once it has recorded the
+                    // start.
                     _volume.OnReplicaJoins(place, _promotion.FirstSequence - 1, hasFailed: false, _now);
                 }
                 else if (_isOpen[place])
                 {
-                    _effects.Close(place, CloseReason.Superseded, "serving has begun without its claim");
+                    _effects.Close(place, CloseReason.Superseded, "serving began before the claim arrived");
                 }
             }
 
@@ -78,7 +79,7 @@ public sealed partial class VolumePrimary
         else if (!_volume.OnReplicaReady(
             place, position, position, isReconciled: true, isCurrent: true, _now))
         {
-            _effects.Close(place, CloseReason.Overloaded, "it is too far behind already");
+            _effects.Close(place, CloseReason.Overloaded, "the replica is too far behind");
         }
 
         _membership.Tell(place); // There may be a newer configuration than when it was claimed.

@@ -8,9 +8,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The writer of a volume in one epoch, from the first promise to the last answer: gets the volume, serves
-/// it, lets replicas that were away come back. It only decides: no thread, no clock, no socket, no file.
-/// Used on one thread; effects answer later.
+/// The writer of a volume in one epoch, from the first promise to the last reply: acquires the volume, serves
+/// it, and readmits replicas that were absent. A pure state machine with no thread, clock, socket or file.
+/// Used on one thread; effects complete asynchronously.
 /// </summary>
 public sealed partial class VolumePrimary : IVolumeEffects
 {
@@ -27,9 +27,9 @@ public sealed partial class VolumePrimary : IVolumeEffects
     private VolumeMachine? _volume;
     private long _now;
 
-    /// <summary>Begins to ask for the volume, once sessions come.</summary>
+    /// <summary>Creates a writer that asks for promises as replicas connect.</summary>
     /// <param name="options">The attachment.</param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     public VolumePrimary(PrimaryOptions options, IPrimaryEffects effects)
     {
         _options = options;
@@ -42,16 +42,16 @@ public sealed partial class VolumePrimary : IVolumeEffects
         _scrub = new Scrub(options, ids, effects);
     }
 
-    /// <summary>How far it is.</summary>
+    /// <summary>The current stage.</summary>
     public PrimaryStage Stage { get; private set; } = PrimaryStage.Claiming;
 
-    /// <summary>The highest epoch that was seen promised to somebody else; 0 for none.</summary>
+    /// <summary>The highest epoch seen promised to another writer; 0 for none.</summary>
     public Epoch HigherEpoch { get; private set; }
 
     /// <summary>The epoch.</summary>
     public Epoch Epoch => _options.Epoch;
 
-    /// <summary>What serves; null before.</summary>
+    /// <summary>The serving state machine; null until serving begins.</summary>
     public VolumeMachine? Volume => _volume;
 
     /// <summary>The configuration in force.</summary>
@@ -60,7 +60,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     /// <summary>Number of the newest configuration, in force or not.</summary>
     public ConfigurationNumber NewestConfiguration => _membership.Newest;
 
-    /// <summary>Whether all who decide are known by name: only then can they be told who decides.</summary>
+    /// <summary>Whether all voters' identities are known. Only then can a configuration be sent.</summary>
     public bool IsNamed => _membership.IsNamed;
 
     /// <summary>The volume's size in force, in bytes.</summary>
@@ -76,21 +76,21 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public bool IsSettled => _volume is not null && _membership.IsSettled(_volume);
 
     /// <summary>
-    /// While serving, whether anybody has written in an epoch behind an earlier one, and before this one. Who
-    /// used the volume in the earlier one, and remembers what it read, may go on only where nobody has.
+    /// While serving, whether the volume was written in an epoch between an earlier one and this one. A user
+    /// that has cached data from the earlier epoch may continue only if it was not.
     /// </summary>
     /// <param name="earlier">The earlier epoch.</param>
     public bool WasWrittenSince(Epoch earlier) => _promotion.WasWrittenSince(earlier);
 
-    /// <summary>A session to a replica is there: it is opened.</summary>
-    /// <param name="place">Which.</param>
+    /// <summary>Opens the session to a replica that has connected.</summary>
+    /// <param name="place">The replica's place.</param>
     /// <param name="now">The clock.</param>
     public void OnSession(int place, long now)
     {
         SetClock(now);
         if (_membership[place] is not { } member)
         {
-            _effects.Close(place, CloseReason.WrongConfiguration, "it is no replica of the volume");
+            _effects.Close(place, CloseReason.WrongConfiguration, "the replica is not part of the volume");
             return;
         }
 
@@ -101,7 +101,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     }
 
     /// <summary>A session has ended.</summary>
-    /// <param name="place">Whose.</param>
+    /// <param name="place">The replica's place.</param>
     /// <param name="now">The clock.</param>
     public void OnSessionEnded(int place, long now)
     {
@@ -115,14 +115,14 @@ public sealed partial class VolumePrimary : IVolumeEffects
         }
 
         _scrub.OnLost(place);
-        _admissions.OnLost(place); // Copies from it need another source, which is not this one.
+        _admissions.OnLost(place); // Copies from it need another source.
         Step();
     }
 
-    /// <summary>A message has come.</summary>
-    /// <param name="place">From whom.</param>
+    /// <summary>Handles a received message.</summary>
+    /// <param name="place">The replica's place.</param>
     /// <param name="head">The message, parsed.</param>
-    /// <param name="payload">Its payload; ours until we release it. Empty without.</param>
+    /// <param name="payload">Its payload, if any; owned by the writer until it releases it.</param>
     /// <param name="now">The clock.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload, long now)
     {
@@ -147,7 +147,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
             case MessageKind.Close: break; // The driver ends the session.
             default:
                 _effects.Close(
-                    place, CloseReason.ProtocolError, $"{head.Kind} is nothing a replica says");
+                    place, CloseReason.ProtocolError, $"{head.Kind} is not a valid message from a replica");
                 break;
         }
 
@@ -156,7 +156,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     /// <summary>Takes a request of the host, while serving. A write's payload is ours.</summary>
     /// <param name="request">In range and aligned.</param>
-    /// <param name="completion">Hears of the end, exactly once.</param>
+    /// <param name="completion">The completion callback; called exactly once.</param>
     /// <param name="now">The clock.</param>
     public void Submit(in BlockRequest request, IBlockCompletion completion, long now)
     {
@@ -168,7 +168,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     }
 
     /// <summary>A read of the local image has ended.</summary>
-    /// <param name="read">As it was named.</param>
+    /// <param name="read">The ID that it was started with.</param>
     /// <param name="result">Bytes, or −errno.</param>
     /// <param name="lengthBytes">What was asked for.</param>
     /// <param name="now">The clock.</param>
@@ -181,7 +181,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         Step();
     }
 
-    /// <summary>Finishes what it has, flushes it and gives the volume back.</summary>
+    /// <summary>Finishes pending requests, flushes, and releases the volume.</summary>
     /// <param name="now">The clock.</param>
     public void Release(long now)
     {
@@ -192,9 +192,9 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     /// <summary>
     /// Begins to compare all replicas that are in sync, while serving; ends with
-    /// <see cref="IPrimaryEffects.ScrubEnded"/>. One that is under way begins anew.
+    /// <see cref="IPrimaryEffects.ScrubEnded"/>. One that is running starts over.
     /// </summary>
-    /// <param name="options">How fast.</param>
+    /// <param name="options">The scrub's speed limits.</param>
     /// <param name="now">The clock.</param>
     public void BeginScrub(ScrubOptions options, long now)
     {
@@ -208,16 +208,16 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public bool Knows(int place) => _membership[place] is not null;
 
     /// <summary>
-    /// A replica gets a place, and learns what the volume holds; it decides nothing yet. One that takes the
-    /// place of a member whose disk was lost must have no session before the volume is served.
+    /// Gives a replica a place as a learner: it receives data but does not vote yet. If it takes the place of
+    /// a member whose disk was lost, it must have no session before the volume is served.
     /// </summary>
     /// <param name="place">The place.</param>
-    /// <param name="member">Who.</param>
+    /// <param name="member">The replica's identity.</param>
     public void Add(int place, ReplicaMember member) => _membership.Add(place, member);
 
     /// <summary>
-    /// Others are to decide, or the volume to be larger, while serving: one step of the way that rule 18
-    /// prescribes. The cluster metadata has recorded it before.
+    /// Changes the voting replicas or grows the volume while serving: one step of the procedure in rule 18.
+    /// The cluster metadata has already recorded the step.
     /// </summary>
     /// <param name="next">Numbered above the one in force.</param>
     /// <param name="sizeBytes">Size in bytes, at least that in force.</param>
@@ -237,7 +237,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         Step();
     }
 
-    /// <summary>Time passes.</summary>
+    /// <summary>Handles a timer tick.</summary>
     /// <param name="now">The clock.</param>
     public void OnTick(long now)
     {
@@ -291,7 +291,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     void IVolumeEffects.LeaveStream(int replica, LeaveReason reason) =>
         _effects.Close(replica, reason == LeaveReason.Failed ? CloseReason.Failed : CloseReason.Overloaded,
-            "it is brought up to date by a resync");
+            "the replica will be brought up to date by a resync");
 
     void IVolumeEffects.ReleasePayload(in IoBuffer payload) => _effects.ReleasePayload(payload);
 

@@ -4,11 +4,11 @@ using Ublk.Wire;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// The checksum of a block of 4 KiB as a replica keeps it: CRC-32C of its bytes, exclusive-or that of 4 KiB
-/// of zeros. So a block of zeros has 0, a shorter block is as if zeros followed, and the checksum is linear:
-/// that of a change, old bytes exclusive-or new ones and zeros around them, turns the old checksum into the
-/// new one. A part of a block is written without looking at the rest of it, and a block that was damaged
-/// before stays recognizably damaged.
+/// The checksum that a replica stores for a 4 KiB block: CRC-32C of its bytes, XOR that of 4 KiB of zeros. So
+/// a block of zeros has checksum 0, and a shorter block counts as padded with zeros. The checksum is linear:
+/// that of a change (old bytes XOR new bytes, with zeros around them) turns the old checksum into the new
+/// one. So part of a block can be written without reading the rest, and a corrupt block stays detectably
+/// corrupt.
 /// </summary>
 internal static class BlockChecksum
 {
@@ -16,19 +16,19 @@ internal static class BlockChecksum
     public const int BlockBytes = 4096;
 
     /// <summary>
-    /// Nothing is known of the block: whatever is read there matches. One block in 2^32 has it by chance.
+    /// The checksum is unknown, so any data matches. One block in 2^32 has this value by chance.
     /// </summary>
     public const uint Unknown = uint.MaxValue;
 
     private static readonly uint s_ofZeros = Crc32C.Compute(new byte[BlockBytes]);
 
     /// <summary>The checksum of a block.</summary>
-    /// <param name="bytes">Its bytes; as if zeros followed where they are fewer.</param>
+    /// <param name="bytes">Its bytes; a shorter block counts as padded with zeros.</param>
     public static uint Of(ReadOnlySpan<byte> bytes)
     {
         if (!bytes.ContainsAnyExcept((byte)0))
         {
-            return 0; // Much of most volumes.
+            return 0; // Blocks of zeros are common.
         }
 
         if (bytes.Length == BlockBytes)
@@ -44,7 +44,7 @@ internal static class BlockChecksum
 
     /// <summary>The checksum of a change of a part of a block.</summary>
     /// <param name="old">Old bytes of the part.</param>
-    /// <param name="changed">New bytes; zeros where there are none.</param>
+    /// <param name="changed">New bytes; empty means zeros.</param>
     /// <param name="start">Start of the part within its block.</param>
     public static uint OfChange(ReadOnlySpan<byte> old, ReadOnlySpan<byte> changed, int start)
     {
@@ -65,8 +65,8 @@ internal static class BlockChecksum
         return Crc32C.Compute(block) ^ s_ofZeros;
     }
 
-    /// <summary>Whether bytes are what a block should hold, or nothing is known against them.</summary>
-    /// <param name="kept">What is kept for the block.</param>
+    /// <summary>Whether a block matches its stored checksum, or that checksum is unknown.</summary>
+    /// <param name="kept">The stored checksum.</param>
     /// <param name="bytes">Its bytes.</param>
     public static bool Matches(uint kept, ReadOnlySpan<byte> bytes) =>
         kept == Unknown || Of(bytes) == kept;

@@ -1,9 +1,9 @@
 namespace Ublk.Replication.Replica;
 
-/// <content>What an operation that the image has done means to the checksums of its blocks.</content>
+/// <content>Verifies or updates block checksums after an image operation has completed.</content>
 internal sealed partial class ChecksumAccess
 {
-    // Page by page, as they are in memory.
+    // Works page by page, loading each checksum page as needed.
     private void GoOn(int slot)
     {
         ref ChecksumOperation operation = ref _operations[slot];
@@ -83,7 +83,7 @@ internal sealed partial class ChecksumAccess
         }
         else if (operation.Result < 0)
         {
-            kept = BlockChecksum.Unknown; // Some of it may be there.
+            kept = BlockChecksum.Unknown; // The write may be partly applied.
         }
         else
         {
@@ -111,7 +111,7 @@ internal sealed partial class ChecksumAccess
         }
     }
 
-    // The bytes of a whole block, those of an edge also where they were asked for.
+    // Returns a whole block. For an edge block, also copies the requested part to the caller's buffer.
     private ReadOnlySpan<byte> BytesRead(int slot, long block)
     {
         ref ChecksumOperation operation = ref _operations[slot];

@@ -5,11 +5,11 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// An image every block of which has a checksum. What touches the same block happens one after the other; a
-/// write changes checksums when the image has it; a read looks at whole blocks and ends with −EILSEQ where
-/// one is not what was written. A sync brings image and checksums to stable media, so that D speaks of both;
-/// of what is in between, intents are pending (<see cref="ChecksumPages"/>). No allocation per operation once
-/// as many have been under way as ever are.
+/// An image with a checksum for every block. Operations on the same block run one after the other. A write
+/// updates checksums once the image has the data. A read verifies whole blocks, and ends with −EILSEQ if one
+/// is corrupt. A sync makes image and checksums durable, so that D covers both; intents cover unsynced
+/// changes (<see cref="ChecksumPages"/>). Allocates nothing per operation once the peak number in flight has
+/// been reached.
 /// </summary>
 internal sealed partial class ChecksumAccess : ImageAccess
 {
@@ -34,14 +34,14 @@ internal sealed partial class ChecksumAccess : ImageAccess
     private ulong _syncIo;
     private int _syncParts;
 
-    /// <summary>Nothing under way.</summary>
-    /// <param name="effects">The surroundings.</param>
-    /// <param name="state">What is durable; as of the opening.</param>
+    /// <summary>Starts with nothing in flight.</summary>
+    /// <param name="effects">The driver that performs I/O.</param>
+    /// <param name="state">The durable state when the replica was opened.</param>
     /// <param name="blockBytes">The volume's logical block.</param>
     /// <param name="memory">
-    /// Memory for pages of checksums; before them as much as <see cref="ScratchBytes"/> says.
+    /// Scratch memory of <see cref="ScratchBytes"/>, followed by memory for checksum pages.
     /// </param>
-    /// <param name="operations">Operations with the image at once; others wait.</param>
+    /// <param name="operations">Maximum of concurrent image operations; others wait.</param>
     public ChecksumAccess(
         IReplicaEffects effects, MetadataState state, int blockBytes, in IoBuffer memory, int operations)
     {
@@ -70,17 +70,15 @@ internal sealed partial class ChecksumAccess : ImageAccess
     public override bool HasFailed => _pages.HasFailed;
 
     /// <summary>
-    /// Memory for a block that is lost, and for those that are read because a part of them is touched; none
-    /// of these where the volume's blocks are those of checksums.
+    /// Scratch memory for one lost block, and for reading partly touched blocks. The latter needs none if the
+    /// volume's block size equals the checksum block size.
     /// </summary>
     /// <param name="blockBytes">The volume's logical block.</param>
     /// <param name="operations">Operations at once.</param>
     public static int ScratchBytes(int blockBytes, int operations) =>
         Block + (blockBytes < Block ? operations * Edges * Block : 0);
 
-    /// <summary>
-    /// What is kept for a block, if that is not what its page on disk says: for who watches.
-    /// </summary>
+    /// <summary>For observers: a block's current checksum; null if the one on disk applies.</summary>
     /// <param name="block">The block.</param>
     public uint? Peek(long block) => _pages.TryGet(ChecksumPages.PageOf(block), out Span<uint> checksums)
         ? checksums[(int)(block % checksums.Length)]
@@ -165,7 +163,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         Start(slot);
     }
 
-    // Nothing earlier touches its blocks: it begins, unless something does.
+    // Starts the operation, unless an earlier one touches its blocks.
     private void Start(int slot)
     {
         ref ChecksumOperation operation = ref _operations[slot];
@@ -184,7 +182,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
             return;
         }
 
-        operation.Parts = 1; // Held until all parts are out.
+        operation.Parts = 1; // Held until all parts are issued.
         if (operation.Verb == ChecksumVerb.Read)
         {
             ReadEdges(slot);
@@ -203,7 +201,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         OnPart(slot, 0);
     }
 
-    // One at a time: it is rare.
+    // Writes lost-block markers one at a time, as they are rare.
     private void LoseNext()
     {
         if (_isLosing || !_losing.TryDequeue(out int slot))
@@ -222,7 +220,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         _effects.WriteImage(NameOf(slot, operation.Io), offset, lost);
     }
 
-    // Blocks of which only a part is touched: for a read all of them, for a change the bytes that go.
+    // Reads partly touched blocks: the whole block for a read, the bytes to be replaced for a write.
     private void ReadEdges(int slot)
     {
         ref ChecksumOperation operation = ref _operations[slot];
@@ -267,7 +265,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
     {
         ref ChecksumOperation operation = ref _operations[slot];
         operation.Parts++;
-        operation.MainBytes = operation.Bytes.LengthBytes; // 0 of zeros, and so is their result.
+        operation.MainBytes = operation.Bytes.LengthBytes; // 0 for zeroing, whose result is 0 too.
         ulong io = NameOf(slot, operation.Io);
         if (operation.Verb == ChecksumVerb.Write)
         {
@@ -297,7 +295,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         }
         else if (operation.Result < 0 && (operation.IsBefore || operation.Verb == ChecksumVerb.Read))
         {
-            End(slot); // The image is as it was.
+            End(slot); // The image is unchanged.
         }
         else
         {
@@ -350,7 +348,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         }
     }
 
-    // With the first failure it has failed: what is read may be anything from now on.
+    // The sync fails with its first failed part, because reads cannot be trusted from then on.
     private void OnSyncPart(int result)
     {
         if (_syncParts == 0)

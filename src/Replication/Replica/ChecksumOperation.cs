@@ -9,7 +9,7 @@ internal enum ChecksumVerb : byte
     Read,
     Write,
     Zero,
-    /// <summary>Nothing is known of a block but its checksum.</summary>
+    /// <summary>Marks a block as lost: only its checksum is known.</summary>
     Expect,
 }
 
@@ -43,7 +43,7 @@ internal struct ChecksumOperation
 
     public readonly long EndBlock => (Offset + Length + Block - 1) / Block;
 
-    // Which edge a block is: 0 at the start, 1 at the end, −1 where all of it is touched.
+    // Which edge a block is: 0 at the start, 1 at the end, −1 if all of it is touched.
     public readonly int EdgeOf(long block)
     {
         bool isCut = Offset > block * Block ||
@@ -60,7 +60,7 @@ internal struct ChecksumOperation
         return EdgeOf(block) == edge;
     }
 
-    // Without the edges.
+    // The range without the edges.
     public readonly (long OffsetBytes, int LengthBytes) Middle()
     {
         long start = TryEdge(0, out _, out int first) ? Offset + first : Offset;

@@ -3,8 +3,8 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Replica;
 
 /// <content>
-/// Checksums that nobody knows: the process that did is gone, or their page could not be read when the image
-/// had changed.
+/// Checksums that are unknown: the process that had them has died, or their page could not be read after the
+/// image changed.
 /// </content>
 internal sealed partial class ChecksumPages
 {
@@ -29,11 +29,11 @@ internal sealed partial class ChecksumPages
     }
 
     /// <summary>
-    /// The image has changed, and the page that was to say so could not be read: if it can be once, nothing
-    /// is known of what is there, and this is on stable media with the next sync.
+    /// Marks checksums as unknown because the image changed and their page could not be read. This takes
+    /// effect when the page is loaded, and is durable with the next sync.
     /// </summary>
     /// <param name="first">First block.</param>
-    /// <param name="end">Behind the last block.</param>
+    /// <param name="end">One past the last block.</param>
     public void Doubt(long first, long end)
     {
         for (int grain = (int)(first / BlocksPerGrain); grain * (long)BlocksPerGrain < end; grain++)
@@ -51,7 +51,7 @@ internal sealed partial class ChecksumPages
         }
     }
 
-    /// <summary>Whether nothing will be known of a block when its page is read.</summary>
+    /// <summary>Whether a block's checksum will be unknown once its page is loaded.</summary>
     /// <param name="block">A block whose page is not in memory.</param>
     public bool IsInDoubt(long block)
     {
@@ -61,8 +61,8 @@ internal sealed partial class ChecksumPages
         return isHot || (region < (_missing?.Grains ?? 0) && _missing!.Contains(region));
     }
 
-    // When a page is read for the first time. A region that was missing leaves the missing ones only when all
-    // of it was compared, so its page was read before; what becomes missing later keeps what this process
+    // Runs when a page is first loaded. A missing region becomes whole only after a full comparison, so its
+    // page has been loaded by then. A region that becomes missing later keeps the checksums that this process
     // knows.
     private void ApplyDoubt(int frame)
     {
@@ -99,7 +99,7 @@ internal sealed partial class ChecksumPages
     private static void Forget(Span<uint> checksums, int grain) =>
         checksums.Slice(grain * BlocksPerGrain, BlocksPerGrain).Fill(BlockChecksum.Unknown);
 
-    // As of the opening.
+    // The regions that were missing when the replica was opened.
     private static GrainMap MissingOf(MissingMap missing)
     {
         var regions = new GrainMap(missing.Regions);

@@ -6,12 +6,11 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Pages of the file of checksums in memory, a few of them: read when they are needed, written when their
-/// place is, and all that have changed with a sync. A page has the checksums of 4 MiB of the volume. What is
-/// in memory only dies with the process; all of it belongs to blocks whose intents are pending, or that are
-/// missing, and of those nothing is taken for known by the next process: their checksums are set to unknown
-/// when their page is first read, and this is on stable media before the intents are cleared. No allocation
-/// after construction.
+/// A small cache of checksum file pages, each covering 4 MiB of the volume. Pages are read on demand; dirty
+/// pages are written on eviction and at every sync. Unwritten changes are lost if the process dies, but they
+/// all belong to blocks that have intents or are missing. The next process sets those checksums to unknown
+/// when it first reads their page, and makes that durable before the intents are cleared. No allocation after
+/// construction.
 /// </summary>
 internal sealed partial class ChecksumPages
 {
@@ -43,11 +42,11 @@ internal sealed partial class ChecksumPages
     private int _syncLeft;
     private bool _isSyncing;
 
-    /// <summary>Nothing in memory.</summary>
+    /// <summary>Creates an empty cache.</summary>
     /// <param name="effects">Reads and writes pages.</param>
     /// <param name="memory">Memory for pages: at least <see cref="MinPages"/>.</param>
     /// <param name="state">The replica's state at its opening.</param>
-    /// <param name="waiters">Who may wait for a page: 0 to this − 1.</param>
+    /// <param name="waiters">Number of possible waiters, numbered from 0.</param>
     public ChecksumPages(IReplicaEffects effects, in IoBuffer memory, MetadataState state, int waiters)
     {
         int frames = memory.LengthBytes / PageBytes;
@@ -64,7 +63,7 @@ internal sealed partial class ChecksumPages
     }
 
     /// <summary>
-    /// Called with whoever waited for a page: 0, or −errno. The page is there then, maybe not for long.
+    /// Called with each waiter and the result: 0, or −errno. The loaded page may be evicted again soon.
     /// </summary>
     public required Action<int, int> OnLoaded { get; init; }
 
@@ -80,7 +79,7 @@ internal sealed partial class ChecksumPages
 
     /// <summary>The checksums of a page that is in memory.</summary>
     /// <param name="page">The page.</param>
-    /// <param name="checksums">One for each block; to be changed with <see cref="HasChanged"/> only.</param>
+    /// <param name="checksums">One for each block; call <see cref="HasChanged"/> after any change.</param>
     public bool TryGet(int page, out Span<uint> checksums)
     {
         bool isThere = _frameOf.TryGetValue(page, out int frame) && _frames[frame].Use != FrameUse.Loading;
@@ -97,10 +96,10 @@ internal sealed partial class ChecksumPages
     /// <param name="page">The page.</param>
     public void HasChanged(int page) => _frames[_frameOf[page]].IsDirty = true;
 
-    /// <summary>Brings a page that is not there into memory; ends with <see cref="OnLoaded"/>.</summary>
+    /// <summary>Loads a page that is not cached; ends with <see cref="OnLoaded"/>.</summary>
     /// <param name="page">The page.</param>
-    /// <param name="waiter">Who waits; for one page at a time.</param>
-    /// <returns>0, or −errno at once: there is no place any more.</returns>
+    /// <param name="waiter">The waiter; it waits for one page at a time.</param>
+    /// <returns>0, or −errno at once if an earlier error prevents loading pages.</returns>
     public int Load(int page, int waiter)
     {
         if (!_frameOf.TryGetValue(page, out int frame))
@@ -129,7 +128,7 @@ internal sealed partial class ChecksumPages
     }
 
     /// <summary>A page was read, or could not be.</summary>
-    /// <param name="frame">As its reading was named.</param>
+    /// <param name="frame">The frame in the read's ID.</param>
     /// <param name="result">Bytes, or −errno.</param>
     public void OnRead(int frame, int result)
     {
@@ -156,8 +155,8 @@ internal sealed partial class ChecksumPages
         ServeWanting();
     }
 
-    /// <summary>A page was written, or could not be: then no more pages come, and no sync succeeds.</summary>
-    /// <param name="frame">As its writing was named.</param>
+    /// <summary>A page write has ended. After a failure no page is loaded, and no sync succeeds.</summary>
+    /// <param name="frame">The frame in the write's ID.</param>
     /// <param name="result">Bytes, or −errno.</param>
     public void OnWritten(int frame, int result)
     {
@@ -184,7 +183,7 @@ internal sealed partial class ChecksumPages
         EndSync();
     }
 
-    /// <summary>Writes every page that has changed, also by what is not known any more.</summary>
+    /// <summary>Writes all dirty pages, including those whose checksums have become unknown.</summary>
     public void Flush()
     {
         _isSyncing = true;
@@ -288,7 +287,7 @@ internal sealed partial class ChecksumPages
         }
     }
 
-    // One that was not used since the hand came by last; one that has changed is written first.
+    // Clock eviction: takes a frame unused since the hand last passed. A dirty one is written first.
     private int TakeFrame()
     {
         for (int steps = 2 * _frames.Length; steps > 0; steps--)

@@ -6,17 +6,17 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// What was read of blocks that somebody wants, as chunks. Long runs of zeros are told as such: they need no
-/// bytes on the way and no space where they go, so that a copy is as sparse as its source.
+/// Sends requested blocks as chunks. Long runs of zeros are sent without payload and take no space on the
+/// target, so that a copy is as sparse as its source.
 /// </summary>
 internal static class CopyAnswer
 {
-    // Shorter ones go with the bytes around them: a chunk, and a hole, cost more than they save.
+    // Shorter runs are sent as data: an extra chunk and a hole would cost more than they save.
     private const int LeastZeroBytes = 64 << 10;
 
-    /// <summary>Answers.</summary>
-    /// <param name="effects">The surroundings.</param>
-    /// <param name="read">What was read; its memory is given away.</param>
+    /// <summary>Sends the reply.</summary>
+    /// <param name="effects">The driver that performs I/O.</param>
+    /// <param name="read">The completed read; this call takes over its buffer.</param>
     /// <param name="issued">Highest operation issued there.</param>
     public static void Send(IReplicaEffects effects, in PeerRead read, Sequence issued)
     {
@@ -41,7 +41,7 @@ internal static class CopyAnswer
             }
             else if (data > 0)
             {
-                // The last of it, or all that is left where there is no memory, goes in the memory it is in.
+                // Send the last run, or all the rest if no memory is free, in the original buffer.
                 bytes[at..end].CopyTo(bytes);
                 SendBytes(effects, read, issued, at, read.Buffer.Slice(0, end - at));
                 return;

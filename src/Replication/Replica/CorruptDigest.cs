@@ -4,23 +4,23 @@ using Ublk.Wire.Ids;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// What stands in place of the digest of a block that is not what was written: zeros, and at the end the
-/// checksum of what was written. A digest that happens to begin with so many zeros is one in 2^96.
+/// The marker that replaces the digest of a corrupt block: zeros, followed by the block's stored checksum.
+/// One real digest in 2^96 begins with that many zeros.
 /// </summary>
 internal static class CorruptDigest
 {
     private const int ZeroBytes = Digest.SizeBytes - sizeof(uint);
 
-    /// <summary>Writes it.</summary>
+    /// <summary>Writes the marker.</summary>
     /// <param name="digest">16 bytes.</param>
-    /// <param name="kept">What is kept for the block (<see cref="BlockChecksum"/>).</param>
+    /// <param name="kept">The block's stored checksum (<see cref="BlockChecksum"/>).</param>
     public static void Write(Span<byte> digest, uint kept)
     {
         digest[..ZeroBytes].Clear();
         BinaryPrimitives.WriteUInt32BigEndian(digest[ZeroBytes..], kept);
     }
 
-    /// <summary>Whether a digest is none.</summary>
+    /// <summary>Whether a digest is this marker.</summary>
     /// <param name="digest">16 bytes.</param>
     /// <param name="kept">The checksum of what was written.</param>
     public static bool Is(ReadOnlySpan<byte> digest, out uint kept)

@@ -4,9 +4,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// What one replica asks of its surroundings; carried out in the order it was asked, never answered from
-/// within the call. The driver turns these into ring entries and messages, the simulator into events of its
-/// world.
+/// Actions that a replica requests. They run in request order and never complete from within the call. The
+/// driver turns them into ring entries and messages, the simulator into simulated events.
 /// </summary>
 public interface IReplicaEffects
 {
@@ -19,20 +18,20 @@ public interface IReplicaEffects
     void WriteMetadata(long offsetBytes, in IoBuffer record);
 
     /// <summary>Write to the image; ends with <see cref="ReplicaMachine.OnImageEnded"/>.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Offset.</param>
     /// <param name="bytes">The bytes, unchanged until the end.</param>
     void WriteImage(ulong io, long offsetBytes, in IoBuffer bytes);
 
     /// <summary>Make a range of the image read as zeros; ends like a write.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Offset.</param>
     /// <param name="lengthBytes">Length.</param>
     /// <param name="keepsSpace">Whether the range stays allocated.</param>
     void ZeroImage(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace);
 
     /// <summary>Read from the image; ends like a write, the result is the number of bytes.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Offset.</param>
     /// <param name="buffer">Where the bytes go.</param>
     void ReadImage(ulong io, long offsetBytes, in IoBuffer buffer);
@@ -40,74 +39,74 @@ public interface IReplicaEffects
     /// <summary>
     /// Bring every write that has ended to stable media (fdatasync); ends like a write. One at a time.
     /// </summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     void SyncImage(ulong io);
 
-    /// <summary>Read a page of the file of checksums; ends like a read of the image.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <summary>Read a page of the checksum file; ends like a read of the image.</summary>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="page">The page, from 0: the checksums of 4 MiB of the volume.</param>
     /// <param name="buffer">Where its 4096 bytes go.</param>
     void ReadChecksums(ulong io, int page, in IoBuffer buffer);
 
     /// <summary>
-    /// Write a page of the file of checksums; ends like a write. Checksums may change meanwhile: either is
-    /// right.
+    /// Write a page of the checksum file; ends like a write. Checksums may change meanwhile; writing either
+    /// the old or the new value is correct.
     /// </summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="page">The page.</param>
     /// <param name="buffer">Its 4096 bytes.</param>
     void WriteChecksums(ulong io, int page, in IoBuffer buffer);
 
-    /// <summary>Bring the file of checksums to stable media (fdatasync); ends like a write.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <summary>Bring the checksum file to stable media (fdatasync); ends like a write.</summary>
+    /// <param name="io">The operation's ID.</param>
     void SyncChecksums(ulong io);
 
-    /// <summary>A block is not what was written: its checksum does not match.</summary>
+    /// <summary>A block is corrupt: its checksum does not match.</summary>
     /// <param name="offsetBytes">Start of the 4 KiB in the volume.</param>
     void FoundCorrupt(long offsetBytes);
 
     /// <summary>
-    /// Extend the image, the file of checksums, and the live page, durably; ends with
+    /// Extend the image, the checksum file, and the live page, durably; ends with
     /// <see cref="ReplicaMachine.OnImageGrown"/>.
     /// </summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="sizeBytes">New size of the volume.</param>
     void GrowImage(ulong io, long sizeBytes);
 
-    /// <summary>Gives memory for an answer with payload; false when there is none now.</summary>
+    /// <summary>Rents memory for a reply's payload; false if none is free.</summary>
     /// <param name="lengthBytes">Length, up to <see cref="MessageLimits.MaxPayloadBytes"/>.</param>
     /// <param name="buffer">The memory.</param>
     bool TryRent(int lengthBytes, out IoBuffer buffer);
 
-    /// <summary>Takes such memory back.</summary>
+    /// <summary>Returns rented memory.</summary>
     /// <param name="buffer">The memory.</param>
     void Return(in IoBuffer buffer);
 
     /// <summary>The bytes that came with a message are no longer needed.</summary>
-    /// <param name="payload">As they came.</param>
+    /// <param name="payload">The buffer as it was received.</param>
     void ReleasePayload(in IoBuffer payload);
 
     /// <summary>Send a message without payload.</summary>
-    /// <param name="session">To whom; one that has ended, or none (−1), is ignored.</param>
+    /// <param name="session">The session; if it has ended or is −1, the message is dropped.</param>
     /// <param name="message">The message.</param>
     /// <typeparam name="T">Its type.</typeparam>
     void Send<T>(int session, in T message) where T : struct, IMessage<T>, allows ref struct;
 
     /// <summary>Send a message with payload.</summary>
-    /// <param name="session">To whom; one that has ended, or none (−1), is ignored.</param>
+    /// <param name="session">The session; if it has ended or is −1, the message is dropped.</param>
     /// <param name="message">The message.</param>
     /// <param name="payload">Rented memory; returned by the driver when it was sent.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
     void Send<T>(int session, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct;
 
-    /// <summary>What both sides of a session can do beyond what every node can.</summary>
-    /// <param name="session">Which.</param>
+    /// <summary>The optional features that both sides of a session support.</summary>
+    /// <param name="session">The session.</param>
     SessionFeatures FeaturesOf(int session) => SessionFeatures.All;
 
-    /// <summary>End a session; nothing of it may come afterwards.</summary>
-    /// <param name="session">Which.</param>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <summary>End a session; none of its messages may be delivered afterwards.</summary>
+    /// <param name="session">The session.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">A human-readable explanation.</param>
     void Close(int session, CloseReason reason, string text);
 }

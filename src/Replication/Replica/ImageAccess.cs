@@ -3,71 +3,68 @@ using Ublk.Uring;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// How the parts of a replica reach its image: straight, or with a checksum for every block. Each operation
-/// ends once with <see cref="OnEnded"/>, never within the call that began it.
+/// Access to a replica's image: direct, or with a checksum for every block. Each operation ends once with
+/// <see cref="OnEnded"/>, never within the call that began it.
 /// </summary>
 internal abstract class ImageAccess
 {
-    /// <summary>Hears of every end: the operation as it was named; bytes, 0, or −errno.</summary>
+    /// <summary>Completion callback, with the operation's ID and result: bytes, 0, or −errno.</summary>
     public required Action<ulong, int> OnEnded { get; init; }
 
-    /// <summary>Whether reads are held against checksums.</summary>
+    /// <summary>Whether reads are verified against checksums.</summary>
     public abstract bool HasChecksums { get; }
 
-    /// <summary>Whether it cannot go on, and no sync will succeed any more.</summary>
+    /// <summary>Whether it has failed, so that no sync will succeed any more.</summary>
     public abstract bool HasFailed { get; }
 
     /// <summary>Writes.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="bytes">The bytes, unchanged until the end.</param>
     public abstract void Write(ulong io, long offsetBytes, in IoBuffer bytes);
 
     /// <summary>Makes a range read as zeros.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     /// <param name="keepsSpace">Whether the range stays allocated.</param>
     public abstract void Zero(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace);
 
-    /// <summary>
-    /// Reads. Ends with −EILSEQ where the bytes are not what was written; they are in the buffer all the
-    /// same.
-    /// </summary>
-    /// <param name="io">Names the operation.</param>
+    /// <summary>Reads. Ends with −EILSEQ if the data is corrupt; the buffer is filled anyway.</summary>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go, at most 1 MiB.</param>
     public abstract void Read(ulong io, long offsetBytes, in IoBuffer buffer);
 
     /// <summary>
-    /// Of what a block should hold nothing but its checksum is left: it is unreadable until all of it is
-    /// written (<see cref="LostBlock"/>).
+    /// Marks a block as lost, keeping only its checksum. It is unreadable until it is fully rewritten
+    /// (<see cref="LostBlock"/>).
     /// </summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     /// <param name="offsetBytes">Start of the block.</param>
-    /// <param name="checksum">What it should hold (<see cref="BlockChecksum"/>).</param>
+    /// <param name="checksum">The checksum of the lost data (<see cref="BlockChecksum"/>).</param>
     public abstract void Expect(ulong io, long offsetBytes, uint checksum);
 
     /// <summary>Brings every operation that has ended to stable media; one at a time.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's ID.</param>
     public abstract void Sync(ulong io);
 
     /// <summary>
-    /// Of a read that is just ending with −EILSEQ: whether a block is not what was written. Only from within
+    /// Whether a block is corrupt, for a read that is ending with −EILSEQ. Call only from within
     /// <see cref="OnEnded"/>.
     /// </summary>
     /// <param name="offsetBytes">An offset in the block.</param>
     /// <param name="kept">The checksum of what was written.</param>
     public abstract bool IsBad(long offsetBytes, out uint kept);
 
-    /// <summary>The surroundings have done what they were asked.</summary>
-    /// <param name="io">As it was named to them.</param>
+    /// <summary>Handles an I/O completion from the driver.</summary>
+    /// <param name="io">The ID that was given to the driver.</param>
     /// <param name="result">Bytes, 0, or −errno.</param>
     public abstract void Complete(ulong io, int result);
 }
 
-/// <summary>An image without checksums: everything goes straight there.</summary>
-/// <param name="effects">The surroundings.</param>
+/// <summary>An image without checksums: operations are passed straight through.</summary>
+/// <param name="effects">The driver that performs I/O.</param>
 internal sealed class PlainAccess(IReplicaEffects effects) : ImageAccess
 {
     public override bool HasChecksums => false;
@@ -83,9 +80,9 @@ internal sealed class PlainAccess(IReplicaEffects effects) : ImageAccess
     public override void Read(ulong io, long offsetBytes, in IoBuffer buffer) =>
         effects.ReadImage(io, offsetBytes, buffer);
 
-    // Such a piece is refused before it comes here.
+    // A checksum-only piece is refused before it gets here.
     public override void Expect(ulong io, long offsetBytes, uint checksum) =>
-        throw new InvalidOperationException("an image without checksums is told one");
+        throw new InvalidOperationException("a checksum was sent to an image without checksums");
 
     public override void Sync(ulong io) => effects.SyncImage(io);
 

@@ -4,9 +4,9 @@ using Ublk.Wire;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// What is written in place of a block of 4 KiB whose bytes are lost: so nothing older is there to be taken
-/// for it, not even by who does not know its checksum any more, and not by who looks at the image itself.
-/// Each sector of 512 bytes says so for itself, because a part of the block may be written later:
+/// The marker written over a 4 KiB block whose data is lost. It keeps older data from being mistaken for the
+/// block, even if the checksum becomes unknown or the image is read directly. Each 512-byte sector has its
+/// own marker, because part of the block may be written later:
 /// <code>
 /// offset size
 ///   0  16  "UBLK LOST BLOCK", zero
@@ -29,7 +29,7 @@ internal static class LostBlock
     /// <summary>Fills a block.</summary>
     /// <param name="block">Its bytes, whole sectors.</param>
     /// <param name="offsetBytes">Its start in the volume.</param>
-    /// <param name="checksum">Of what was lost.</param>
+    /// <param name="checksum">The checksum of the lost data.</param>
     public static void Fill(Span<byte> block, long offsetBytes, uint checksum)
     {
         block.Clear();
@@ -39,10 +39,10 @@ internal static class LostBlock
         }
     }
 
-    /// <summary>Whether anything of a block is lost.</summary>
+    /// <summary>Whether any sector of a block has the marker.</summary>
     /// <param name="block">Its bytes.</param>
     /// <param name="offsetBytes">Its start in the volume.</param>
-    /// <param name="checksum">Of what was lost.</param>
+    /// <param name="checksum">The checksum of the lost data.</param>
     public static bool Is(ReadOnlySpan<byte> block, long offsetBytes, out uint checksum)
     {
         checksum = 0;

@@ -5,7 +5,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <summary>A read for somebody else: of bytes, of digests, or of one of several runs of blocks.</summary>
+/// <summary>A read for a peer: of data, of digests, or of one of several runs of blocks.</summary>
 internal struct PeerRead
 {
     public int Session;
@@ -26,11 +26,11 @@ internal struct PeerRead
     public int Read;
     public int Hashed;
 
-    /// <summary>Where its run of blocks ends in the range that it was asked for.</summary>
+    /// <summary>The end of the current run of blocks, relative to the requested range.</summary>
     public readonly long RunEnd => Offset + Length - RangeStart;
 
-    /// <summary>Turns to the next wanted blocks in a row.</summary>
-    /// <param name="from">From an offset in the range on.</param>
+    /// <summary>Moves to the next run of requested blocks.</summary>
+    /// <param name="from">The offset in the range to search from.</param>
     /// <returns>Whether there are any.</returns>
     public bool TryNextRun(long from)
     {

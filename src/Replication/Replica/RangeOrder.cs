@@ -3,9 +3,8 @@ using Ublk.Replication.State;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Lets what touches the same bytes of the image happen one after the other, and everything else at once.
-/// Who is filed has a slot and a place in time; later ones on its range wait for it. No allocation after
-/// construction.
+/// Serializes overlapping accesses to the image; all others run concurrently. Each entry has a slot and a
+/// position in the order, and later entries on its range wait for it. No allocation after construction.
 /// </summary>
 internal sealed class RangeOrder
 {
@@ -16,8 +15,8 @@ internal sealed class RangeOrder
     private readonly int[] _nextWaiter;
     private readonly int[] _waitsFor;
 
-    /// <summary>Nothing filed.</summary>
-    /// <param name="slots">Slots, named 0 to this − 1.</param>
+    /// <summary>Starts with no entries.</summary>
+    /// <param name="slots">Number of slots, numbered from 0.</param>
     public RangeOrder(int slots)
     {
         _ranges = new RangeIndex(slots);
@@ -28,38 +27,38 @@ internal sealed class RangeOrder
         Array.Fill(_waitsFor, None);
     }
 
-    /// <summary>How many are filed.</summary>
+    /// <summary>Number of entries.</summary>
     public int Count => _ranges.Count;
 
-    /// <summary>Called with whoever waited for one that is gone: it may try again.</summary>
+    /// <summary>Called with each slot that waited for a removed entry, so that it can retry.</summary>
     public required Action<int> OnTurn { get; init; }
 
-    /// <summary>The place in time of an operation of the stream.</summary>
+    /// <summary>The position of a stream operation in the order.</summary>
     /// <param name="sequence">The operation.</param>
     public static ulong PlaceOf(ulong sequence) => sequence << 1;
 
-    /// <summary>The place in time of who sees an operation of the stream, and none behind it.</summary>
+    /// <summary>The position of a read that sees a stream operation, but no later one.</summary>
     /// <param name="sequence">The operation.</param>
     public static ulong PlaceBehind(ulong sequence) => PlaceOf(sequence) + 1;
 
-    /// <summary>Files one.</summary>
+    /// <summary>Adds an entry.</summary>
     /// <param name="slot">Its slot.</param>
-    /// <param name="place">Its place in time.</param>
+    /// <param name="place">Its position in the order.</param>
     /// <param name="offsetBytes">Start of its range.</param>
     /// <param name="lengthBytes">Length.</param>
     public void Add(int slot, ulong place, long offsetBytes, long lengthBytes) =>
         _ranges.Add(slot, place, offsetBytes, lengthBytes);
 
-    /// <summary>Whether an earlier one is filed on a range.</summary>
-    /// <param name="before">Only what has a lower place in time counts.</param>
+    /// <summary>Whether an earlier entry overlaps a range.</summary>
+    /// <param name="before">Only entries with a lower position count.</param>
     /// <param name="offsetBytes">Start of the range.</param>
     /// <param name="lengthBytes">Length.</param>
     public bool HasEarlier(ulong before, long offsetBytes, long lengthBytes) =>
         _ranges.TryFindOverlap(offsetBytes, lengthBytes, before, out _);
 
-    /// <summary>Puts one in line behind the latest earlier one on a range, if there is one.</summary>
-    /// <param name="slot">Who would wait.</param>
-    /// <param name="before">Only what has a lower place in time is waited for.</param>
+    /// <summary>Queues a slot behind the latest earlier entry on a range, if there is one.</summary>
+    /// <param name="slot">The slot that would wait.</param>
+    /// <param name="before">Only entries with a lower position are waited for.</param>
     /// <param name="offsetBytes">Start of the range.</param>
     /// <param name="lengthBytes">Length.</param>
     /// <returns>Whether it has to wait; its turn comes with the end of the one before.</returns>
@@ -76,7 +75,7 @@ internal sealed class RangeOrder
         return true;
     }
 
-    /// <summary>One is done, or dropped while it waits: whoever waited for it has its turn.</summary>
+    /// <summary>Removes an entry that is done, or dropped while waiting, and wakes its waiters.</summary>
     /// <param name="slot">Its slot.</param>
     public void Remove(int slot)
     {
@@ -89,7 +88,7 @@ internal sealed class RangeOrder
         }
     }
 
-    // The slot of one that is dropped is used again while those before it are still under way.
+    // A dropped entry's slot may be reused while the entries before it are still in flight.
     private void LeaveLine(int slot)
     {
         int earlier = _waitsFor[slot];

@@ -7,8 +7,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// What the replica says it holds: where it stands, and the lists of a claim (docs/REPLICATION.md, section 6
-/// and rules 1, 5). Only told when nothing is under way.
+/// Reports the replica's state and the lists of its claim (docs/REPLICATION.md, section 6 and rules 1, 5). A
+/// claim is sent only when nothing is in flight.
 /// </summary>
 internal sealed class ReplicaClaims
 {
@@ -16,9 +16,9 @@ internal sealed class ReplicaClaims
     private readonly ReplicaProgress _progress;
     private int _part;
 
-    /// <summary>Speaks for a replica.</summary>
+    /// <summary>Creates the reporter for a replica.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="progress">What is applied.</param>
+    /// <param name="progress">Tracks applied operations.</param>
     public ReplicaClaims(ReplicaContext context, ReplicaProgress progress)
     {
         _context = context;
@@ -42,8 +42,8 @@ internal sealed class ReplicaClaims
     }
 
     /// <summary>Answers the opening of a session.</summary>
-    /// <param name="session">Which.</param>
-    /// <param name="epoch">From the question.</param>
+    /// <param name="session">The session.</param>
+    /// <param name="epoch">The epoch in the request.</param>
     /// <param name="promise">The promise.</param>
     public void SendState(int session, Epoch epoch, PromiseEntry promise)
     {
@@ -64,8 +64,8 @@ internal sealed class ReplicaClaims
         });
     }
 
-    /// <summary>Tells the claim: its head, then its lists.</summary>
-    /// <param name="session">To whom.</param>
+    /// <summary>Sends the claim: its head, then its lists.</summary>
+    /// <param name="session">The session.</param>
     /// <param name="promises">The promise that was granted, and what is known of C.</param>
     public void SendClaim(int session, ReplicaPromises promises)
     {
@@ -104,8 +104,8 @@ internal sealed class ReplicaClaims
         }
     }
 
-    /// <summary>Tells the primary what is missing here, so that it brings it.</summary>
-    /// <param name="session">To whom.</param>
+    /// <summary>Sends the list of missing regions, so that the primary copies them.</summary>
+    /// <param name="session">The session.</param>
     /// <param name="epoch">Its epoch.</param>
     public void SendMissing(int session, Epoch epoch)
     {
@@ -114,9 +114,9 @@ internal sealed class ReplicaClaims
             message with { Missing = new MessageList<MissingRun>(part) }, ClaimList.Missing);
     }
 
-    /// <summary>Answers a question for the versions of a page.</summary>
-    /// <param name="session">Who asked.</param>
-    /// <param name="request">The question.</param>
+    /// <summary>Answers a request for the versions of a page.</summary>
+    /// <param name="session">The requesting session.</param>
+    /// <param name="request">The request.</param>
     public void SendVersions(int session, in VersionsRequest request)
     {
         var runs = new List<VersionRun>();
@@ -149,7 +149,7 @@ internal sealed class ReplicaClaims
     private bool Has(ReplicaCondition condition) =>
         (State.Condition & condition) != ReplicaCondition.Sound;
 
-    // What is not known is told as the newest possible that a message can say.
+    // An unknown version is sent as the highest value that a message can carry.
     private ulong VersionOf(int region) => Math.Min(_context.Live.Version(region), MessageLimits.MaxInteger);
 
     private HistoryEntry[] History()
@@ -164,8 +164,8 @@ internal sealed class ReplicaClaims
         return history;
     }
 
-    // Who has lost nothing knows what it holds, by the versions of its regions; who has cannot tell in any
-    // that was hot.
+    // If the replica has lost nothing, its region versions describe its data. Otherwise every region that was
+    // hot is uncertain.
     private List<IntentRun> Intents()
     {
         var unsure = new GrainMap(State.Intents.Grains);
@@ -190,9 +190,9 @@ internal sealed class ReplicaClaims
         return runs;
     }
 
-    // What was under way. An operation that was accepted, and dropped before the image had it, has left only
-    // its version behind, and would pass for the content of those who have applied it; a region into which
-    // a reconcile was copying may hold some of it.
+    // Adds regions that had changes in flight. An operation that was accepted, but dropped before it reached
+    // the image, leaves only its version, so the region would look the same as on replicas that applied it. A
+    // region that a reconcile was copying into may be partly copied.
     private void AddUnapplied(GrainMap unsure)
     {
         for (int region = 0; region < State.Versions.Regions; region++)
@@ -205,7 +205,7 @@ internal sealed class ReplicaClaims
         }
     }
 
-    // By the rule of intents all else is on stable media on W.
+    // By the I-rule, everything else is durable on W replicas.
     private List<IntentRun> Uncommitted(ulong committed)
     {
         var runs = new List<IntentRun>();

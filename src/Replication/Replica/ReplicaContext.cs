@@ -21,13 +21,13 @@ internal sealed class ReplicaContext
     /// <summary>The image, with or without checksums.</summary>
     public ImageAccess Image { get; set; } = null!;
 
-    /// <summary>Another one once the volume has grown.</summary>
+    /// <summary>The live page; replaced when the volume grows.</summary>
     public required LivePage<MappedLiveMemory> Live { get; set; }
 
     /// <summary>The clock, in nanoseconds that also pass while the host sleeps.</summary>
     public long Now { get; set; }
 
-    /// <summary>What is durable.</summary>
+    /// <summary>The durable state.</summary>
     public MetadataState State => Log.State;
 
     /// <summary>D, in the last history.</summary>
@@ -37,7 +37,7 @@ internal sealed class ReplicaContext
     public ulong View => State.View.Epoch == State.History.Last.Epoch ? State.View.Number : 0;
 
     /// <summary>
-    /// Bringing data to stable media failed since the image was opened: there will be no other D.
+    /// Whether making data durable has failed since the image was opened. D then no longer advances.
     /// </summary>
     public bool IsFailed { get; set; }
 
@@ -49,63 +49,63 @@ internal sealed class ReplicaContext
 
     public static int RegionOf(long offsetBytes) => (int)(offsetBytes / StoreFormat.RegionBytes);
 
-    /// <summary>Whether a range lies in the volume and on its blocks.</summary>
+    /// <summary>Whether a range is inside the volume and block-aligned.</summary>
     public bool IsLegal(long offsetBytes, long lengthBytes) =>
         offsetBytes % Options.BlockBytes == 0 && lengthBytes % Options.BlockBytes == 0 &&
         offsetBytes + lengthBytes <= State.SizeBytes;
 
-    /// <summary>Why an operation cannot be taken; null when it can.</summary>
+    /// <summary>Why an operation is refused; null if it is accepted.</summary>
     /// <param name="write">The operation.</param>
     /// <param name="payload">The bytes of a write.</param>
     /// <param name="next">The next sequence of the session.</param>
-    /// <param name="highest">Highest that may be under way.</param>
+    /// <param name="highest">Highest sequence that may be in flight.</param>
     public string? RefusalOf(in Write write, in IoBuffer payload, ulong next, ulong highest)
     {
         if (write.Sequence.Value != next)
         {
-            return $"operation {write.Sequence} came, and {next} was the next";
+            return $"operation {write.Sequence} arrived, but {next} was expected";
         }
 
         if (!IsLegal(write.OffsetBytes, write.LengthBytes))
         {
-            return $"operation {write.Sequence} at {write.OffsetBytes}+{write.LengthBytes} is not one of " +
+            return $"operation {write.Sequence} at {write.OffsetBytes}+{write.LengthBytes} is invalid for " +
                 $"a volume of {State.SizeBytes} bytes in blocks of {Options.BlockBytes}";
         }
 
         if (next > highest)
         {
-            return $"operation {next} is further ahead than {highest}, the last that may be under way";
+            return $"operation {next} is beyond {highest}, the last that may be in flight";
         }
 
         return write.Operation == Mutation.Write && Crc32C.Compute(payload.Span) != write.Crc32C
             ? $"the bytes of operation {next} do not match their checksum" : null;
     }
 
-    /// <summary>Why a pushed piece cannot be taken; null when it can.</summary>
+    /// <summary>Why a pushed piece is refused; null if it is accepted.</summary>
     /// <param name="chunk">The piece.</param>
     /// <param name="payload">Its bytes, if it has any.</param>
     public string? RefusalOf(in CopyChunk chunk, in IoBuffer payload) =>
-        chunk.Status != AnswerStatus.Ok ? "a pushed piece that is none" :
+        chunk.Status != AnswerStatus.Ok ? "a pushed piece has an error status" :
         chunk.Flags == CopyFlags.ChecksumOnly && !Image.HasChecksums
-            ? "a checksum alone, and there are none here" :
-        !IsLegal(chunk.OffsetBytes, chunk.LengthBytes) ? "a pushed piece outside of the volume" :
+            ? "a checksum-only piece was sent to a replica without checksums" :
+        !IsLegal(chunk.OffsetBytes, chunk.LengthBytes) ? "a pushed piece has an invalid range" :
         chunk.PayloadBytes > 0 && Crc32C.Compute(payload.Span) != chunk.Crc32C
             ? $"the bytes of the piece at {chunk.OffsetBytes} do not match their checksum" : null;
 
     /// <summary>
-    /// Whether the versions of regions tell what they hold, after a restart that has lost nothing. Not where
-    /// there are checksums: those that a killed process had not written are known again only once bytes were
-    /// compared, so all that was hot has to be.
+    /// Whether region versions describe the data after a restart that lost nothing. False with checksums:
+    /// those that a killed process had not written are known again only after a comparison, so all hot
+    /// regions must be compared.
     /// </summary>
     public bool VersionsTell => !Image.HasChecksums;
 
     /// <summary>Regions, first and last, that are about to become missing: nothing counts there.</summary>
     public List<(int First, int Last)> Breaking { get; } = [];
 
-    /// <summary>Regions that are about to leave what is missing: the record is on its way.</summary>
+    /// <summary>Regions about to become whole: their record is being written.</summary>
     public List<int> Leaving { get; } = [];
 
-    /// <summary>Whether a region is missing and no record on its way says otherwise.</summary>
+    /// <summary>Whether a region is missing, and no pending record makes it whole.</summary>
     public bool StaysMissing(int region) => State.Missing.Contains(region) && !Leaving.Contains(region);
 
     /// <summary>Whether a range touches missing regions.</summary>
@@ -150,9 +150,9 @@ internal enum ReplicaIo : byte
     Copy,
     /// <summary>A part of a piece that is laid underneath the stream; the piece.</summary>
     Piece,
-    /// <summary>A region that is whole again; which.</summary>
+    /// <summary>A region that is whole again; its number.</summary>
     Whole,
-    /// <summary>Nothing is missing any more, and so nothing is wrong; the last region.</summary>
+    /// <summary>The last missing region is whole, so the replica is sound again; that region.</summary>
     Healed,
     /// <summary>A view.</summary>
     View,
@@ -174,10 +174,10 @@ internal enum ReplicaIo : byte
     Opening,
     /// <summary>A read of a block of which only a part is touched; which edge.</summary>
     Edge,
-    /// <summary>A page of checksums is read; its place in memory.</summary>
+    /// <summary>A checksum page is read; its cache frame.</summary>
     ChecksumRead,
-    /// <summary>A page of checksums is written; its place in memory.</summary>
+    /// <summary>A checksum page is written; its cache frame.</summary>
     ChecksumWrite,
-    /// <summary>The file of checksums is synced.</summary>
+    /// <summary>The checksum file is synced.</summary>
     ChecksumSync,
 }

@@ -11,7 +11,7 @@ namespace Ublk.Replication.Replica;
 /// </summary>
 internal sealed class ReplicaCopies
 {
-    // A writer has so many under way at most: 8 regions of 256 blocks.
+    // The most that a writer has in flight: 8 regions of 256 blocks.
     private const int MaxWaiting = 2048;
 
     private readonly ReplicaContext _context;
@@ -20,9 +20,9 @@ internal sealed class ReplicaCopies
     private readonly Queue<int> _marking;
     private readonly Queue<Copy> _waiting = new();
 
-    /// <summary>None under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="intents">What must be durable first.</param>
+    /// <param name="intents">Makes intents durable before writes.</param>
     public ReplicaCopies(ReplicaContext context, ReplicaIntents intents)
     {
         _context = context;
@@ -31,13 +31,13 @@ internal sealed class ReplicaCopies
         _marking = new Queue<int>(_copies.Length);
     }
 
-    /// <summary>Pieces under way, with those that wait for their turn.</summary>
+    /// <summary>Pieces in flight, with those that wait for their turn.</summary>
     public int Count { get; private set; }
 
     /// <summary>Takes a piece.</summary>
-    /// <param name="session">Who pushes it.</param>
-    /// <param name="chunk">It.</param>
-    /// <param name="payload">Its bytes; ours.</param>
+    /// <param name="session">The sending session.</param>
+    /// <param name="chunk">The piece.</param>
+    /// <param name="payload">Its bytes; this call takes ownership.</param>
     /// <returns>Null, or why the session has to end.</returns>
     public string? Accept(int session, in CopyChunk chunk, in IoBuffer payload)
     {
@@ -76,10 +76,10 @@ internal sealed class ReplicaCopies
         }
     }
 
-    /// <summary>The image has a piece, or has failed to take it.</summary>
+    /// <summary>The write of a piece has ended.</summary>
     /// <param name="slot">The piece.</param>
     /// <param name="result">0 or more, or −errno.</param>
-    /// <returns>Whether it has; otherwise nobody hears of it before the failure is durable.</returns>
+    /// <returns>Whether it succeeded. If not, nothing is reported until the failure is durable.</returns>
     public bool OnImageEnded(int slot, int result)
     {
         Copy copy = Remove(slot);
@@ -93,7 +93,7 @@ internal sealed class ReplicaCopies
         return isWhole;
     }
 
-    // In the order in which they came.
+    // Starts waiting pieces in arrival order.
     private void BeginWaiting()
     {
         while (_waiting.Count > 0 && Array.FindIndex(_copies, copy => !copy.IsUsed) is >= 0 and int slot)
@@ -143,7 +143,8 @@ internal sealed class ReplicaCopies
         }
     }
 
-    // Until the epoch's start says what the region holds: if that never comes, a part of it may be another's.
+    // The version is unknown until the epoch's start sets it. If that never comes, part of the region may
+    // hold another replica's data.
     private void DoubtVersion(long offsetBytes)
     {
         if (_context.VersionsTell)

@@ -5,8 +5,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Flushes: everything up to A is brought to stable media, then D is appended, then whoever waits is answered
-/// (docs/REPLICATION.md, section 4.6 and rule 14). One sync at a time serves all who came before it.
+/// Flushes: syncs everything up to A, appends D, then answers the waiting requests (docs/REPLICATION.md,
+/// section 4.6 and rule 14). One sync runs at a time, and serves all earlier requests.
 /// </summary>
 internal sealed class ReplicaFlushes
 {
@@ -17,19 +17,19 @@ internal sealed class ReplicaFlushes
     private bool _isWanted;
     private bool _isRecording;
 
-    /// <summary>Nothing under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="progress">What is applied.</param>
+    /// <param name="progress">Tracks applied operations.</param>
     public ReplicaFlushes(ReplicaContext context, ReplicaProgress progress)
     {
         _context = context;
         _progress = progress;
     }
 
-    /// <summary>Whether a sync, or the append of its D, is under way.</summary>
+    /// <summary>Whether a sync, or the append of its D, is in flight.</summary>
     public bool IsBusy { get; private set; }
 
-    /// <summary>D, as it is for a record that is appended now.</summary>
+    /// <summary>D, as seen by a record that is appended now.</summary>
     public ulong Recorded => _isRecording ? _syncedThrough : _context.Durable;
 
     /// <summary>Syncs begun.</summary>
@@ -42,8 +42,8 @@ internal sealed class ReplicaFlushes
     public bool IsHeld { get; set; }
 
     /// <summary>A peer wants everything up to a sequence on stable media.</summary>
-    /// <param name="session">Who is answered.</param>
-    /// <param name="flush">The question.</param>
+    /// <param name="session">The session to reply to.</param>
+    /// <param name="flush">The request.</param>
     public void Add(int session, in Flush flush)
     {
         _pending.Enqueue(new PendingFlush(session, flush.Epoch.Value, flush.Through.Value));
@@ -57,14 +57,14 @@ internal sealed class ReplicaFlushes
         Step();
     }
 
-    /// <summary>The same, also where nothing was applied: something was copied.</summary>
+    /// <summary>Requests a sync even if no operation was applied, because data was copied.</summary>
     public void WantAnyway()
     {
         _isWanted = true;
         Step();
     }
 
-    /// <summary>Forgets whom to answer: another writer was promised.</summary>
+    /// <summary>Drops pending flushes, because the volume was promised to another writer.</summary>
     public void Drop()
     {
         IsHeld = false;
@@ -72,7 +72,7 @@ internal sealed class ReplicaFlushes
         _isWanted = false;
     }
 
-    /// <summary>Goes on where something has been applied, or has become durable.</summary>
+    /// <summary>Continues after an operation was applied or became durable.</summary>
     public void Step()
     {
         if (IsHeld)
@@ -97,8 +97,8 @@ internal sealed class ReplicaFlushes
     /// <returns>False when the ring has no room for D: the replica cannot go on.</returns>
     public bool OnSynced()
     {
-        // A write has failed, and its region claims D as it was then. The writer still counts this replica
-        // there: with a higher D it would take for flushed what no recovery finds.
+        // A write has failed, and its region claims the D of that moment. The writer still counts this
+        // replica there, so a higher D would make it consider data flushed that no recovery finds.
         if (_context.Breaking.Count > 0)
         {
             _syncedThrough = _context.Durable;
@@ -117,7 +117,7 @@ internal sealed class ReplicaFlushes
         Step();
     }
 
-    /// <summary>The replica has failed: nobody's flush will come to an end.</summary>
+    /// <summary>Fails all pending flushes, because the replica has failed.</summary>
     public void Fail()
     {
         IsBusy = _isRecording = false;

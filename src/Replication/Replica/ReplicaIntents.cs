@@ -11,7 +11,7 @@ internal sealed class ReplicaIntents
     private readonly ReplicaContext _context;
     private readonly IntentPolicy _policy;
 
-    /// <summary>Begins with what the ring has.</summary>
+    /// <summary>Starts from the intents in the ring.</summary>
     /// <param name="context">The replica.</param>
     public ReplicaIntents(ReplicaContext context)
     {
@@ -26,12 +26,12 @@ internal sealed class ReplicaIntents
     /// <summary>Regions with intents.</summary>
     public int HotRegions => _policy.HotRegions;
 
-    /// <summary>Has intents on their way for a range, or durable already.</summary>
+    /// <summary>Ensures that a range has intents, either queued or already durable.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="isForced">Whether the limit of hot grains does not count.</param>
+    /// <param name="isForced">Whether to ignore the limit of hot grains.</param>
     /// <returns>
-    /// Ready: all are durable. Mark or Wait: they are with the ticket. Full: there is no room now.
+    /// Ready: all are durable. Mark or Wait: they are durable once the ticket is. Full: there is no room now.
     /// </returns>
     public IntentNeed Mark(long offsetBytes, long lengthBytes, bool isForced)
     {
@@ -61,8 +61,8 @@ internal sealed class ReplicaIntents
 
     /// <summary>Clears what may be cleared (the I-rule).</summary>
     /// <param name="committed">C.</param>
-    /// <param name="isIdle">Whether also regions go that were hot a moment ago.</param>
-    /// <param name="budget">Most regions that are looked at.</param>
+    /// <param name="isIdle">Whether to clear recently written regions too.</param>
+    /// <param name="budget">Maximum number of regions to examine.</param>
     public void Clear(ulong committed, bool isIdle, int budget)
     {
         ulong bound = Math.Min(_context.Durable, committed);

@@ -5,7 +5,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <content>Configurations: who decides, and how large the volume is.</content>
+/// <content>Configurations: the voting replicas and the volume's size.</content>
 public sealed partial class ReplicaMachine
 {
     private ReplicaConfiguration? _configuration;
@@ -34,7 +34,7 @@ public sealed partial class ReplicaMachine
         Settle();
     }
 
-    // A volume never shrinks; the image is longer before anything says so.
+    // A volume never shrinks. The image is extended before the new size is recorded.
     private string? OnConfigure(int session, in Configure configure)
     {
         bool isNewer = configure.Number.Value > (State.Configuration?.Number ?? 0);
@@ -43,12 +43,12 @@ public sealed partial class ReplicaMachine
             configure.SizeBytes % _context.Options.BlockBytes == 0;
         if (configure.Epoch.Value != _promises.Current.Epoch || !isSize)
         {
-            return "a configuration of another epoch, or of a smaller volume";
+            return "the configuration is for another epoch, or its volume size is smaller or invalid";
         }
 
         if (_configuration?.Number == configure.Number.Value)
         {
-            _configurationSession = session; // Who asked before is gone.
+            _configurationSession = session; // The session that asked before is gone.
             return null;
         }
 

@@ -4,7 +4,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <content>Disks that fail: what is missing or void is durable before anybody hears of it.</content>
+/// <content>Disk failures: missing regions and the condition are durable before they are reported.</content>
 public sealed partial class ReplicaMachine
 {
     private void FailUnless(bool isWell)
@@ -21,8 +21,8 @@ public sealed partial class ReplicaMachine
         }
     }
 
-    // The live page knows of a failure at once: a process that is killed before the ring has it would claim
-    // what was applied, although the disk may have lost it.
+    // The live page records a failure at once. Otherwise, if the process were killed before the ring has it,
+    // the replica would claim applied data that the disk may have lost.
     private void ShowCondition()
     {
         bool isFailing = _context.IsFailed || _context.Breaking.Count > 0;
@@ -30,7 +30,7 @@ public sealed partial class ReplicaMachine
             State.Condition | (isFailing ? ReplicaCondition.Failed : ReplicaCondition.Sound);
     }
 
-    // It is durably failed: now everybody may hear of it.
+    // The failure is durable, so it may now be reported.
     private void FinishFailing()
     {
         _flushes.Fail();
@@ -39,7 +39,8 @@ public sealed partial class ReplicaMachine
         _writes.Session = -1;
     }
 
-    // The writer may have been told before that all is well here: it begins anew, and hears how it is.
+    // This session may have reported the replica as sound. End it, so that the writer reconnects and gets the
+    // new state.
     private void FinishBreaking()
     {
         if (_sessions.Writer >= 0)
@@ -48,9 +49,9 @@ public sealed partial class ReplicaMachine
         }
     }
 
-    // An operation failed: its regions are missing from now on, and what is claimed for them is what is
-    // durable. What is read there may be in memory only and count as written, as after a failed sync: so the
-    // replica is marked as failed, which has every block that it misses written anew.
+    // An operation failed: its regions become missing, with D as their claim. Data read there may be only in
+    // the cache yet marked clean, as after a failed sync. So the replica is marked as failed, which makes a
+    // resync rewrite every block that it misses.
     private void Break(int slot)
     {
         (long offset, long length) = _writes.RangeOf(slot);

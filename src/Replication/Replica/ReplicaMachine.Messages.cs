@@ -4,13 +4,13 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <content>Messages: who may say what, and who hears of it.</content>
+/// <content>Checks which session may send which message, and dispatches it.</content>
 public sealed partial class ReplicaMachine
 {
-    /// <summary>A message has come.</summary>
-    /// <param name="session">Over which session; its first message opens it.</param>
+    /// <summary>Handles a received message.</summary>
+    /// <param name="session">The session; its first message opens it.</param>
     /// <param name="head">The message, parsed.</param>
-    /// <param name="payload">Its payload; the machine's until it releases it. Empty without.</param>
+    /// <param name="payload">Its payload, if any; owned by the machine until it releases it.</param>
     /// <param name="now">The clock.</param>
     public void OnMessage(int session, scoped in MessageHead head, in IoBuffer payload, long now)
     {
@@ -19,7 +19,7 @@ public sealed partial class ReplicaMachine
         bool isTaken = false;
         if (_isDead)
         {
-            _effects.Close(session, CloseReason.Failed, "the metadata failed");
+            _effects.Close(session, CloseReason.Failed, "metadata write failed");
         }
         else if (head.Kind == MessageKind.OpenSession)
         {
@@ -27,11 +27,11 @@ public sealed partial class ReplicaMachine
         }
         else if (!_sessions.TryFind(session, out PeerSession peer) || !_isReady)
         {
-            refusal = "a session begins with OpenSession and its answer";
+            refusal = "a message arrived before OpenSession was sent and answered";
         }
         else if (IsRead(head.Kind) && _reads.IsFull)
         {
-            End(session, CloseReason.Overloaded, "more questions are under way than the replica keeps");
+            End(session, CloseReason.Overloaded, "too many read requests are waiting on the replica");
         }
         else if (peer.Opened.Role == SessionRole.Puller || IsQuestion(head.Kind))
         {
@@ -74,7 +74,7 @@ public sealed partial class ReplicaMachine
     {
         if (_sessions.TryFind(session, out _))
         {
-            return "a session is opened once";
+            return "the session is already open";
         }
 
         ReplicaIdentity identity = _context.Superblock.Identity;
@@ -100,7 +100,7 @@ public sealed partial class ReplicaMachine
         return null;
     }
 
-    // The writer that has the promise goes on over a new session; what the old one brought is not lost.
+    // The promised writer continues in a new session; operations from its old session are kept.
     private void OnMayOpen(PeerSession peer)
     {
         OpenSession open = peer.Opened;
@@ -133,7 +133,7 @@ public sealed partial class ReplicaMachine
     {
         if (wanted.Epoch != peer.Opened.Epoch || wanted.Writer != peer.Opened.Writer)
         {
-            End(peer.Session, CloseReason.ProtocolError, "a promise for another writer than the session's");
+            End(peer.Session, CloseReason.ProtocolError, "the promise request names another writer or epoch");
         }
         else if (_start.Stage == StartStage.Recording || _context.IsFailed)
         {
@@ -165,7 +165,7 @@ public sealed partial class ReplicaMachine
                 _reads.Add(session, request, payload, isRepair);
                 return null;
             default:
-                return $"a session that only asks sent {head.Kind}";
+                return $"a read-only session sent {head.Kind}";
         }
     }
 
@@ -176,7 +176,7 @@ public sealed partial class ReplicaMachine
         ulong position = request.Position.Value;
         if (position != 0 && (!isInStream || position != _writes.Next - 1))
         {
-            return $"digests are wanted at {position}, which is not where the stream is";
+            return $"digests were requested at {position}, which is not the stream's position";
         }
 
         int region = ReplicaContext.RegionOf(request.OffsetBytes);
@@ -211,16 +211,16 @@ public sealed partial class ReplicaMachine
                 return OnDone(session, head.Read<RegionDone>());
             case MessageKind.ClaimEntries:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<ClaimEntries>())
-                    ? null : "missing regions that cannot be";
+                    ? null : "the list of missing regions is invalid or unexpected";
             case MessageKind.Versions:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<Versions>())
-                    ? null : "versions of regions that cannot be";
+                    ? null : "the region versions are invalid or unexpected";
             case MessageKind.EpochStart:
                 return OnStart(session, head.Read<EpochStart>());
             case MessageKind.Configure:
                 return OnConfigure(session, head.Read<Configure>());
             default:
-                return $"{head.Kind} is nothing a replica is sent";
+                return $"{head.Kind} is not a valid message to a replica";
         }
     }
 
@@ -240,7 +240,7 @@ public sealed partial class ReplicaMachine
 
         if (isOccupied)
         {
-            End(session, CloseReason.Overloaded, "an operation of before has its place still");
+            End(session, CloseReason.Overloaded, "an earlier operation still occupies the slot");
             return null;
         }
 
@@ -309,7 +309,7 @@ public sealed partial class ReplicaMachine
     {
         if (!IsStarted || done.Region >= State.Missing.Regions)
         {
-            return $"region {done.Region} cannot be done";
+            return $"region {done.Region} is outside the volume, or the epoch has not started here";
         }
 
         if (State.Missing.Contains((int)done.Region))
@@ -318,7 +318,7 @@ public sealed partial class ReplicaMachine
         }
         else
         {
-            // It became whole for an earlier session, when its record was already on the way.
+            // It became whole through a record that an earlier session had already queued.
             _effects.Send(session, new Copied(done.Epoch, done.Id, AnswerStatus.Ok));
         }
 
@@ -329,7 +329,7 @@ public sealed partial class ReplicaMachine
     {
         if (!_promises.IsFor(start.Epoch, start.Writer) || _start.Stage != StartStage.None)
         {
-            return "a start of an epoch that was not promised, or is under way";
+            return "the epoch to start was not promised, or a start is already in progress";
         }
 
         if (_context.IsFailed)

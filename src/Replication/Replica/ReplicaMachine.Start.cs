@@ -5,8 +5,7 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <content>
-/// The opening, the starts of epochs, and what becomes of the replica when a record is durable that
-/// changes what it holds.
+/// Opening the replica, starting epochs, and handling durable records that change what the replica holds.
 /// </content>
 public sealed partial class ReplicaMachine
 {
@@ -27,13 +26,13 @@ public sealed partial class ReplicaMachine
         if (result != AppendResult.Queued)
         {
             throw new ReplicaStoreException(
-                ReplicaStoreError.Failed, "the metadata ring has no room for the opening of the replica");
+                ReplicaStoreError.Failed, "the metadata ring has no room to record the replica's opening");
         }
 
         _context.Log.Issue();
     }
 
-    // With the last one gone the replica is all there again, whatever it had lost.
+    // Once the last missing region is whole, the replica is sound again, whatever it had lost.
     private void FinishRegion(int region)
     {
         _ = _context.Leaving.Remove(region);
@@ -50,7 +49,7 @@ public sealed partial class ReplicaMachine
         }
     }
 
-    // A ring without room is no disk that fails: the start waits for the checkpoint that makes some.
+    // A full ring is not a disk failure: the start waits for a checkpoint to free space.
     private void RecordStartWhenThereIsRoom()
     {
         if (_start.Stage != StartStage.Waiting || _context.Log.IsCheckpointing)
@@ -62,7 +61,7 @@ public sealed partial class ReplicaMachine
         if (_start.Stage == StartStage.Waiting && !_context.Log.IsCheckpointing)
         {
             End(_start.Session, CloseReason.Overloaded,
-                "its metadata ring has no room to record what it misses");
+                "the replica's metadata ring has no room to record its missing regions");
         }
     }
 
@@ -77,7 +76,7 @@ public sealed partial class ReplicaMachine
         if (session == _sessions.Writer)
         {
             _writes.GoOn();
-            _resync.Drop(); // What failed before is among what is missing, and nothing is pushed yet.
+            _resync.Drop(); // Regions that failed earlier are now missing, and nothing is pushed yet.
             _flushes.Step();
             if (isJoin)
             {
@@ -87,7 +86,7 @@ public sealed partial class ReplicaMachine
             return;
         }
 
-        // The writer came anew meanwhile, and was told what held before: it asks for another start.
+        // The writer reconnected meanwhile and was sent the old state, so it will request another start.
         _writes.Drop();
         _flushes.Drop();
         _writes.Session = _sessions.Writer;

@@ -7,10 +7,10 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// One replica of a volume: takes the operations of whom it has promised the volume to, applies them to its
-/// image, and says truthfully what it holds. It only decides: no thread, no clock, no socket, no file. Used
-/// on one thread; effects answer later. No allocation per operation.
-/// Source: docs/REPLICATION.md, sections 3 to 8.
+/// One replica of a volume: accepts operations from the promised writer, applies them to its image, and
+/// reports accurately what it holds. A pure state machine with no thread, clock, socket or file. Used on one
+/// thread; effects complete asynchronously. No allocation per operation. Source: docs/REPLICATION.md,
+/// sections 3 to 8.
 /// </summary>
 public sealed partial class ReplicaMachine : IMetadataLogEffects
 {
@@ -31,16 +31,16 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private bool _isDead;
     private long _lastWriteAt;
 
-    /// <summary>Opens a replica that was loaded; it answers once what it must record is durable.</summary>
+    /// <summary>Opens a loaded replica. It answers once its opening record is durable.</summary>
     /// <param name="options">Settings.</param>
     /// <param name="opened">What the store found.</param>
-    /// <param name="live">Its live page; made anew here unless it is to be trusted.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
-    /// <param name="record">4096 bytes for the metadata record under way.</param>
+    /// <param name="live">Its live page; reinitialized here unless it is trusted.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
+    /// <param name="record">4096 bytes for the metadata record in flight.</param>
     /// <param name="checksums">
-    /// Memory for pages of checksums (<see cref="MemoryForChecksums"/>); empty where it keeps none.
+    /// Memory for checksum pages (<see cref="MemoryForChecksums"/>); empty without checksums.
     /// </param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     /// <param name="now">The clock, in nanoseconds that also pass while the host sleeps.</param>
     public ReplicaMachine(
         ReplicaOptions options, OpenedReplica opened, LivePage<MappedLiveMemory> live, BootEntry boot,
@@ -91,13 +91,13 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         RecordOpening(opened, boot);
     }
 
-    /// <summary>What is durable.</summary>
+    /// <summary>The durable state.</summary>
     public MetadataState State => _context.State;
 
-    /// <summary>Whether the replica keeps checksums, and what is read is held against them.</summary>
+    /// <summary>Whether the replica keeps checksums and verifies reads against them.</summary>
     public bool HasChecksums => _context.Image.HasChecksums;
 
-    /// <summary>The image with its checksums, for who watches; null without.</summary>
+    /// <summary>The image with its checksums, for observers; null without checksums.</summary>
     internal ChecksumAccess? Checksums => _context.Image as ChecksumAccess;
 
     /// <summary>A: everything up to it is applied here.</summary>
@@ -106,13 +106,13 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     /// <summary>D: everything up to it is on stable media here.</summary>
     public ulong Durable => _context.Durable;
 
-    /// <summary>C, as the primary of the epoch said.</summary>
+    /// <summary>C, as reported by the epoch's primary.</summary>
     public ulong Committed => _promises.Committed;
 
     /// <summary>The promise.</summary>
     public PromiseEntry Promise => _promises.Current;
 
-    /// <summary>Whether the metadata failed: the replica says nothing any more.</summary>
+    /// <summary>Whether a metadata write has failed. The replica then no longer answers.</summary>
     public bool IsDead => _isDead;
 
     /// <summary>Whether bringing data to stable media failed: only a new process may try again.</summary>
@@ -121,7 +121,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     /// <summary>Whether operations wait because the image has no room for them.</summary>
     public bool LacksRoom => _writes.LacksRoom;
 
-    /// <summary>Whether nothing is under way.</summary>
+    /// <summary>Whether nothing is in flight.</summary>
     public bool IsIdle => _writes.Count == 0 && _copies.Count == 0 && !_flushes.IsBusy && _reads.IsIdle &&
         _start.Stage == StartStage.None && _context.Log.IsIdle;
 
@@ -145,7 +145,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         !_context.IsFailed && !_context.IsMissing(offsetBytes, lengthBytes);
 
     /// <summary>A session has ended.</summary>
-    /// <param name="session">Which.</param>
+    /// <param name="session">The session.</param>
     /// <param name="now">The clock.</param>
     public void OnSessionEnded(int session, long now)
     {
@@ -155,7 +155,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     }
 
     /// <summary>An operation on the image has ended.</summary>
-    /// <param name="io">As it was named.</param>
+    /// <param name="io">The ID that it was started with.</param>
     /// <param name="result">Bytes, 0, or −errno.</param>
     /// <param name="now">The clock.</param>
     public void OnImageEnded(ulong io, int result, long now)
@@ -200,7 +200,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
                 break;
             default:
-                throw new InvalidOperationException($"image operation {io:x} is none of this replica's");
+                throw new InvalidOperationException($"image operation {io:x} is unknown to this replica");
         }
     }
 
@@ -214,7 +214,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         Settle();
     }
 
-    /// <summary>Time passes: grants end, intents are cleared, an idle volume is flushed.</summary>
+    /// <summary>Handles timers: grants expire, intents are cleared, an idle volume is flushed.</summary>
     /// <param name="now">The clock.</param>
     public void OnTick(long now)
     {
@@ -248,7 +248,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     void IMetadataLogEffects.MetadataFailed(int result)
     {
         _isDead = true;
-        _sessions.CloseAll(_effects, CloseReason.Failed, $"the metadata failed: {Errno.Describe(result)}");
+        _sessions.CloseAll(_effects, CloseReason.Failed, $"metadata write failed: {Errno.Describe(result)}");
         _writes.Session = -1;
     }
 
@@ -300,7 +300,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 _sessions.TakeWaiting(OnMayOpen);
                 break;
             default:
-                break; // A longer lease: the state has it.
+                break; // A longer lease is already in the state.
         }
     }
 
@@ -315,11 +315,11 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         }
         else if (live.Applied.Epoch != opened.Applied.Epoch)
         {
-            live.BeginHistory(opened.Applied); // A crash came between the ring and the page.
+            live.BeginHistory(opened.Applied); // A crash came between updating the ring and the page.
         }
     }
 
-    // The end of every event: what has become possible is done, and all appends go out together.
+    // Runs at the end of every event: resumes waiting work, and issues all appends together.
     private void Settle()
     {
         if (_isDead)
@@ -355,7 +355,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         _context.Log.Issue();
     }
 
-    // Pieces wait for nothing.
+    // Only reads and operations wait for a turn; pieces never do.
     private void OnTurn(int slot, int firstRead)
     {
         if (slot >= firstRead)
@@ -371,7 +371,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private bool IsDrained => _writes.IssuedCount == 0 && _copies.Count == 0 &&
         _resync.Count == 0 && _context.Leaving.Count == 0 && !_flushes.IsBusy && !_start.IsSyncing;
 
-    // A claim waits for reads, too: whose disk stands still is of no use to a recovery.
+    // A claim waits for reads too: a replica with a stalled disk is of no use to a recovery.
     private bool IsAtRest => IsDrained && _reads.IsIdle;
 
     private void OnApplied()

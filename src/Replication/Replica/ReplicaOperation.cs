@@ -3,26 +3,26 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <summary>How far an operation has come at a replica.</summary>
+/// <summary>The progress of an operation on a replica.</summary>
 internal enum OperationStage : byte
 {
-    /// <summary>The place is free.</summary>
+    /// <summary>The slot is free.</summary>
     None,
     /// <summary>Came while the epoch's start was being recorded.</summary>
     Held,
     /// <summary>No room for its intents yet.</summary>
     Crowded,
-    /// <summary>Its intents are on their way to the ring.</summary>
+    /// <summary>Its intents are being written to the ring.</summary>
     Marking,
     /// <summary>An earlier operation on its range is not done.</summary>
     Ordered,
-    /// <summary>The image has it.</summary>
+    /// <summary>Issued to the image.</summary>
     Issued,
     /// <summary>The image had no room for it: it is tried again.</summary>
     OutOfRoom,
-    /// <summary>Is being forgotten.</summary>
+    /// <summary>It is being dropped.</summary>
     Dropped,
-    /// <summary>It failed, and what is missing now is on its way to the ring.</summary>
+    /// <summary>It failed, and its regions are being recorded as missing.</summary>
     Breaking,
 }
 
@@ -33,10 +33,10 @@ internal struct ReplicaOperation
     public Mutation Operation;
     public MutationFlags Flags;
 
-    /// <summary>Another writer was promised while the image had it: it is not tried again.</summary>
+    /// <summary>The writer changed while it was issued to the image, so it is not retried.</summary>
     public bool IsOfBefore;
 
-    /// <summary>How it ended, once it has.</summary>
+    /// <summary>Its result, once it has ended.</summary>
     public AnswerStatus Status;
     public int LengthBytes;
     public ulong Sequence;
@@ -48,7 +48,7 @@ internal struct ReplicaOperation
     /// <summary>The bytes of a write.</summary>
     public IoBuffer Payload;
 
-    /// <summary>Whether the image has it, or the ring because it failed.</summary>
+    /// <summary>Whether it has I/O in flight: on the image, or on the ring after a failure.</summary>
     public readonly bool IsWithImage =>
         Stage is OperationStage.None or OperationStage.Issued or OperationStage.Breaking;
 }

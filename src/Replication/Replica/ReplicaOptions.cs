@@ -13,35 +13,31 @@ public sealed record ReplicaOptions
     public required int BlockBytes { get; init; }
 
     /// <summary>
-    /// Operations that may be under way at once, a power of two up to
+    /// Operations that may be in flight at once, a power of two up to
     /// <see cref="StoreFormat.MaxOutOfOrder"/>; not fewer than a writer's window has.
     /// </summary>
     public int MaxOperations { get; init; } = 4096;
 
-    /// <summary>
-    /// Operations that a replica with checksums has with its image at once; others wait.
-    /// </summary>
+    /// <summary>Maximum of concurrent image operations on a replica with checksums; others wait.</summary>
     public int MaxImageOperations { get; init; } = 256;
 
     /// <summary>Sessions at once; another one is refused.</summary>
     public int MaxSessions { get; init; } = 32;
 
-    /// <summary>Reads for peers under way at once; others wait.</summary>
+    /// <summary>Reads for peers in flight at once; others wait.</summary>
     public int MaxReads { get; init; } = 64;
 
     /// <summary>
-    /// Reads for peers that may wait, so that nobody who only asks fills the memory: more than the requests
-    /// and the regions that one writer has under way. Who asks for one more loses its session.
+    /// Maximum of queued peer reads, so that requests cannot exhaust memory. Higher than the requests and
+    /// regions that one writer has in flight. A session that exceeds it is closed.
     /// </summary>
     public int MaxWaitingReads { get; init; } = 8192;
 
-    /// <summary>
-    /// Pieces of a reconcile that are written at once; others wait, in the memory that they came into.
-    /// </summary>
+    /// <summary>Maximum of reconcile pieces written at once; others wait in their receive buffers.</summary>
     public int MaxCopies { get; init; } = 64;
 
     /// <summary>
-    /// Added to every grant, in parts of 1024 of it: how far the clocks of two nodes drift apart.
+    /// Margin for clock drift between two nodes, added to every grant, in 1/1024 of the grant.
     /// </summary>
     public int DriftPer1024 { get; init; } = 16;
 
@@ -51,13 +47,14 @@ public sealed record ReplicaOptions
     public long DrainLimitNs { get; init; } = 30_000_000_000;
 
     /// <summary>
-    /// A volume at rest for so long, in nanoseconds, clears its intents: a power cut does not void it then.
+    /// After this idle time, in nanoseconds, intents are cleared, so that a power cut does not void the
+    /// replica.
     /// </summary>
     public long IdleNs { get; init; } = 2_000_000_000;
 
     /// <summary>
-    /// The writer that was promised last is proved dead: a former process of this node. Grants to it are
-    /// void, and the first promise need not wait for them; those to a writer before it are not.
+    /// Whether the last promised writer is proved dead: it was a former process of this node. Its grants are
+    /// void, so the first promise need not wait for them. Grants to earlier writers still hold.
     /// </summary>
     public bool FormerGrantsAreVoid { get; init; }
 

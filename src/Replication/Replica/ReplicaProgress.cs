@@ -1,8 +1,8 @@
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Which operations are applied here: A, and what was applied above it. The live page hears of each before
-/// anybody else does.
+/// The operations applied here: A, and those above it. Each is recorded in the live page before it is
+/// reported anywhere else.
 /// </summary>
 internal sealed class ReplicaProgress
 {
@@ -10,7 +10,7 @@ internal sealed class ReplicaProgress
     private readonly bool[] _isApplied;
     private readonly ulong _mask;
 
-    /// <summary>Begins with what the replica was opened with.</summary>
+    /// <summary>Starts from the A found when the replica was opened.</summary>
     /// <param name="context">The replica.</param>
     /// <param name="applied">A.</param>
     public ReplicaProgress(ReplicaContext context, ulong applied)
@@ -24,7 +24,7 @@ internal sealed class ReplicaProgress
     /// <summary>A: everything up to it is applied here, outside what is missing.</summary>
     public ulong Applied { get; private set; }
 
-    /// <summary>Highest sequence that may be under way.</summary>
+    /// <summary>Highest sequence that may be in flight.</summary>
     public ulong Highest => Applied + (ulong)_isApplied.Length;
 
     /// <summary>Whether an operation is applied.</summary>
@@ -32,7 +32,7 @@ internal sealed class ReplicaProgress
     public bool Has(ulong sequence) =>
         sequence <= Applied || sequence <= Highest && _isApplied[sequence & _mask];
 
-    /// <summary>What the live page of the process before knew above A.</summary>
+    /// <summary>Restores an operation above A from the previous process's live page.</summary>
     /// <param name="sequence">Above A, up to <see cref="Highest"/>.</param>
     public void Restore(ulong sequence) => _isApplied[sequence & _mask] = true;
 
@@ -47,7 +47,7 @@ internal sealed class ReplicaProgress
                 operation.Sequence, (byte)operation.Operation, operation.OffsetBytes, operation.LengthBytes));
             if (!isNoted)
             {
-                throw new InvalidOperationException("more is out of order than may be under way");
+                throw new InvalidOperationException("more operations are out of order than may be in flight");
             }
 
             return;
@@ -64,7 +64,7 @@ internal sealed class ReplicaProgress
         _context.Live.SetApplied(applied);
     }
 
-    /// <summary>A new history, or a place in it, begins; the ring has it durably.</summary>
+    /// <summary>Starts a new history, or a new position in it, once that is durable in the ring.</summary>
     /// <param name="epoch">Epoch of the history.</param>
     /// <param name="applied">A.</param>
     public void Begin(ulong epoch, ulong applied)

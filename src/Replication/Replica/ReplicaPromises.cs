@@ -5,9 +5,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Whom the replica obeys: the highest promise, and the time it has granted to a primary
-/// (docs/REPLICATION.md, section 5 and rules 7, 8, 11). A promise is durable before it is answered, and
-/// refuses everything below it from the moment it was asked for.
+/// The replica's highest promise, and the lease that it has granted to a primary (docs/REPLICATION.md,
+/// section 5 and rules 7, 8, 11). A promise is durable before it is answered. Everything below it is refused
+/// from the moment it is requested.
 /// </summary>
 internal sealed class ReplicaPromises
 {
@@ -22,7 +22,9 @@ internal sealed class ReplicaPromises
     private Writer _grantsOf;
     private bool _isDurable = true;
 
-    /// <summary>Begins with what the ring has; grants of the process before may still run.</summary>
+    /// <summary>
+    /// Starts from the state in the ring. Grants of the previous process may still be valid.
+    /// </summary>
     /// <param name="context">The replica.</param>
     public ReplicaPromises(ReplicaContext context)
     {
@@ -30,7 +32,7 @@ internal sealed class ReplicaPromises
         Current = context.State.Promise;
         _leaseAsked = context.State.LongestLeaseMs;
 
-        // Before its epoch has started here, a writer may have been promised and another one be granted time.
+        // Until the promised writer's epoch has started here, the grants may belong to an earlier writer.
         bool hasStarted = Current.Epoch != 0 && context.State.History.Last.Epoch == Current.Epoch;
         _grantsOf = hasStarted ? Current.Writer : default;
         bool isVoid = context.Options.FormerGrantsAreVoid && hasStarted;
@@ -40,25 +42,27 @@ internal sealed class ReplicaPromises
     /// <summary>The promise, whether it is durable already or not.</summary>
     public PromiseEntry Current { get; private set; }
 
-    /// <summary>C: everything up to it is durable on W replicas, as the primary of this epoch said.</summary>
+    /// <summary>
+    /// C: everything up to it is durable on W replicas, as reported by this epoch's primary.
+    /// </summary>
     public ulong Committed { get; private set; }
 
-    /// <summary>The highest C that a writer before this one said; 0 after a restart.</summary>
+    /// <summary>The highest C that an earlier writer reported; 0 after a restart.</summary>
     public ulong CommittedBefore { get; private set; }
 
-    /// <summary>Whether somebody waits for the claim.</summary>
+    /// <summary>Whether a session waits for the claim.</summary>
     public bool IsAsked => _askedBy >= 0;
 
-    /// <summary>Whether the promise is of an epoch and a writer.</summary>
+    /// <summary>Whether the promise is for the given epoch and writer.</summary>
     /// <param name="epoch">The epoch.</param>
     /// <param name="writer">The writer.</param>
     public bool IsFor(Epoch epoch, Writer writer) =>
         epoch.Value != 0 && Current.Epoch == epoch.Value && Current.Writer == writer;
 
-    /// <summary>A writer wants the promise.</summary>
+    /// <summary>Handles a writer's request for a promise.</summary>
     /// <param name="session">Its session.</param>
-    /// <param name="wanted">What it wants.</param>
-    /// <returns>Whether it has it; its claim follows once everything else has come to an end.</returns>
+    /// <param name="wanted">The request.</param>
+    /// <returns>Whether it was granted. The claim follows once all other work has drained.</returns>
     public bool TryPromise(int session, in Promise wanted)
     {
         ulong known = Math.Max(Current.Configuration, _context.State.Configuration?.Number ?? 0);
@@ -97,12 +101,12 @@ internal sealed class ReplicaPromises
     public void OnDurable(ulong epoch) => _isDurable |= epoch == _context.State.Promise.Epoch &&
         Current == _context.State.Promise;
 
-    /// <summary>A session has ended: nobody waits for a claim over it any more.</summary>
-    /// <param name="session">Which.</param>
+    /// <summary>Stops waiting to send a claim to a session that has ended.</summary>
+    /// <param name="session">The session.</param>
     public void OnSessionEnded(int session) => _askedBy = _askedBy == session ? -1 : _askedBy;
 
     /// <summary>
-    /// Whether the claim may be told: nobody else was granted time that runs, the promise is durable.
+    /// Whether the claim may be sent: the promise is durable, and no other writer has a valid grant.
     /// </summary>
     public bool MayAnswer => IsAsked && _isDurable && !WaitsForGrant;
 
@@ -110,8 +114,8 @@ internal sealed class ReplicaPromises
     public bool IsOverdue =>
         IsAsked && _context.Now - _askedAt > _context.Options.DrainLimitNs && !WaitsForGrant;
 
-    // A writer that has lost a session asks again within its attempt, and reads on meanwhile: what it was
-    // granted runs on, and keeps others waiting, not itself.
+    // A writer that lost a session asks again within its attempt, and keeps reading meanwhile. Its grant
+    // stays valid and makes other writers wait, but not this one.
     private bool WaitsForGrant => _context.Now < _grantEnds && !_isAskedByHolder;
 
     /// <summary>Takes the session that waits for the claim.</summary>
@@ -123,9 +127,9 @@ internal sealed class ReplicaPromises
     }
 
     /// <summary>Refuses a promise, and says what is promised.</summary>
-    /// <param name="session">Whom.</param>
-    /// <param name="epoch">What was wanted.</param>
-    /// <param name="answer">Why.</param>
+    /// <param name="session">The session.</param>
+    /// <param name="epoch">The requested epoch.</param>
+    /// <param name="answer">The reason.</param>
     public void Refuse(int session, Epoch epoch, ClaimAnswer answer) =>
         _context.Effects.Send(session, new Claim
         {
@@ -136,13 +140,16 @@ internal sealed class ReplicaPromises
             Configuration = new ConfigurationNumber(_context.State.Configuration?.Number ?? 0),
         });
 
-    /// <summary>The primary says how far it is.</summary>
+    /// <summary>Records the C that the primary reports.</summary>
     /// <param name="committed">C.</param>
     public void OnCommitted(Sequence committed) => Committed = Math.Max(Committed, committed.Value);
 
-    /// <summary>The primary wants time; it gets it when a restart would remember how long to wait.</summary>
+    /// <summary>
+    /// Handles a lease request. It is granted once the lease length is durable, so that a restarted replica
+    /// knows how long to wait.
+    /// </summary>
     /// <param name="session">Its session.</param>
-    /// <param name="heartbeat">The question.</param>
+    /// <param name="heartbeat">The request.</param>
     /// <param name="isServing">Whether the epoch's start is durable here.</param>
     /// <param name="applied">A.</param>
     public void OnHeartbeat(int session, in Heartbeat heartbeat, bool isServing, ulong applied)
@@ -166,10 +173,10 @@ internal sealed class ReplicaPromises
             new Sequence(applied), new Sequence(_context.Durable)));
     }
 
-    /// <summary>The primary gives its time back.</summary>
+    /// <summary>The primary gives up its lease.</summary>
     public void OnReleased() => _grantEnds = _context.Now;
 
-    // Whether the time was granted to a writer of the same node that who asks knows to be dead.
+    // Whether the grant belongs to a writer on the requester's node that the requester knows to be dead.
     private bool IsOfDead(in Promise wanted) =>
         wanted.Former != 0 && _grantsOf == wanted.Writer with { Nonce = wanted.Former };
 

@@ -8,14 +8,14 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Reads for others: of a primary whose own copy is stale, and digests and copies for who compares and
-/// repairs (docs/REPLICATION.md, sections 6 and 7 and rules 13, 19). What they say of the stream they say as
-/// of their first byte (A) and of their last (issued), unless they were asked for at a position of it: then
-/// operations behind that wait until the range is read.
+/// Reads for peers: data for a primary whose own copy is stale, and digests and blocks for comparisons and
+/// repairs (docs/REPLICATION.md, sections 6 and 7 and rules 13, 19). A is taken when a read begins, and the
+/// highest issued operation when it ends. If a read names a stream position instead, later operations wait
+/// until the range has been read.
 /// </summary>
 internal sealed class ReplicaReads
 {
-    // Where the memory that answers share does not have room for all of a range, digests make do with less.
+    // If the shared reply memory cannot hold a whole range, digests are computed in smaller slices.
     private const int LeastSliceBytes = 128 << 10;
 
     private readonly ReplicaContext _context;
@@ -26,11 +26,11 @@ internal sealed class ReplicaReads
     private readonly Stack<int> _free = new();
     private readonly Queue<PeerRead> _waiting = new();
 
-    /// <summary>None under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="progress">What is applied.</param>
-    /// <param name="order">Orders what touches the image.</param>
-    /// <param name="firstSlot">The first slot there of those that are for reads.</param>
+    /// <param name="progress">Tracks applied operations.</param>
+    /// <param name="order">Orders image accesses.</param>
+    /// <param name="firstSlot">Its first slot for reads.</param>
     public ReplicaReads(
         ReplicaContext context, ReplicaProgress progress, RangeOrder order, int firstSlot)
     {
@@ -45,23 +45,23 @@ internal sealed class ReplicaReads
         }
     }
 
-    /// <summary>Whether none is under way.</summary>
+    /// <summary>Whether none is in flight.</summary>
     public bool IsIdle => _free.Count == _reads.Length;
 
-    /// <summary>Whether no more may wait.</summary>
+    /// <summary>Whether the wait queue is full.</summary>
     public bool IsFull => _waiting.Count >= _context.Options.MaxWaitingReads;
 
-    /// <summary>A primary reads.</summary>
+    /// <summary>Handles a primary's read.</summary>
     public void Add(int session, in Read read) => Add(new PeerRead
     {
         Session = session, Kind = MessageKind.Read, Epoch = read.Epoch, Id = read.Id,
         Offset = read.OffsetBytes, Length = read.LengthBytes, Needed = read.Acknowledged.Value,
     });
 
-    /// <summary>Somebody compares.</summary>
-    /// <param name="session">Who.</param>
-    /// <param name="request">What.</param>
-    /// <param name="isRepair">What is missing here is compared, to be repaired.</param>
+    /// <summary>Handles a request for digests.</summary>
+    /// <param name="session">The session.</param>
+    /// <param name="request">The request.</param>
+    /// <param name="isRepair">Whether a missing region is compared in order to repair it.</param>
     public void Add(int session, in DigestsRequest request, bool isRepair)
     {
         var read = new PeerRead
@@ -79,11 +79,11 @@ internal sealed class ReplicaReads
         Add(read);
     }
 
-    /// <summary>Somebody wants blocks.</summary>
-    /// <param name="session">Who.</param>
-    /// <param name="request">Which.</param>
+    /// <summary>Handles a request for blocks.</summary>
+    /// <param name="session">The session.</param>
+    /// <param name="request">The request.</param>
     /// <param name="wanted">A bit for each block.</param>
-    /// <param name="isRepair">What is missing here is looked at all the same.</param>
+    /// <param name="isRepair">Whether to read the range even if it is missing here.</param>
     public void Add(int session, in CopyRequest request, in IoBuffer wanted, bool isRepair)
     {
         var bits = new ulong[4];
@@ -101,7 +101,7 @@ internal sealed class ReplicaReads
         }
     }
 
-    /// <summary>Reads that waited for operations, or for memory, go on.</summary>
+    /// <summary>Retries reads that waited for operations or for memory.</summary>
     public void Step()
     {
         for (int count = _waiting.Count; count > 0; count--)
@@ -110,8 +110,8 @@ internal sealed class ReplicaReads
         }
     }
 
-    /// <summary>Nobody waits over a session any more.</summary>
-    /// <param name="session">Which.</param>
+    /// <summary>Drops the queued reads of a session that has ended.</summary>
+    /// <param name="session">The session.</param>
     public void Drop(int session)
     {
         for (int count = _waiting.Count; count > 0; count--)
@@ -124,7 +124,7 @@ internal sealed class ReplicaReads
         }
     }
 
-    /// <summary>The image has answered.</summary>
+    /// <summary>An image read has ended.</summary>
     /// <param name="slot">The read.</param>
     /// <param name="result">Bytes, or −errno.</param>
     public void OnImageEnded(int slot, int result)
@@ -164,7 +164,7 @@ internal sealed class ReplicaReads
         }
     }
 
-    // Of blocks all runs at once, as far as there is room.
+    // For a block request, starts all runs at once, as far as slots and memory allow.
     private void Add(PeerRead read)
     {
         while (TryBegin(read) && read.Wanted is not null && read.TryNextRun(read.RunEnd))
@@ -203,7 +203,7 @@ internal sealed class ReplicaReads
     }
 
     /// <summary>A read may go to the image, unless there is something else to wait for.</summary>
-    /// <param name="slot">It.</param>
+    /// <param name="slot">The read's slot.</param>
     public void OnTurn(int slot)
     {
         ref PeerRead read = ref _reads[slot];
@@ -254,7 +254,8 @@ internal sealed class ReplicaReads
         }
     }
 
-    // The stream does not wait for room: who wants to see a position of it has to ask again.
+    // The stream must not wait for a slot or memory, so a read at a stream position has to be requested
+    // again.
     private void Defer(in PeerRead read)
     {
         if (read.Position != 0)
@@ -267,12 +268,12 @@ internal sealed class ReplicaReads
         }
     }
 
-    // Before the epoch has started everything is told to its writer, which knows from the claims what it is.
+    // Before the epoch has started, its writer may read everything: it knows from the claims what is stale.
     private AnswerStatus? MayNotShow(in PeerRead read)
     {
         if (_context.IsFailed)
         {
-            return AnswerStatus.Failed; // The failed sync may have taken what was applied.
+            return AnswerStatus.Failed; // The failed sync may have lost applied data.
         }
 
         if (_context.State.Promise.Epoch != read.Epoch.Value)
@@ -289,7 +290,7 @@ internal sealed class ReplicaReads
         read.Epoch, read.Id, AnswerStatus.Ok, Issued(read), Crc32C.Compute(read.Buffer.Span), read.Length),
         read.Buffer);
 
-    // Mostly in one piece; slices are of one position, too, if one was asked for.
+    // Usually one slice. If a stream position was requested, all slices are read at that position.
     private bool TryFinishDigests(int slot, bool isCorrupt)
     {
         ref PeerRead read = ref _reads[slot];

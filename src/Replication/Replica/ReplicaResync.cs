@@ -6,14 +6,14 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Missing regions become whole again while the stream goes on: what the primary pushes is laid underneath
-/// operations that came since the region was compared. The region leaves the missing ones when D reaches
-/// what was issued in it at the source; it then has intents until C reaches that too (docs/REPLICATION.md,
-/// section 7 and rules 5, 19).
+/// Makes missing regions whole while the stream continues. Pushed data is written underneath the operations
+/// that arrived since the region was compared. A region stops being missing when D reaches the last operation
+/// issued in it at the source. It then has intents until C reaches that too (docs/REPLICATION.md, section 7
+/// and rules 5, 19).
 /// </summary>
 internal sealed class ReplicaResync
 {
-    /// <summary>Pieces at once.</summary>
+    /// <summary>Maximum of pieces in flight.</summary>
     public const int MaxPieces = 64;
 
     private const int SectorBytes = MessageLimits.SectorBytes;
@@ -29,12 +29,12 @@ internal sealed class ReplicaResync
     private readonly Piece[] _pieces = new Piece[MaxPieces];
     private readonly int _firstSlot;
 
-    /// <summary>Nothing is copied.</summary>
+    /// <summary>Starts with no copy in flight.</summary>
     /// <param name="context">The replica.</param>
     /// <param name="flushes">Brings what was copied to stable media.</param>
-    /// <param name="intents">What must be durable first.</param>
-    /// <param name="order">Orders what touches the image.</param>
-    /// <param name="firstSlot">The first slot there of those that are for pieces.</param>
+    /// <param name="intents">Makes intents durable before writes.</param>
+    /// <param name="order">Orders image accesses.</param>
+    /// <param name="firstSlot">Its first slot for pieces.</param>
     public ReplicaResync(
         ReplicaContext context, ReplicaFlushes flushes, ReplicaIntents intents, RangeOrder order,
         int firstSlot)
@@ -46,21 +46,21 @@ internal sealed class ReplicaResync
         _firstSlot = firstSlot;
     }
 
-    /// <summary>Pieces under way.</summary>
+    /// <summary>Pieces in flight.</summary>
     public int Count { get; private set; }
 
     /// <summary>A.</summary>
     public required Func<ulong> Applied { get; init; }
 
-    /// <summary>Highest operation that came by the stream.</summary>
+    /// <summary>Highest operation received from the stream.</summary>
     public required Func<ulong> HighestAccepted { get; init; }
 
     /// <summary>
-    /// A region is about to be compared, at the position where the stream is: from now on it is noted what
-    /// later operations touch.
+    /// Starts tracking the sectors that later operations touch in a region, which is about to be compared at
+    /// the current stream position.
     /// </summary>
     /// <param name="region">A missing region.</param>
-    /// <param name="position">Where the stream is.</param>
+    /// <param name="position">The stream position.</param>
     public void Track(int region, ulong position)
     {
         _ = _tracked.RemoveAll(tracked => tracked.Region == region);
@@ -68,7 +68,7 @@ internal sealed class ReplicaResync
     }
 
     /// <summary>Whether a region was compared, and is being repaired.</summary>
-    /// <param name="region">Which.</param>
+    /// <param name="region">The region.</param>
     public bool IsTracked(int region) => _tracked.Exists(tracked => tracked.Region == region);
 
     /// <summary>An operation was accepted.</summary>
@@ -88,10 +88,10 @@ internal sealed class ReplicaResync
         }
     }
 
-    /// <summary>A piece has come.</summary>
-    /// <param name="session">From whom.</param>
-    /// <param name="chunk">It.</param>
-    /// <param name="payload">Its bytes; ours.</param>
+    /// <summary>Handles a received piece.</summary>
+    /// <param name="session">The session.</param>
+    /// <param name="chunk">The piece.</param>
+    /// <param name="payload">Its bytes; this call takes ownership.</param>
     /// <returns>Null, or why the session has to end.</returns>
     public string? Accept(int session, in CopyChunk chunk, in IoBuffer payload)
     {
@@ -128,7 +128,7 @@ internal sealed class ReplicaResync
     /// <summary>A part of a piece is written, or could not be.</summary>
     /// <param name="slot">The piece.</param>
     /// <param name="result">0 or more, or −errno.</param>
-    /// <returns>Whether it is; otherwise nobody hears of it before the failure is durable.</returns>
+    /// <returns>Whether it succeeded. If not, nothing is reported until the failure is durable.</returns>
     public bool OnImageEnded(int slot, int result)
     {
         ref Piece piece = ref _pieces[slot];
@@ -142,15 +142,15 @@ internal sealed class ReplicaResync
     }
 
     /// <summary>All of a region was pushed.</summary>
-    /// <param name="session">Who says so, and is answered when the region is whole.</param>
-    /// <param name="done">Which.</param>
+    /// <param name="session">The session, which gets a reply when the region is whole.</param>
+    /// <param name="done">The message that names the region.</param>
     public void OnDone(int session, in RegionDone done)
     {
         int region = (int)done.Region;
         _ = _tracked.RemoveAll(tracked => tracked.Region == region);
         if (_broken.Contains(region))
         {
-            return; // The session ends as soon as its writer hears of that.
+            return; // The session ends as soon as the failure is reported to the writer.
         }
 
         _leaving.Add(new LeavingRegion(session, done, _flushes.Begun + 1));
@@ -160,14 +160,14 @@ internal sealed class ReplicaResync
     /// <summary>
     /// An operation has failed in a region: whatever was pushed there in this session does not make it whole.
     /// </summary>
-    /// <param name="region">Which.</param>
+    /// <param name="region">The region.</param>
     public void Break(int region)
     {
         _broken.Add(region);
         _ = _leaving.RemoveAll(leaving => !leaving.IsRecorded && leaving.Done.Region == region);
     }
 
-    /// <summary>D may have risen: regions leave.</summary>
+    /// <summary>Records regions as whole if D has risen far enough.</summary>
     public void Step()
     {
         for (int i = 0; i < _leaving.Count; i++)
@@ -201,7 +201,7 @@ internal sealed class ReplicaResync
         }
     }
 
-    /// <summary>Whoever pushed has gone, or another writer was promised.</summary>
+    /// <summary>Drops the resync: its session ended, or the volume was promised to another writer.</summary>
     public void Drop()
     {
         _tracked.Clear();
@@ -209,12 +209,12 @@ internal sealed class ReplicaResync
         _ = _leaving.RemoveAll(leaving => !leaving.IsRecorded);
     }
 
-    // The writer does not know of a piece of an earlier session, nor that an operation is applied anew which
-    // was reported just before a start. Around later operations a piece is written anyway.
+    // The writer does not know about pieces from an earlier session, or that an operation reported just
+    // before a start is applied again. Later operations do not matter: a piece skips their sectors.
     private bool IsBeingWritten(TrackedRegion tracked, in CopyChunk chunk) => _order.HasEarlier(
         RangeOrder.PlaceBehind(tracked.Position), chunk.OffsetBytes, chunk.LengthBytes);
 
-    // No flush of the primary comes here while something is missing.
+    // The primary sends no flush here while regions are missing.
     private void WantIfApplied(in LeavingRegion leaving)
     {
         ulong issued = leaving.Done.Issued.Value;
@@ -227,7 +227,7 @@ internal sealed class ReplicaResync
     // What was copied may hold operations that are not durable on W: it needs intents like any of them.
     private bool TryRecord(in RegionDone done)
     {
-        // The mark comes before the batch in the ring, so nobody has to wait for it.
+        // The mark precedes the batch in the ring, so there is no need to wait for it.
         int region = (int)done.Region;
         (long offset, int length) = StoreFormat.RangeOfRegion(region, _context.State.SizeBytes);
         IntentNeed need = _intents.Mark(offset, length, isForced: true);
@@ -237,8 +237,8 @@ internal sealed class ReplicaResync
             return false;
         }
 
-        // A version beyond the stream is of a history that was given up, and one of a former epoch may be of
-        // an operation that the source never had.
+        // A version beyond the stream belongs to an abandoned history. A version from a former epoch may
+        // belong to an operation that the source never had.
         ulong known = _context.Live.Version(region);
         bool isForeign = known > HighestAccepted() || known + 1 < _context.State.EpochStart.FirstSequence;
         ulong version = isForeign ? done.Issued.Value : Math.Max(known, done.Issued.Value);
@@ -257,11 +257,11 @@ internal sealed class ReplicaResync
         int end = (int)((chunk.OffsetBytes + chunk.LengthBytes - start) / SectorBytes);
         int first = (int)((chunk.OffsetBytes - start) / SectorBytes);
         int begin = first;
-        piece.Parts = 1; // Held until all parts are out.
+        piece.Parts = 1; // Held until all parts are issued.
         bool isChecksum = chunk.Flags == CopyFlags.ChecksumOnly;
         if (isChecksum && Array.IndexOf(tracked.Touched, true, first, end - first) >= 0)
         {
-            first = end; // The block should hold something else by now; it is compared again.
+            first = end; // The block has been written since; it is compared again.
         }
 
         while (first < end)

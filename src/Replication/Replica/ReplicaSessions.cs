@@ -2,7 +2,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
 
-/// <summary>Who speaks with the replica. At most one is the writer: the one with the promise.</summary>
+/// <summary>The replica's sessions. At most one is the writer: the one with the promise.</summary>
 internal sealed class ReplicaSessions
 {
     private readonly List<PeerSession> _sessions = [];
@@ -10,12 +10,12 @@ internal sealed class ReplicaSessions
     /// <summary>The session of the writer; −1 for none.</summary>
     public int Writer { get; set; } = -1;
 
-    /// <summary>How many.</summary>
+    /// <summary>Number of sessions.</summary>
     public int Count => _sessions.Count;
 
-    /// <summary>A session.</summary>
+    /// <summary>Finds a session.</summary>
     /// <param name="session">Its number.</param>
-    /// <param name="found">What it opened with.</param>
+    /// <param name="found">The session and its opening message.</param>
     public bool TryFind(int session, out PeerSession found)
     {
         foreach (PeerSession known in _sessions)
@@ -31,11 +31,11 @@ internal sealed class ReplicaSessions
         return false;
     }
 
-    /// <summary>Adds one.</summary>
-    /// <param name="session">It.</param>
+    /// <summary>Adds a session.</summary>
+    /// <param name="session">The session.</param>
     public void Add(in PeerSession session) => _sessions.Add(session);
 
-    /// <summary>Forgets one.</summary>
+    /// <summary>Removes a session.</summary>
     /// <param name="session">Its number.</param>
     public void Remove(int session)
     {
@@ -43,10 +43,10 @@ internal sealed class ReplicaSessions
         Writer = Writer == session ? -1 : Writer;
     }
 
-    /// <summary>Ends all.</summary>
-    /// <param name="effects">Ends each.</param>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <summary>Closes all sessions.</summary>
+    /// <param name="effects">Closes each session.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">A human-readable explanation.</param>
     public void CloseAll(IReplicaEffects effects, CloseReason reason, string text)
     {
         PeerSession[] all = [.. _sessions];
@@ -58,8 +58,8 @@ internal sealed class ReplicaSessions
         }
     }
 
-    /// <summary>The replica may answer now: takes up those that wait.</summary>
-    /// <param name="open">Answers one.</param>
+    /// <summary>Answers the sessions that waited for the replica to become ready.</summary>
+    /// <param name="open">Answers one session.</param>
     public void TakeWaiting(Action<PeerSession> open)
     {
         PeerSession[] all = [.. _sessions];

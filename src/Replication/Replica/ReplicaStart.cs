@@ -4,9 +4,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// An epoch begins here: what was accepted is drained, the image synced, and one batch of the ring says what
-/// the replica is from now on (docs/REPLICATION.md, section 6 step 5 and rules 2, 6, 9, 11). A reconciled
-/// replica has everything up to the epoch's position; one that joins knows which regions it misses.
+/// Starts an epoch on the replica: drains accepted operations, syncs the image, and records the new state in
+/// one batch of the ring (docs/REPLICATION.md, section 6 step 5 and rules 2, 6, 9, 11). A reconciled replica
+/// has everything up to the epoch's position; a joining one knows which regions it misses.
 /// </summary>
 internal sealed class ReplicaStart
 {
@@ -17,36 +17,37 @@ internal sealed class ReplicaStart
     private EpochStart _start;
     private ulong _committed;
 
-    /// <summary>Nothing under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="progress">What is applied.</param>
+    /// <param name="progress">Tracks applied operations.</param>
     public ReplicaStart(ReplicaContext context, ReplicaProgress progress)
     {
         _context = context;
         _progress = progress;
     }
 
-    /// <summary>How far it is.</summary>
+    /// <summary>The current stage.</summary>
     public StartStage Stage { get; private set; }
 
     /// <summary>Whether the image is being synced, perhaps for a start that is not wanted any more.</summary>
     public bool IsSyncing { get; private set; }
 
     /// <summary>
-    /// Whether the replica has everything up to the position, because a reconcile copied it here. Between
-    /// epochs there is a gap of numbers, so who has the position of a new one was; within an epoch nobody is.
+    /// Whether a reconcile has copied everything up to the position to this replica. Sequences have a gap
+    /// between epochs, so only a reconciled replica can have the position of a new epoch. No replica is
+    /// reconciled within an epoch.
     /// </summary>
     public bool IsReconciled { get; private set; }
 
     /// <summary>The session that asked for it.</summary>
     public int Session { get; private set; } = -1;
 
-    /// <summary>The position the stream begins behind.</summary>
+    /// <summary>The position after which the stream begins.</summary>
     public ulong Position => _start.Position.Value;
 
     private MetadataState State => _context.State;
 
-    /// <summary>The writer tells C, also ahead of a start.</summary>
+    /// <summary>Records the writer's C, which may arrive before a start.</summary>
     /// <param name="committed">C.</param>
     public void OnCommitted(ulong committed) => _committed = Math.Max(_committed, committed);
 
@@ -86,9 +87,9 @@ internal sealed class ReplicaStart
         return true;
     }
 
-    /// <summary>The start has come.</summary>
-    /// <param name="session">Over which session.</param>
-    /// <param name="start">It.</param>
+    /// <summary>Handles the start message.</summary>
+    /// <param name="session">The session.</param>
+    /// <param name="start">The message.</param>
     public void Begin(int session, in EpochStart start)
     {
         Session = session;
@@ -111,15 +112,15 @@ internal sealed class ReplicaStart
         IsSyncing = false;
         if (Stage is not (StartStage.Syncing or StartStage.Waiting))
         {
-            return; // Another writer was promised meanwhile.
+            return; // The volume was promised to another writer meanwhile.
         }
 
         HistoryPoint old = OldClaim();
         MissingMap missing = NewlyMissing(old);
         RaiseClaims(missing);
 
-        // Who has fallen behind too often to keep what it had each time says that it has nothing there; and
-        // that it is voided, so that nobody goes on without what it had.
+        // A replica that fell behind too often has no room for another claim. It claims nothing for these
+        // regions and becomes voided, so that no recovery proceeds without the data that it had.
         bool isForgetting = !_context.Log.HasRoomForClaims(missing.ClaimCount);
         missing = isForgetting ? NewlyMissing(default) : missing;
         const int Fixed = 512;
@@ -177,16 +178,16 @@ internal sealed class ReplicaStart
         _stamps.Clear();
     }
 
-    // What these bytes hold, durably: everything up to A of the history before.
+    // The image's durable content: everything up to A of the previous history.
     private HistoryPoint OldClaim() => new(State.History.Last.Epoch, _progress.Applied);
 
-    // That claim ends at the first gap. An operation beyond it may have been acknowledged because it is here,
-    // and until it is durable on W others, no recovery may take this claim for all that was.
+    // The old claim ends at the first gap. An operation beyond the gap may have been acknowledged because
+    // this replica applied it. Until it is durable on W others, no recovery may treat the claim as complete.
     private bool ForgetsWhatMayBeNeeded(MissingMap missing, HistoryPoint old)
     {
         foreach (LiveOperation operation in _context.Live.Progress().OutOfOrder)
         {
-            // What is needed of former epochs is on W when C has reached the start of this one.
+            // Needed operations of former epochs are on W replicas once C reaches this epoch's start.
             ulong safeAt = old.Epoch == _start.Epoch.Value ? operation.Sequence : _start.First.Value - 1;
             (int first, int last) = StoreFormat.RegionsOf(operation.OffsetBytes, operation.LengthBytes);
             if (operation.Sequence > old.Sequence && _committed < safeAt &&
@@ -215,7 +216,7 @@ internal sealed class ReplicaStart
         }
     }
 
-    // The live page first: a version too high costs a comparison, one too low a write.
+    // Update the live page first: a version that is too high costs a comparison, one too low loses a write.
     private void Stamp()
     {
         foreach (VersionRun run in _stamps)
@@ -230,7 +231,7 @@ internal sealed class ReplicaStart
         }
     }
 
-    // Scattered regions as a map, so that what is missing in many places takes no more room than a reserve.
+    // Scattered regions are written as a bitmap, so that they never need more than the ring's reserve.
     private void AddMissing(MissingMap missing)
     {
         var block = new MissingBlock(missing);
@@ -248,7 +249,8 @@ internal sealed class ReplicaStart
         }
     }
 
-    // What the primary says, and every region with an intent; what is missing already keeps its older claim.
+    // The regions that the primary lists, plus every region with an intent. Regions that are already missing
+    // keep their older claim.
     private MissingMap NewlyMissing(HistoryPoint old)
     {
         var newly = new MissingMap(State.Missing.Regions);
@@ -291,10 +293,10 @@ internal sealed class ReplicaStart
     }
 }
 
-/// <summary>How far the start of an epoch is.</summary>
+/// <summary>The stages of an epoch's start.</summary>
 internal enum StartStage : byte
 {
-    /// <summary>None is under way.</summary>
+    /// <summary>None is in flight.</summary>
     None,
     /// <summary>Waits for what was accepted before.</summary>
     Draining,
@@ -302,6 +304,6 @@ internal enum StartStage : byte
     Syncing,
     /// <summary>The ring has no room for the record before a checkpoint is complete.</summary>
     Waiting,
-    /// <summary>The record is on its way.</summary>
+    /// <summary>The record is being written.</summary>
     Recording,
 }

@@ -3,10 +3,10 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <content>
-/// An operation for which the image has no room is no failure: nothing is wrong with what is there. It waits,
-/// the writer is told, and the image is asked again until there is room or the operation is forgotten. Were
-/// it a failure, disks that fill up together would leave its region missing everywhere, and nobody to bring
-/// it back from (docs/REPLICATION.md, section 4).
+/// Running out of disk space is not a failure, because the existing data is intact. The operation waits, the
+/// writer is told, and it is retried until there is space or it is dropped. If it were a failure, disks that
+/// fill up together would leave its region missing on all replicas, with no source to copy it from
+/// (docs/REPLICATION.md, section 4).
 /// </content>
 internal sealed partial class ReplicaWrites
 {
@@ -15,10 +15,10 @@ internal sealed partial class ReplicaWrites
     private int _outOfRoom;
     private long _nextTryAt;
 
-    /// <summary>Whether the image has no room for what it was asked to take.</summary>
+    /// <summary>Whether operations wait for free space.</summary>
     public bool LacksRoom => _outOfRoom > 0;
 
-    /// <summary>Time passes: there may be room now.</summary>
+    /// <summary>Periodically retries operations that wait for free space.</summary>
     public void TryForRoom()
     {
         if (!LacksRoom || _context.IsFailed || _context.Now < _nextTryAt)

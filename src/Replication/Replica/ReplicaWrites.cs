@@ -7,8 +7,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Operations of the stream on their way into the image: in the order of the session, each with its intents
-/// durable before a byte of it can arrive, overlapping ones one after the other, all others at once
+/// Applies stream operations to the image. They are accepted in session order, and each has durable intents
+/// before it is issued. Overlapping ones run one after the other, all others concurrently
 /// (docs/REPLICATION.md, section 4.3 and rules 4, 12, 15, 20).
 /// </summary>
 internal sealed partial class ReplicaWrites
@@ -25,11 +25,11 @@ internal sealed partial class ReplicaWrites
     private int _held;
     private ulong _heldFrom;
 
-    /// <summary>Nothing under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="context">The replica.</param>
-    /// <param name="progress">What is applied.</param>
-    /// <param name="intents">What must be durable first.</param>
-    /// <param name="order">Orders what touches the image; operations have its first places.</param>
+    /// <param name="progress">Tracks applied operations.</param>
+    /// <param name="intents">Makes intents durable before writes.</param>
+    /// <param name="order">Orders image accesses; operations use its first slots.</param>
     public ReplicaWrites(
         ReplicaContext context, ReplicaProgress progress, ReplicaIntents intents, RangeOrder order)
     {
@@ -48,7 +48,7 @@ internal sealed partial class ReplicaWrites
     /// <summary>Operations accepted and not done.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Operations the image has, or the ring because of a failure.</summary>
+    /// <summary>Operations with I/O in flight: on the image, or on the ring after a failure.</summary>
     public int IssuedCount { get; private set; }
 
     /// <summary>Whether operations wait for room: a flush and clearing are due.</summary>
@@ -57,7 +57,7 @@ internal sealed partial class ReplicaWrites
     /// <summary>Whether accepted operations are held: the epoch's start is not durable yet.</summary>
     public bool Holds { get; private set; }
 
-    /// <summary>The next of the session.</summary>
+    /// <summary>The next sequence expected in the session.</summary>
     public ulong Next { get; set; }
 
     /// <summary>The session that is answered; −1 for none.</summary>
@@ -70,20 +70,21 @@ internal sealed partial class ReplicaWrites
     public required Action OnApplied { get; init; }
 
     /// <summary>
-    /// Whether an operation of before, which the image still has, is where another one belongs: its epoch,
-    /// or its part in it, is over, and a new one begins while it is waited for. What is applied of the old
-    /// one is forgotten by the new one, so this holds for an operation that is sent once more, too.
+    /// Whether an older operation, still in flight on the image, occupies the slot that a new one needs. This
+    /// happens if a new start arrives while the replica drains its earlier epoch, or its earlier part in this
+    /// one. A start forgets what was applied before it, so this also holds for an operation that is sent
+    /// again.
     /// </summary>
-    /// <param name="sequence">The other one.</param>
+    /// <param name="sequence">The new operation.</param>
     public bool IsOccupied(ulong sequence)
     {
         ref ReplicaOperation operation = ref _operations[sequence & _mask];
         return operation.Stage != OperationStage.None && (Holds || operation.Sequence != sequence);
     }
 
-    /// <summary>Takes an operation of the session, checked as far as its message goes.</summary>
+    /// <summary>Accepts an operation from the session; its message is already validated.</summary>
     /// <param name="write">The message.</param>
-    /// <param name="payload">The bytes of a write; ours.</param>
+    /// <param name="payload">The bytes of a write; this call takes ownership.</param>
     /// <returns>Null, or why the session has to end.</returns>
     public string? Accept(in Write write, in IoBuffer payload)
     {
@@ -140,7 +141,7 @@ internal sealed partial class ReplicaWrites
         return null;
     }
 
-    /// <summary>Operations behind a position are held until <see cref="GoOn"/>.</summary>
+    /// <summary>Holds operations after a position until <see cref="GoOn"/>.</summary>
     public void Hold(ulong position)
     {
         Holds = true;
@@ -149,7 +150,7 @@ internal sealed partial class ReplicaWrites
         Next = position + 1;
     }
 
-    /// <summary>The epoch's start is durable: what was held goes on.</summary>
+    /// <summary>Resumes held operations once the epoch's start is durable.</summary>
     public void GoOn()
     {
         Holds = false;
@@ -164,7 +165,7 @@ internal sealed partial class ReplicaWrites
         OnViewDurable();
     }
 
-    /// <summary>A view is durable: what was held goes on, unless it is of a newer one.</summary>
+    /// <summary>Resumes held operations once a view is durable, unless they need a newer one.</summary>
     public void OnViewDurable()
     {
         if (Holds || !_views.TryPass())
@@ -204,7 +205,7 @@ internal sealed partial class ReplicaWrites
         }
     }
 
-    /// <summary>There may be room in the ring.</summary>
+    /// <summary>Retries operations that waited for room in the ring.</summary>
     public void Retry()
     {
         if (_held > 0)
@@ -226,10 +227,10 @@ internal sealed partial class ReplicaWrites
         }
     }
 
-    /// <summary>The image has an operation, or has failed to take it.</summary>
+    /// <summary>An operation's image I/O has ended.</summary>
     /// <param name="slot">Its slot.</param>
     /// <param name="result">0 or more, or −errno.</param>
-    /// <returns>Whether it is applied, or waits for room; else its range is to be missing.</returns>
+    /// <returns>True if it is applied or waits for space; false if its range must become missing.</returns>
     public bool OnImageEnded(int slot, int result)
     {
         ref ReplicaOperation operation = ref _operations[slot];
@@ -271,7 +272,7 @@ internal sealed partial class ReplicaWrites
         OnApplied();
     }
 
-    /// <summary>Forgets what the image does not have yet: another writer was promised.</summary>
+    /// <summary>Drops operations not yet issued, because the volume was promised to another writer.</summary>
     public void Drop()
     {
         Session = -1;
@@ -285,7 +286,7 @@ internal sealed partial class ReplicaWrites
             return;
         }
 
-        // All first, then each: what waits behind a dropped one must not be issued in its place.
+        // Mark all before removing any, or an operation that waits behind a dropped one would be issued.
         foreach (ref ReplicaOperation operation in _operations.AsSpan())
         {
             operation.IsOfBefore = true;
@@ -320,8 +321,8 @@ internal sealed partial class ReplicaWrites
         }
     }
 
-    // At once and not when the image is asked: it keeps intents from being cleared, and tells who asks for
-    // versions behind this operation in the session that the region is newer.
+    // Stamped on acceptance, not on issue. That keeps intents from being cleared, and lets a later version
+    // request in the session see that the region is newer.
     private void Stamp(in ReplicaOperation operation)
     {
         int last = ReplicaContext.RegionOf(operation.OffsetBytes + operation.LengthBytes - 1);
@@ -337,7 +338,7 @@ internal sealed partial class ReplicaWrites
 
     private bool TryPrepare(ref ReplicaOperation operation)
     {
-        // What all later operations wait for to be durable may not wait for them to become cold.
+        // The oldest operation ignores the hot limit: later ones cannot become durable, or cold, before it.
         bool isOldest = operation.Sequence == _progress.Applied + 1;
         IntentNeed need = _intents.Mark(operation.OffsetBytes, operation.LengthBytes, isOldest);
         if (need.Step == IntentStep.Full)

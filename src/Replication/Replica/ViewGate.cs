@@ -3,8 +3,8 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Nothing is applied in a view before it is durable here that there is one: so whoever lost its memory in an
-/// older view is known to have been left behind (rule 1).
+/// Holds the operations of a view until that view is durable here. So a replica that was voided in an older
+/// view is known to have been left behind (rule 1).
 /// </summary>
 /// <param name="context">The replica.</param>
 internal sealed class ViewGate(ReplicaContext context)
@@ -26,7 +26,9 @@ internal sealed class ViewGate(ReplicaContext context)
     /// <param name="view">Its view.</param>
     public void Want(ulong view) => _wanted = Math.Max(_wanted, view);
 
-    /// <summary>Whether the newest view is durable; its record is appended if it is not on its way.</summary>
+    /// <summary>
+    /// Whether the newest view is durable; appends its record unless that is already queued.
+    /// </summary>
     public bool TryPass()
     {
         if (IsCrowded)

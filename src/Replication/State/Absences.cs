@@ -1,16 +1,15 @@
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// What replicas may lack that had everything and have left the stream: only there they differ from the
-/// others, and only there they need to be compared when they are back. This is known to the writer that they
-/// left, and to nobody else; where anything is not as it should be, all of what they miss is compared
-/// (docs/REPLICATION.md, section 7).
+/// Tracks the ranges that a fully synced replica may lack after it has left the stream. Only those can
+/// differ, so only they are compared when it returns. Only the writer that it left knows them. In any
+/// unexpected state, its missing regions are compared in full (docs/REPLICATION.md, section 7).
 /// </summary>
-/// <param name="replicas">Who is where.</param>
-/// <param name="window">What was written last.</param>
+/// <param name="replicas">The replicas' states.</param>
+/// <param name="window">The most recent operations.</param>
 /// <param name="isUsed">
-/// Whether to keep anything. Not for replicas with checksums: those of a process that has died are known
-/// again only once all that was hot was read.
+/// Whether to track anything. False for replicas with checksums: after a process dies, its checksums are
+/// known again only once all hot regions have been read.
 /// </param>
 internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool isUsed)
 {
@@ -18,8 +17,8 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
     private ReplicaMask _noted;
 
     /// <summary>
-    /// A replica is about to leave the stream: whatever it has not answered it may lack, and also what is
-    /// written from now on.
+    /// Starts tracking a replica that is about to leave the stream. It may lack every operation that it has
+    /// not answered, and all later ones.
     /// </summary>
     /// <param name="place">Its place.</param>
     public void Begin(int place)
@@ -58,11 +57,9 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
         }
     }
 
-    /// <summary>A replica is back, and says where it stands: only then what is noted here holds.</summary>
+    /// <summary>Checks the state of a returning replica. Only then are the tracked ranges valid.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="isAsItWas">
-    /// Whether it is in this epoch, and has lost nothing and failed in nothing.
-    /// </param>
+    /// <param name="isAsItWas">Whether it is in this epoch, has lost nothing and has not failed.</param>
     /// <param name="applied">Its A.</param>
     public void Return(int place, bool isAsItWas, ulong applied)
     {
@@ -78,7 +75,7 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
         }
     }
 
-    /// <summary>A replica has everything, or nothing is known of it.</summary>
+    /// <summary>Stops tracking a replica: it is in sync, or its state is unknown.</summary>
     /// <param name="place">Its place.</param>
     public void End(int place)
     {
@@ -86,7 +83,7 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
         _noted = _noted.Without(place);
     }
 
-    /// <summary>Others decide, or the volume has grown: nothing is known of anybody.</summary>
+    /// <summary>Stops tracking all replicas: the voters have changed, or the volume has grown.</summary>
     public void EndAll()
     {
         Array.Clear(_absences);
@@ -96,7 +93,7 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
     /// <summary>The part of a region that a replica may lack.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="region">The region.</param>
-    /// <param name="range">All of it.</param>
+    /// <param name="range">The region's full range.</param>
     public (long OffsetBytes, int LengthBytes) Within(
         int place, int region, (long OffsetBytes, int LengthBytes) range) =>
         _absences[place] is { IsKnown: true } absence ? absence.Written.Within(region, range) : range;
@@ -105,10 +102,10 @@ internal sealed class Absences(ReplicaTable replicas, WriteWindow window, bool i
     {
         public WrittenSince Written { get; } = new();
 
-        /// <summary>It had everything up to this, and has to have it still.</summary>
+        /// <summary>The replica had everything up to this sequence, and must still have it.</summary>
         public ulong From { get; set; }
 
-        /// <summary>Whether it is back, and has.</summary>
+        /// <summary>Whether it has returned with all of that.</summary>
         public bool IsKnown { get; set; }
     }
 }

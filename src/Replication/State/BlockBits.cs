@@ -1,7 +1,7 @@
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// Sets of blocks of a region, as a request for copies has them: block k is bit k mod 64 of word k / 64.
+/// Bitmaps of a region's blocks, as in a copy request: block k is bit k mod 64 of word k / 64.
 /// </summary>
 internal static class BlockBits
 {
@@ -15,7 +15,7 @@ internal static class BlockBits
     /// <param name="block">Within the region.</param>
     public static void Add(ulong[] bits, int block) => bits[block / 64] |= 1ul << block % 64;
 
-    /// <summary>The first block of a set; −1 of an empty one.</summary>
+    /// <summary>The first block of a set; −1 if it is empty.</summary>
     /// <param name="bits">The set.</param>
     public static int First(ulong[] bits)
     {
@@ -23,7 +23,7 @@ internal static class BlockBits
         return word < 0 ? -1 : 64 * word + System.Numerics.BitOperations.TrailingZeroCount(bits[word]);
     }
 
-    /// <summary>The last block of a set; −1 of an empty one.</summary>
+    /// <summary>The last block of a set; −1 if it is empty.</summary>
     /// <param name="bits">The set.</param>
     public static int Last(ulong[] bits)
     {

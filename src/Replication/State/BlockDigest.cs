@@ -3,13 +3,13 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.State;
 
-/// <summary>What replicas compare instead of bytes: XxHash128 of them.</summary>
+/// <summary>The XxHash128 digests that replicas compare instead of the data.</summary>
 internal static class BlockDigest
 {
     private static readonly byte[] s_ofZeros = XxHash128.Hash(new byte[MessageLimits.CopyBlockBytes]);
 
-    /// <summary>Writes a digest. Much of most volumes is zeros, whose digest is known.</summary>
-    /// <param name="bytes">Whose digest: of a block of 4 KiB, or of more.</param>
+    /// <summary>Computes a digest. Blocks of zeros are common, so their digest is precomputed.</summary>
+    /// <param name="bytes">The data: a block of 4 KiB, or more.</param>
     /// <param name="digest">Where it goes, 16 bytes.</param>
     public static void Put(ReadOnlySpan<byte> bytes, Span<byte> digest)
     {

@@ -1,11 +1,11 @@
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// When heartbeats are sent. Reads wait for a lease, and the first heartbeat often brings none: replicas are
-/// still connecting, or have to record its length. So the next few follow sooner. Only those: to ask faster
-/// whenever there is no lease keeps a congested link congested.
+/// Schedules heartbeats. Reads wait for a lease, and the first heartbeat often gets none, because replicas
+/// are still connecting or have to record the lease length. So the next few follow sooner. Later ones do not:
+/// sending faster whenever there is no lease would keep a congested link congested.
 /// </summary>
-/// <param name="interval">The usual time between two, in ticks.</param>
+/// <param name="interval">The normal interval, in ticks.</param>
 internal sealed class HeartbeatPace(long interval)
 {
     private long _next = long.MinValue;

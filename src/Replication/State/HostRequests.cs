@@ -6,16 +6,16 @@ namespace Ublk.Replication.State;
 /// <summary>A request of the host until it is answered.</summary>
 internal struct HostRequest
 {
-    /// <summary>What was asked.</summary>
+    /// <summary>The request.</summary>
     public BlockRequest Request;
 
     /// <summary>CRC32C of a write's payload.</summary>
     public uint Crc;
 
-    /// <summary>Who hears of the end.</summary>
+    /// <summary>The completion callback.</summary>
     public IBlockCompletion Completion;
 
-    /// <summary>When it fails, by the machine's clock.</summary>
+    /// <summary>When it times out, by the machine's clock.</summary>
     public long Deadline;
 
     /// <summary>The operation it became; 0 while it is held.</summary>
@@ -30,31 +30,31 @@ internal struct HostRequest
     /// <summary>The next read that waits for the same operation; 0 for none.</summary>
     public ulong NextWaiter;
 
-    /// <summary>Sources of a read, or of the piece of it that is next, that have failed.</summary>
+    /// <summary>Sources that have failed for this read, or for its next piece.</summary>
     public ReplicaMask Tried;
 
-    /// <summary>Bytes of a read that are there, and bytes that a source is asked for.</summary>
+    /// <summary>Bytes read so far, and bytes currently requested from a source.</summary>
     public int ReadBytes, AskedBytes;
 
     /// <summary>No source could read all of it: each is asked for pieces.</summary>
     public bool IsInPieces;
 
-    /// <summary>The payload is ours to give back: the operation was never sequenced.</summary>
+    /// <summary>The payload must be released here, because the operation was never sequenced.</summary>
     public bool OwnsPayload;
 
     /// <summary>A source is filling the buffer, so the request cannot be answered now.</summary>
     public bool IsReading;
 
-    /// <summary>The buffer is filled; only the right to show it is waited for.</summary>
+    /// <summary>The buffer is filled; the read only waits for a valid lease.</summary>
     public bool HasBytes;
 
-    /// <summary>Its time was over while the buffer was being filled.</summary>
+    /// <summary>It timed out while the buffer was being filled.</summary>
     public bool IsOverdue;
 }
 
 /// <summary>
-/// The host's requests in hand: each is answered exactly once, here. Answers and payload given back are
-/// delivered only when an event has been dealt with, because who hears of them may ask for more at once.
+/// The host's pending requests. Each is completed exactly once, here. Completions and payload releases are
+/// delivered only after an event has been handled, because a callback may submit more requests at once.
 /// </summary>
 internal sealed class HostRequests
 {
@@ -64,9 +64,9 @@ internal sealed class HostRequests
     private readonly Queue<IoBuffer> _payloads;
     private bool _isDelivering;
 
-    /// <summary>None in hand.</summary>
-    /// <param name="capacity">Most at once.</param>
-    /// <param name="effects">Takes payload back.</param>
+    /// <summary>Creates an empty table.</summary>
+    /// <param name="capacity">Maximum number of pending requests.</param>
+    /// <param name="effects">Releases payloads.</param>
     public HostRequests(int capacity, IVolumeEffects effects)
     {
         _slots = new SlotTable<HostRequest>(capacity, "requests of the host");
@@ -75,21 +75,21 @@ internal sealed class HostRequests
         _payloads = new Queue<IoBuffer>(capacity);
     }
 
-    /// <summary>Requests in hand.</summary>
+    /// <summary>Number of pending requests.</summary>
     public int Count => _slots.RentedCount;
 
-    /// <summary>Slots in all.</summary>
+    /// <summary>Total number of slots.</summary>
     public int Capacity => _slots.Capacity;
 
     /// <summary>A request.</summary>
     /// <param name="slot">Its slot.</param>
     public ref HostRequest this[int slot] => ref _slots[slot];
 
-    /// <summary>Takes a request in hand.</summary>
-    /// <param name="request">What is asked.</param>
+    /// <summary>Adds a request.</summary>
+    /// <param name="request">The request.</param>
     /// <param name="crc">CRC32C of a write's payload.</param>
-    /// <param name="completion">Hears of the end.</param>
-    /// <param name="deadline">When it fails.</param>
+    /// <param name="completion">The completion callback.</param>
+    /// <param name="deadline">When it times out.</param>
     /// <returns>Its id.</returns>
     public ulong Add(in BlockRequest request, uint crc, IBlockCompletion completion, long deadline)
     {
@@ -103,11 +103,11 @@ internal sealed class HostRequests
     }
 
     /// <summary>Finds a request; false when it was answered.</summary>
-    /// <param name="id">Its id; 0 is nobody's.</param>
+    /// <param name="id">Its id; 0 is never used.</param>
     /// <param name="slot">Its slot.</param>
     public bool TryFind(ulong id, out int slot) => _slots.TryFind(id, out slot);
 
-    /// <summary>The id of a slot; 0 when nobody has it.</summary>
+    /// <summary>The id of a slot; 0 if the slot is free.</summary>
     /// <param name="slot">The slot.</param>
     public ulong IdAt(int slot) => _slots.IsRented(slot) ? _slots.IdOf(slot) : 0;
 
@@ -131,7 +131,7 @@ internal sealed class HostRequests
         _answers.Enqueue(new HostAnswer(request.Completion, request.Request.Token, status));
     }
 
-    /// <summary>Takes a request out of hand without an answer: somebody else gives it.</summary>
+    /// <summary>Removes a request without completing it; the caller takes that over.</summary>
     /// <param name="slot">Its slot.</param>
     public HostRequest HandOver(int slot)
     {
@@ -140,16 +140,16 @@ internal sealed class HostRequests
         return request;
     }
 
-    /// <summary>Gives the bytes of a write back.</summary>
-    /// <param name="payload">As they came.</param>
+    /// <summary>Queues the release of a write's payload.</summary>
+    /// <param name="payload">The buffer as it was received.</param>
     public void ReleasePayload(in IoBuffer payload) => _payloads.Enqueue(payload);
 
-    /// <summary>The event has been dealt with: tells everybody.</summary>
+    /// <summary>Runs the queued callbacks, after an event has been handled.</summary>
     public void Deliver()
     {
         if (_isDelivering)
         {
-            return; // Who was told has asked for more; the loop below goes on.
+            return; // Re-entered from a callback; the loop below continues.
         }
 
         _isDelivering = true;

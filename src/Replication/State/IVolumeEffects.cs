@@ -9,37 +9,37 @@ public enum LeaveReason : byte
     Disconnected,
     /// <summary>It alone holds more than half of the write window.</summary>
     TooSlow,
-    /// <summary>The volume is given back, and its disk has no room for what is left to apply.</summary>
+    /// <summary>The volume is being released, and the replica has no space for pending writes.</summary>
     OutOfRoom,
     /// <summary>It could not apply an operation.</summary>
     Failed,
 }
 
 /// <summary>
-/// What a volume's primary asks of its surroundings; carried out in the order it was asked. The driver
-/// turns these into messages and ring entries, the simulator into events of its world.
+/// Actions that a volume's primary requests, executed in request order. The driver turns them into messages
+/// and ring entries, the simulator into simulated events.
 /// </summary>
 public interface IVolumeEffects
 {
-    /// <summary>Sends an operation of the window; the local replica is one like the others.</summary>
-    /// <param name="replica">To whom.</param>
+    /// <summary>Sends an operation of the window; the local replica is treated like any other.</summary>
+    /// <param name="replica">The replica's place.</param>
     /// <param name="operation">The operation, kept in the window until the replica has answered.</param>
-    /// <param name="committed">C, to go with it.</param>
+    /// <param name="committed">C, sent with the operation.</param>
     void SendOperation(int replica, in WindowOperation operation, ulong committed);
 
     /// <summary>Asks for everything up to a sequence to be brought to stable media.</summary>
-    /// <param name="replica">Whom.</param>
+    /// <param name="replica">The replica's place.</param>
     /// <param name="through">The sequence.</param>
     void SendFlush(int replica, ulong through);
 
-    /// <summary>Somebody waits for a range: replicas that miss it are brought that first.</summary>
+    /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="waiter">Who waits.</param>
+    /// <param name="waiter">The kind of request that waits.</param>
     void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter);
 
     /// <summary>Asks for a grant.</summary>
-    /// <param name="replica">Whom.</param>
+    /// <param name="replica">The replica's place.</param>
     /// <param name="sentAt">The primary's clock now; comes back with the grant.</param>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>
     /// <param name="committed">C.</param>
@@ -51,51 +51,51 @@ public interface IVolumeEffects
     bool CanReadLocally(long offsetBytes, long lengthBytes);
 
     /// <summary>Reads from the local image; ends with <see cref="VolumeMachine.OnReadEnded"/>.</summary>
-    /// <param name="read">Names the read.</param>
+    /// <param name="read">The read's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
     void ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer);
 
     /// <summary>Reads from a peer; ends with <see cref="VolumeMachine.OnReadEnded"/>.</summary>
     /// <param name="replica">The peer.</param>
-    /// <param name="read">Names the read.</param>
+    /// <param name="read">The read's ID.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
     /// <param name="acknowledged">The peer must have applied everything up to this.</param>
     void ReadFromPeer(int replica, ulong read, long offsetBytes, in IoBuffer buffer, ulong acknowledged);
 
-    /// <summary>A replica is sent nothing more; it has to come back by itself.</summary>
-    /// <param name="replica">Whom.</param>
-    /// <param name="reason">Why.</param>
+    /// <summary>Removes a replica from the stream; it has to rejoin.</summary>
+    /// <param name="replica">The replica's place.</param>
+    /// <param name="reason">The reason.</param>
     void LeaveStream(int replica, LeaveReason reason);
 
     /// <summary>The window no longer needs the bytes of a write.</summary>
-    /// <param name="payload">As they came with the request.</param>
+    /// <param name="payload">The buffer as it was received with the request.</param>
     void ReleasePayload(in IoBuffer payload);
 
-    /// <summary>Another writer was promised, or the volume was released: serving has ended.</summary>
+    /// <summary>Serving has ended: the volume was released, or promised to another writer.</summary>
     /// <param name="stage">Fenced or released.</param>
     void Ended(VolumeStage stage);
 }
 
-/// <summary>The life of a volume at its primary.</summary>
+/// <summary>The lifecycle stage of a volume at its primary.</summary>
 public enum VolumeStage : byte
 {
-    /// <summary>Serves requests, or holds them while too few replicas are there.</summary>
+    /// <summary>Serves requests, or holds them while too few replicas are available.</summary>
     Serving,
-    /// <summary>Takes nothing new and finishes what it has, for a planned switchover.</summary>
+    /// <summary>Refuses new requests and finishes pending ones, for a planned switchover.</summary>
     Releasing,
-    /// <summary>Finished and flushed: the next primary may come.</summary>
+    /// <summary>Finished and flushed: the next primary may take over.</summary>
     Released,
     /// <summary>A replica has promised another writer: every request fails.</summary>
     Fenced,
     /// <summary>
-    /// Only claims can tell who has what: another epoch begins, and takes over what has no answer.
+    /// Only claims can show which replica has which data: a new epoch begins and takes over pending requests.
     /// </summary>
     GivenUp,
 }
 
-/// <summary>What happens to requests while fewer than a write quorum of replicas are there.</summary>
+/// <summary>What happens to requests while no write quorum of replicas is available.</summary>
 public enum QuorumLoss : byte
 {
     /// <summary>They wait, up to a limit.</summary>
@@ -111,9 +111,9 @@ public enum ApplyStatus : byte
     Applied,
     /// <summary>Its copy of the range is stale; the operation does not count there.</summary>
     Stale,
-    /// <summary>Its disk has no room for it: it tries again until it has.</summary>
+    /// <summary>Its disk is full; it retries until there is free space.</summary>
     OutOfRoom,
-    /// <summary>It could not: its medium failed.</summary>
+    /// <summary>Not applied: its disk failed.</summary>
     Failed,
 }
 
@@ -133,37 +133,37 @@ public sealed record VolumeOptions
     public bool AcknowledgesDurable { get; init; }
 
     /// <summary>
-    /// Whether the window keeps what a replica misses that was current and whose session ended, as long as
-    /// there is room: back soon, it follows at once, without a resync.
+    /// Whether the window, while it has room, keeps the operations for an in-sync replica whose session
+    /// ended. If that replica returns soon, it follows the stream at once, without a resync.
     /// </summary>
     public bool KeepsForAbsent { get; init; } = true;
 
     /// <summary>
-    /// How long the host waits for a replica that alone keeps the window full and answers nothing, in ticks;
-    /// one that answers has longer.
+    /// How long the host waits for a silent replica that alone keeps the window full, in ticks. A replica
+    /// that still replies gets more time.
     /// </summary>
     public long SilenceLimit { get; init; } = 500_000_000;
 
-    /// <summary>What happens while too few replicas are there.</summary>
+    /// <summary>What happens while too few replicas are available.</summary>
     public QuorumLoss OnQuorumLoss { get; init; }
 
-    /// <summary>Longest time a request waits, in ticks of the machine's clock; 0 for ever.</summary>
+    /// <summary>Longest time a request waits, in ticks of the machine's clock; 0 for no limit.</summary>
     public long RequestLimit { get; init; }
 
     /// <summary>
-    /// Whether local reads are asked of the local replica like a peer's, through memory: it has checksums,
-    /// and compares what it reads.
+    /// Whether local reads are sent to the local replica like peer reads, through memory, so that it can
+    /// verify them against its checksums.
     /// </summary>
     public bool ChecksLocalReads { get; init; }
 
     /// <summary>Time between heartbeats, in ticks; at most a quarter of the lease.</summary>
     public long HeartbeatInterval { get; init; } = 500_000_000;
 
-    /// <summary>After so long without a flush on an idle volume there is one, in ticks.</summary>
+    /// <summary>An idle volume is flushed after this long without a flush, in ticks.</summary>
     public long IdleFlushInterval { get; init; } = 1_000_000_000;
 }
 
-/// <summary>Who waits for the copy of a region.</summary>
+/// <summary>The kind of request that waits for the copy of a region.</summary>
 public enum CopyWaiter : byte
 {
     /// <summary>A read or a write of it.</summary>

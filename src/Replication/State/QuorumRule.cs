@@ -10,7 +10,7 @@ public readonly record struct QuorumRule
     /// <summary>Most replicas of one volume.</summary>
     public const int MaxReplicas = 7;
 
-    /// <summary>Makes a rule.</summary>
+    /// <summary>Creates a rule.</summary>
     /// <param name="replicas">N, 1 to 7.</param>
     /// <param name="writeQuorum">W, 1 to N.</param>
     /// <exception cref="ArgumentOutOfRangeException">Outside these ranges.</exception>
@@ -34,8 +34,8 @@ public readonly record struct QuorumRule
     public int RecoveryQuorum => Replicas - WriteQuorum + 1;
 
     /// <summary>
-    /// Promises that must be in before a new primary changes a byte: max(R, W), so that two candidates
-    /// cannot both have them where W is a majority.
+    /// Promises that a new primary needs before it changes any data: max(R, W), so that two candidates cannot
+    /// both get them if W is a majority.
     /// </summary>
     public int PromiseQuorum => Math.Max(RecoveryQuorum, WriteQuorum);
 

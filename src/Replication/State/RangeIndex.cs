@@ -1,20 +1,20 @@
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// Which operations under way touch a range of the volume. An operation is named by a slot that its owner
-/// gives; the index keeps its range and its place in time. Looking up costs a few steps however many are
-/// under way, because each is filed under the 1 MiB regions it touches; the few that touch more than two
-/// are kept in a list of their own. No allocation after construction.
+/// Finds the operations in flight that overlap a range of the volume. The owner identifies an operation by a
+/// slot; the index keeps its range and sequence. A lookup takes a few steps however many are in flight,
+/// because each is indexed by the 1 MiB regions that it touches. The few that touch more than two are kept in
+/// a separate list. No allocation after construction.
 /// </summary>
 public sealed class RangeIndex
 {
     private const int RegionShift = 20;
     private const int None = -1;
 
-    // One node in the list of all, and one in each list of a region, or one in that of the long ones.
+    // One node in the list of all operations, plus one per region list or one in the list of long ones.
     private const int NodesPerSlot = 3;
 
-    // Beyond so many regions walking all operations is cheaper than all their regions.
+    // Above this many regions, walking all operations is cheaper than walking each region's list.
     private const long MaxRegionsWalked = 16;
 
     private readonly Entry[] _entries;
@@ -24,8 +24,8 @@ public sealed class RangeIndex
     private readonly int _longList;
     private readonly int _allList;
 
-    /// <summary>Makes an index.</summary>
-    /// <param name="slots">Slots, named 0 to this − 1.</param>
+    /// <summary>Creates an index.</summary>
+    /// <param name="slots">Number of slots, numbered from 0.</param>
     public RangeIndex(int slots)
     {
         int buckets = (int)System.Numerics.BitOperations.RoundUpToPowerOf2((uint)Math.Max(slots, 16));
@@ -38,12 +38,12 @@ public sealed class RangeIndex
         _nodes = new Node[slots * NodesPerSlot];
     }
 
-    /// <summary>Operations filed.</summary>
+    /// <summary>Number of indexed operations.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Files an operation.</summary>
+    /// <summary>Adds an operation.</summary>
     /// <param name="slot">Its slot, free until now.</param>
-    /// <param name="sequence">Its place in time.</param>
+    /// <param name="sequence">Its sequence.</param>
     /// <param name="offsetBytes">Start of its range.</param>
     /// <param name="lengthBytes">Length, above 0.</param>
     public void Add(int slot, ulong sequence, long offsetBytes, long lengthBytes)
@@ -68,14 +68,14 @@ public sealed class RangeIndex
         Count++;
     }
 
-    /// <summary>Takes an operation out.</summary>
+    /// <summary>Removes an operation.</summary>
     /// <param name="slot">Its slot.</param>
     public void Remove(int slot)
     {
         ref Entry entry = ref _entries[slot];
         if (entry.NodeCount == 0)
         {
-            throw new InvalidOperationException($"slot {slot} is not filed");
+            throw new InvalidOperationException($"slot {slot} is not in the index");
         }
 
         for (int i = 0; i < entry.NodeCount; i++)
@@ -88,8 +88,8 @@ public sealed class RangeIndex
     }
 
     /// <summary>
-    /// The latest operation before a point in time that touches a range. Who waits for it, and then asks
-    /// again, has waited for all.
+    /// Finds the latest operation below a sequence that overlaps a range. To wait for all of them, the caller
+    /// waits for this one and then asks again.
     /// </summary>
     /// <param name="offsetBytes">Start of the range.</param>
     /// <param name="lengthBytes">Length, above 0.</param>

@@ -1,6 +1,6 @@
 namespace Ublk.Replication.State;
 
-/// <summary>What of the window a replica alone has not answered: a write quorum has all of it.</summary>
+/// <summary>The operations in the window that a write quorum has, but one replica has not answered.</summary>
 internal struct ReplicaLag
 {
     private ulong _goal;
@@ -15,7 +15,7 @@ internal struct ReplicaLag
     /// <summary>The last operation for which its disk had no room; 0 for none.</summary>
     public ulong OutOfRoomAt;
 
-    /// <summary>When it answered an operation, last.</summary>
+    /// <summary>When it last answered an operation.</summary>
     public long AnsweredAt;
 
     /// <summary>An operation has its quorum, but not this replica's answer.</summary>
@@ -35,16 +35,16 @@ internal struct ReplicaLag
     }
 
     /// <summary>
-    /// Whether the host may wait for it, now that it alone keeps the window full. For what the window holds
-    /// then it may take half as much time again as the others did: a replica that is a little slower, or was
-    /// for a moment, sets the pace and stays in sync; one that stands still, or is much slower, leaves.
+    /// Whether the host may wait for this replica, which alone keeps the window full. It may take 1.5 times
+    /// as long as the others did for the window's current content. So a replica that is slightly or briefly
+    /// slower sets the pace and stays in sync; a stalled or much slower one leaves the stream.
     /// </summary>
     /// <param name="window">The window.</param>
-    /// <param name="silenceLimit">Who says nothing for longer stands still, in ticks.</param>
+    /// <param name="silenceLimit">A replica that is silent for longer counts as stalled; in ticks.</param>
     /// <param name="now">The clock.</param>
     public bool KeepsPace(WriteWindow window, long silenceLimit, long now)
     {
-        // With nothing to answer it was not silent.
+        // Time with nothing to answer does not count as silence.
         long oldest = window[window.Base].SequencedAt;
         if (now - Math.Max(AnsweredAt, oldest) > silenceLimit)
         {

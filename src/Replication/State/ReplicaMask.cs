@@ -9,20 +9,20 @@ namespace Ublk.Replication.State;
 /// <param name="Bits">One bit for each.</param>
 public readonly record struct ReplicaMask(uint Bits)
 {
-    /// <summary>Places there are: two sets during a change of membership.</summary>
+    /// <summary>Number of places: enough for two sets during a change of membership.</summary>
     public const int Places = 2 * QuorumRule.MaxReplicas;
 
-    /// <summary>How many.</summary>
+    /// <summary>Number of replicas in the set.</summary>
     public int Count => BitOperations.PopCount(Bits);
 
-    /// <summary>Nobody.</summary>
+    /// <summary>Whether the set is empty.</summary>
     public bool IsEmpty => Bits == 0;
 
     /// <summary>One replica.</summary>
     /// <param name="place">0 to 13.</param>
     public static ReplicaMask Of(int place) => new(1u << place);
 
-    /// <summary>The first so many.</summary>
+    /// <summary>The set of the first <paramref name="count"/> places.</summary>
     /// <param name="count">0 to 14.</param>
     public static ReplicaMask First(int count) => new((1u << count) - 1);
 
@@ -47,9 +47,9 @@ public readonly record struct ReplicaMask(uint Bits)
     /// <param name="isIn">Whether it is to be in it.</param>
     public ReplicaMask Set(int place, bool isIn) => isIn ? With(place) : Without(place);
 
-    /// <summary>The lowest place in it that is neither in another set nor one place; −1 for none.</summary>
-    /// <param name="others">Not these.</param>
-    /// <param name="place">Nor this; −1 for no such.</param>
+    /// <summary>The lowest place in the set that is not excluded; −1 for none.</summary>
+    /// <param name="others">Places to exclude.</param>
+    /// <param name="place">One more place to exclude; −1 for none.</param>
     public int FirstOutside(ReplicaMask others, int place)
     {
         uint bits = Bits & ~others.Bits & (place < 0 ? uint.MaxValue : ~(1u << place));

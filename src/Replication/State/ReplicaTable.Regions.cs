@@ -3,34 +3,34 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.State;
 
 /// <content>
-/// A replica that lags counts where it misses nothing: for an operation in its regions, and for C where it
-/// misses nothing of what C passes over (docs/REPLICATION.md, rule 23).
+/// A lagging replica counts for an operation if it misses none of the operation's regions. It counts for C if
+/// it misses no region written above C (docs/REPLICATION.md, rule 23).
 /// </content>
 public sealed partial class ReplicaTable
 {
     private GrainMap? _unsettled;
     private readonly GrainMap?[] _missing = new GrainMap?[ReplicaMask.Places];
 
-    /// <summary>Replicas of the stream that lag, and have told all that they miss.</summary>
+    /// <summary>Lagging replicas in the stream that have reported all their missing regions.</summary>
     public ReplicaMask Lagging { get; private set; }
 
     /// <summary>
-    /// Whether operations can be acknowledged now, maybe after a copy of what they touch to one that lags.
+    /// Whether operations can be acknowledged now, possibly after copying their regions to a lagging replica.
     /// </summary>
     public bool CanServe => HasWriteQuorum || Configuration.HasWriteQuorum(Useful);
 
-    /// <summary>Replicas that count, at least somewhere.</summary>
+    /// <summary>Replicas that count in at least some regions.</summary>
     internal ReplicaMask Useful => Counting | Lagging.Outside(Doubted);
 
-    /// <summary>Those of them that lag, while W are not there without them.</summary>
+    /// <summary>The lagging ones among them, if there is no write quorum without them.</summary>
     internal ReplicaMask Needed => HasWriteQuorum ? default : Useful.Outside(Counting);
 
     /// <summary>What was written and may not be durable on W.</summary>
     internal TouchedRegions Touched { get; } = new();
 
     /// <summary>
-    /// The epoch began with one replica that has everything, and others that lag: where W have not been whole
-    /// since, another one may yet have more than is to be seen here.
+    /// Marks all regions as unsettled after a led start. Until a region has been whole on W replicas, an
+    /// absent replica may have newer data in it than the leader.
     /// </summary>
     /// <param name="regions">Regions of the volume.</param>
     internal void BeginUnsettled(int regions)
@@ -39,7 +39,7 @@ public sealed partial class ReplicaTable
         _unsettled.Add(0, regions);
     }
 
-    /// <summary>Whether a range may be shown: W have had all of it in this epoch.</summary>
+    /// <summary>Whether a range may be read: it has been whole on W replicas in this epoch.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     internal bool IsSettled(long offsetBytes, long lengthBytes)
@@ -50,7 +50,7 @@ public sealed partial class ReplicaTable
         }
 
         (int first, int last) = StoreFormat.RegionsOf(offsetBytes, lengthBytes);
-        last = Math.Min(last, _unsettled.Grains - 1); // What has grown since was written in this epoch.
+        last = Math.Min(last, _unsettled.Grains - 1); // Regions added since then belong to this epoch.
         for (int region = _unsettled.NextIn(first); region <= last; region = _unsettled.NextIn(region + 1))
         {
             if (!HasWriteQuorumIn((long)region * StoreFormat.RegionBytes, 1))
@@ -64,7 +64,7 @@ public sealed partial class ReplicaTable
         return true;
     }
 
-    /// <summary>What a replica misses; null for one that does not lag, or has not told all of it.</summary>
+    /// <summary>A replica's missing regions; null if it does not lag or has not reported them all.</summary>
     /// <param name="place">Its place.</param>
     public GrainMap? MissingAt(int place) => Lagging.Has(place) ? _missing[place] : null;
 
@@ -91,16 +91,16 @@ public sealed partial class ReplicaTable
     internal bool HasWriteQuorumIn(long offsetBytes, long lengthBytes) =>
         HasWriteQuorum || Configuration.HasWriteQuorum(WholeIn(offsetBytes, lengthBytes));
 
-    /// <summary>A replica of the stream has told all that it misses.</summary>
+    /// <summary>A replica in the stream has reported all its missing regions.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="missing">That; regions leave it as they become whole.</param>
+    /// <param name="missing">The regions; they are removed as they become whole.</param>
     internal void Lag(int place, GrainMap missing)
     {
         _missing[place] = missing;
         Lagging = Lagging.Set(place, InStream.Has(place) && !Counting.Has(place));
     }
 
-    /// <summary>Looks whether more is durable on W than was known.</summary>
+    /// <summary>Advances C if more is now durable on W replicas.</summary>
     /// <returns>Whether <see cref="Committed"/> rose.</returns>
     internal bool Commit()
     {

@@ -2,7 +2,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.State;
 
-/// <summary>Where a replica stands, seen from the primary.</summary>
+/// <summary>A replica's stage, as seen by the primary.</summary>
 public enum LinkStage : byte
 {
     /// <summary>No session.</summary>
@@ -23,15 +23,15 @@ public sealed partial class ReplicaTable
     private readonly long[] _durable = new long[ReplicaMask.Places];
     private readonly long[] _grantedUntil = new long[ReplicaMask.Places];
 
-    /// <summary>Knows nobody yet.</summary>
-    /// <param name="configuration">Who decides.</param>
+    /// <summary>Starts with all replicas absent.</summary>
+    /// <param name="configuration">The voting replicas.</param>
     public ReplicaTable(VolumeConfiguration configuration)
     {
         Configuration = configuration;
         Array.Fill(_grantedUntil, long.MinValue);
     }
 
-    /// <summary>Who decides now.</summary>
+    /// <summary>The current voting replicas.</summary>
     public VolumeConfiguration Configuration { get; private set; }
 
     /// <summary>Replicas that are sent every operation.</summary>
@@ -44,7 +44,8 @@ public sealed partial class ReplicaTable
     public ReplicaMask Counting { get; private set; }
 
     /// <summary>
-    /// Replicas of the stream that know durably which of their bytes are stale: what they say is current is.
+    /// Replicas in the stream that have durably recorded their stale regions, so all their other regions are
+    /// known to be current.
     /// </summary>
     public ReplicaMask Knowing { get; private set; }
 
@@ -54,21 +55,21 @@ public sealed partial class ReplicaTable
     public ReplicaMask Doubted { get; private set; }
 
     /// <summary>
-    /// The view: rises whenever a replica leaves the stream, also one that does not count yet: it may be
-    /// whole already, and lose its memory. What is sent from then on is answered by the others only once they
-    /// have recorded that.
+    /// The view. It rises whenever a replica leaves the stream, even one that does not count yet: that one
+    /// may already be whole, and then lose power. The others answer later operations only after they have
+    /// recorded the new view.
     /// </summary>
     public View View { get; private set; } = new(1);
 
-    /// <summary>Whether operations can be acknowledged now, wherever they are.</summary>
+    /// <summary>Whether operations can be acknowledged now, in any region.</summary>
     public bool HasWriteQuorum => Configuration.HasWriteQuorum(Counting);
 
     /// <summary>Highest sequence known durable on a write quorum (C); 0 before any.</summary>
     public ulong Committed { get; private set; }
 
     /// <summary>
-    /// What a write quorum of those who count now has on stable media; lower than <see cref="Committed"/>
-    /// when others decide than before. Negative while they are none.
+    /// Highest sequence durable on a write quorum of the replicas that count now. It can be lower than
+    /// <see cref="Committed"/> after the voters change. Negative while they are not a quorum.
     /// </summary>
     public long HeldDurable => Configuration.HighestHeld(_durable, Counting);
 
@@ -79,7 +80,7 @@ public sealed partial class ReplicaTable
     /// <param name="place">Its place.</param>
     public ref readonly ReplicaView this[int place] => ref _replicas[place];
 
-    /// <summary>Changes where a replica stands.</summary>
+    /// <summary>Changes a replica's stage.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="stage">The new stage.</param>
     /// <param name="isCurrent">Whether all of it is current; only in the stream.</param>
@@ -105,9 +106,9 @@ public sealed partial class ReplicaTable
     /// <param name="place">Its place.</param>
     public void Know(int place) => Knowing = Knowing.Set(place, InStream.Has(place));
 
-    /// <summary>Whether the answers of a replica of the stream do not count yet.</summary>
+    /// <summary>Sets whether the answers of a replica in the stream do not count yet.</summary>
     /// <param name="place">Its place.</param>
-    /// <param name="isDoubted">Whether.</param>
+    /// <param name="isDoubted">True if they do not count.</param>
     public void Doubt(int place, bool isDoubted) => Doubted = Doubted.Set(place, isDoubted);
 
     /// <summary>A replica is sent operations again: it may have lost what it had reported of them.</summary>
@@ -121,7 +122,7 @@ public sealed partial class ReplicaTable
         }
     }
 
-    /// <summary>Takes over a replica's report.</summary>
+    /// <summary>Records a replica's report.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="applied">Its A.</param>
     /// <param name="durable">Its D.</param>
@@ -134,18 +135,18 @@ public sealed partial class ReplicaTable
         return durable > Committed && Useful.Has(place) && Commit();
     }
 
-    /// <summary>Others decide from now on, also about what is under way.</summary>
-    /// <param name="configuration">Who.</param>
+    /// <summary>Changes the voting replicas, also for operations in flight.</summary>
+    /// <param name="configuration">The new configuration.</param>
     public void Reconfigure(VolumeConfiguration configuration)
     {
         Configuration = configuration;
         LeaseUntil = configuration.HighestHeld(_grantedUntil, configuration.Members);
     }
 
-    /// <summary>Notes that a flush through a sequence is on its way to a replica.</summary>
+    /// <summary>Notes that a flush through a sequence is in flight to a replica.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="through">The sequence.</param>
-    /// <returns>Whether it has to be sent: not if one through as much was.</returns>
+    /// <returns>Whether it has to be sent: false if an earlier flush covers the sequence.</returns>
     public bool MarkFlush(int place, ulong through)
     {
         bool isNew = through > _replicas[place].FlushSent;
@@ -153,8 +154,8 @@ public sealed partial class ReplicaTable
         return isNew;
     }
 
-    /// <summary>Takes over a grant.</summary>
-    /// <param name="place">Who granted.</param>
+    /// <summary>Records a grant.</summary>
+    /// <param name="place">The granting replica.</param>
     /// <param name="until">Until when, in ticks of the primary's clock.</param>
     public void Grant(int place, long until)
     {
@@ -176,7 +177,7 @@ public sealed partial class ReplicaTable
 /// <summary>One replica, seen from the primary.</summary>
 public struct ReplicaView
 {
-    /// <summary>Where it stands.</summary>
+    /// <summary>Its stage.</summary>
     public LinkStage Stage;
 
     /// <summary>A: it has applied every operation up to this.</summary>

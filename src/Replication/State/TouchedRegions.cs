@@ -3,9 +3,9 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// Regions that were written above C: what they hold may be on stable media on fewer than W replicas. In two
-/// parts, of which the older one is forgotten when C has passed it; so a few more may be named, never fewer.
-/// No allocation once they have the volume's size.
+/// Regions written above C, whose data may be durable on fewer than W replicas. Kept in two generations; the
+/// older one is dropped when C has passed it. So the set may hold extra regions, but never too few. No
+/// allocation once the maps have the volume's size.
 /// </summary>
 internal sealed class TouchedRegions
 {
@@ -14,10 +14,10 @@ internal sealed class TouchedRegions
     private ulong _olderThrough;
     private ulong _newerThrough;
 
-    /// <summary>An operation has its place in history.</summary>
+    /// <summary>Adds the regions of a sequenced operation.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="sequence">Its place.</param>
+    /// <param name="sequence">Its sequence.</param>
     public void Add(long offsetBytes, long lengthBytes, ulong sequence)
     {
         (int first, int last) = StoreFormat.RegionsOf(offsetBytes, lengthBytes);
@@ -50,7 +50,7 @@ internal sealed class TouchedRegions
         }
     }
 
-    /// <summary>The first such region from one on that is in a set; −1 for none.</summary>
+    /// <summary>The next touched region that is also in a given set; −1 for none.</summary>
     /// <param name="regions">The set.</param>
     /// <param name="from">Where to begin.</param>
     public int NextIn(GrainMap regions, int from)

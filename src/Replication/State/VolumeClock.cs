@@ -1,6 +1,6 @@
 namespace Ublk.Replication.State;
 
-/// <summary>When the event happened that a volume's primary is dealing with.</summary>
+/// <summary>The time of the event that a volume's primary is handling.</summary>
 internal sealed class VolumeClock
 {
     /// <summary>In ticks of the machine's clock.</summary>

@@ -1,12 +1,12 @@
 namespace Ublk.Replication.State;
 
-/// <summary>One set of replicas and the rule they decide by.</summary>
-/// <param name="Members">Who.</param>
+/// <summary>One set of replicas and their quorum rule.</summary>
+/// <param name="Members">The replicas.</param>
 /// <param name="Rule">N and W; N is the number of members.</param>
 public readonly record struct ReplicaGroup(ReplicaMask Members, QuorumRule Rule)
 {
     /// <summary>Whether W of the group are in a set.</summary>
-    /// <param name="replicas">The set; who is not of the group does not count.</param>
+    /// <param name="replicas">The set; replicas outside the group do not count.</param>
     public bool HasWriteQuorum(ReplicaMask replicas) => (replicas & Members).Count >= Rule.WriteQuorum;
 
     /// <summary>Whether R of the group are in a set.</summary>
@@ -19,20 +19,20 @@ public readonly record struct ReplicaGroup(ReplicaMask Members, QuorumRule Rule)
 }
 
 /// <summary>
-/// Who decides for a volume: one group, or during a change of membership two, which must both agree to
-/// everything (docs/REPLICATION.md, rule 18). Its number orders configurations; replicas keep it.
+/// The voting replicas of a volume: one group, or two during a change of membership, which must both agree to
+/// everything (docs/REPLICATION.md, rule 18). Its number orders configurations; replicas store it.
 /// </summary>
 public sealed class VolumeConfiguration
 {
-    /// <summary>Makes a configuration of one group.</summary>
+    /// <summary>Creates a configuration of one group.</summary>
     /// <param name="number">Its number, above that of the one before.</param>
-    /// <param name="group">Who decides.</param>
+    /// <param name="group">The voting replicas.</param>
     public VolumeConfiguration(ulong number, ReplicaGroup group)
         : this(number, group, next: null)
     {
     }
 
-    /// <summary>Makes a joint configuration.</summary>
+    /// <summary>Creates a joint configuration.</summary>
     /// <param name="number">Its number, above that of the one before.</param>
     /// <param name="group">The old group.</param>
     /// <param name="next">The new group; null for a configuration of one group.</param>
@@ -58,7 +58,7 @@ public sealed class VolumeConfiguration
     /// <summary>The new group of a joint configuration.</summary>
     public ReplicaGroup? Next { get; }
 
-    /// <summary>Everybody who decides.</summary>
+    /// <summary>All voting replicas.</summary>
     public ReplicaMask Members => Next is { } next ? Group.Members | next.Members : Group.Members;
 
     /// <summary>Whether a set is enough to acknowledge, to grant a lease, to be durable on.</summary>
@@ -66,12 +66,12 @@ public sealed class VolumeConfiguration
     public bool HasWriteQuorum(ReplicaMask replicas) =>
         Group.HasWriteQuorum(replicas) && (Next is not { } next || next.HasWriteQuorum(replicas));
 
-    /// <summary>Whether a set meets every write quorum there may have been.</summary>
+    /// <summary>Whether a set overlaps every possible write quorum.</summary>
     /// <param name="replicas">The set.</param>
     public bool HasRecoveryQuorum(ReplicaMask replicas) =>
         Group.HasRecoveryQuorum(replicas) && (Next is not { } next || next.HasRecoveryQuorum(replicas));
 
-    /// <summary>Whether a set is enough for a candidate to change a byte.</summary>
+    /// <summary>Whether a set is enough for a candidate to start changing data.</summary>
     /// <param name="replicas">The set.</param>
     public bool HasPromiseQuorum(ReplicaMask replicas) =>
         Group.HasPromiseQuorum(replicas) && (Next is not { } next || next.HasPromiseQuorum(replicas));
@@ -80,12 +80,12 @@ public sealed class VolumeConfiguration
     /// The highest value that a write quorum has reached: every one of them holds it or a higher one.
     /// </summary>
     /// <param name="values">One for each place.</param>
-    /// <param name="eligible">Whose values count.</param>
-    /// <returns>The value; the lowest there is when the eligible ones are no write quorum.</returns>
+    /// <param name="eligible">The replicas whose values count.</param>
+    /// <returns>The value; the minimum value if the eligible replicas are not a write quorum.</returns>
     public long HighestHeld(ReadOnlySpan<long> values, ReplicaMask eligible)
     {
-        // From the highest value down, until those who have it are enough. At most fourteen, so a search for
-        // the next lower one is cheaper than sorting.
+        // Go from the highest value down, until its holders are a quorum. With at most fourteen values,
+        // searching for the next lower one is cheaper than sorting.
         ReplicaMask holders = default;
         ReplicaMask left = eligible & Members;
         while (!left.IsEmpty)
@@ -115,7 +115,7 @@ public sealed class VolumeConfiguration
         if (group.Members.Count != group.Rule.Replicas)
         {
             throw new ArgumentException(
-                $"a group of {group.Members.Count} with a rule for {group.Rule.Replicas}", nameof(group));
+                $"a group of {group.Members.Count} has a rule for {group.Rule.Replicas}", nameof(group));
         }
     }
 }

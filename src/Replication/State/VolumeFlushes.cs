@@ -13,11 +13,11 @@ internal sealed class VolumeFlushes
     private readonly IVolumeEffects _effects;
     private readonly Queue<ulong> _waiting;
 
-    /// <summary>None under way.</summary>
+    /// <summary>Starts with nothing in flight.</summary>
     /// <param name="capacity">Most requests at once.</param>
     /// <param name="requests">The host's requests.</param>
     /// <param name="replicas">Knows what is durable where.</param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     public VolumeFlushes(
         int capacity, HostRequests requests, ReplicaTable replicas, IVolumeEffects effects)
     {
@@ -44,7 +44,7 @@ internal sealed class VolumeFlushes
         Ask(acknowledged);
     }
 
-    /// <summary>Asks all who count anywhere to flush what is acknowledged, unless they were asked.</summary>
+    /// <summary>Asks each replica that counts in any region to flush, unless it was already asked.</summary>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>
     public void Ask(ulong acknowledged)
     {
@@ -57,7 +57,7 @@ internal sealed class VolumeFlushes
         }
     }
 
-    /// <summary>A replica has come: it is asked too, if anybody waits.</summary>
+    /// <summary>Sends the flush to newly joined replicas too, if a request waits for it.</summary>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>
     public void Repeat(ulong acknowledged)
     {
@@ -67,7 +67,7 @@ internal sealed class VolumeFlushes
         }
     }
 
-    /// <summary>Looks whether more is durable on a quorum than was known.</summary>
+    /// <summary>Advances C if more is now durable on a quorum.</summary>
     public void Commit()
     {
         if (_replicas.Commit())

@@ -27,7 +27,7 @@ public sealed partial class VolumeMachine
         }
     }
 
-    /// <summary>Serves no more; what has no answer waits for the next epoch.</summary>
+    /// <summary>Stops serving; pending requests wait for the next epoch.</summary>
     /// <param name="now">The clock.</param>
     public void GiveUp(long now)
     {
@@ -40,8 +40,8 @@ public sealed partial class VolumeMachine
         _requests.Deliver();
     }
 
-    /// <summary>Takes all requests without an answer, to ask for them in the next epoch.</summary>
-    /// <param name="take">Gets each, and who hears of its end. The payload of writes is the host's.</param>
+    /// <summary>Removes all pending requests, so that they can be resubmitted in the next epoch.</summary>
+    /// <param name="take">Gets each request and its callback. Write payloads belong to the host.</param>
     public void TakeLeft(Action<BlockRequest, IBlockCompletion> take)
     {
         for (int slot = 0; slot < _requests.Capacity && Stage == VolumeStage.GivenUp; slot++)
@@ -50,7 +50,7 @@ public sealed partial class VolumeMachine
             {
                 HostRequest left = _requests.HandOver(slot);
 
-                // One that is applied by W is not written again: it may lie under a later one.
+                // A write that W replicas have applied is not repeated: that could undo a later write.
                 bool isApplied = left.Through != 0;
                 take(isApplied ? left.Request with { Operation = BlockOperation.Flush, Buffer = default,
                     OffsetBytes = 0, LengthBytes = 0, Flags = BlockRequestFlags.None } : left.Request,

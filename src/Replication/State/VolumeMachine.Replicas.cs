@@ -1,18 +1,16 @@
 namespace Ublk.Replication.State;
 
-/// <content>Replicas that follow, and those that do not any more.</content>
+/// <content>Replicas that join and leave the stream.</content>
 public sealed partial class VolumeMachine
 {
-    /// <summary>A replica has opened a session and says where it stands.</summary>
+    /// <summary>A replica has opened a session and reports its state.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="applied">Its A, in this epoch's history.</param>
     /// <param name="durable">Its D.</param>
     /// <param name="isReconciled">Its newest history entry is this epoch's.</param>
     /// <param name="isCurrent">None of it is stale.</param>
     /// <param name="now">The clock.</param>
-    /// <returns>
-    /// Whether it follows the stream from its A on; otherwise it has to be brought up by resync first.
-    /// </returns>
+    /// <returns>Whether it follows the stream from its A on; otherwise it needs a resync first.</returns>
     public bool OnReplicaReady(
         int replica, ulong applied, ulong durable, bool isReconciled, bool isCurrent, long now)
     {
@@ -34,7 +32,7 @@ public sealed partial class VolumeMachine
     }
 
     /// <summary>The sequence before the first operation that a replica is sent when it joins.</summary>
-    /// <param name="common">What it has, apart from what is missing.</param>
+    /// <param name="common">The last sequence that it has, outside its missing regions.</param>
     public ulong PositionFor(ulong common) => _writes.PositionFor(common);
 
     /// <summary>Asks a replica for a lease, and tells it C.</summary>
@@ -47,7 +45,7 @@ public sealed partial class VolumeMachine
     /// <param name="replica">Its place.</param>
     /// <param name="position">From <see cref="PositionFor"/>.</param>
     /// <param name="hasFailed">
-    /// Whether it has failed: before it is whole, a restart of its process takes what was not synced, and its
+    /// Whether it has failed. Until it is whole again, a restart of its process loses unsynced data, so its
     /// answers do not count.
     /// </param>
     /// <param name="now">The clock.</param>
@@ -80,9 +78,7 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    /// <summary>
-    /// A replica that lags has told all that it misses: where it misses nothing, it counts.
-    /// </summary>
+    /// <summary>A lagging replica has reported all its missing regions, and counts in all others.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="missing">What it misses; regions leave it as they become whole.</param>
     /// <param name="now">The clock.</param>
@@ -94,7 +90,7 @@ public sealed partial class VolumeMachine
         OnRegionWhole(replica, now);
     }
 
-    /// <summary>A replica that lags misses one region less.</summary>
+    /// <summary>A missing region of a lagging replica has become whole.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="now">The clock.</param>
     public void OnRegionWhole(int replica, long now)

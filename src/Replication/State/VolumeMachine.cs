@@ -4,12 +4,12 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// The primary of a volume in one epoch: gives every mutating operation its place in history, sends it to
-/// the replicas, answers the host when a write quorum has applied it, and serves reads that can never be
-/// un-read. It only decides: no thread, no clock, no socket, no file. Time comes with the events, in ticks
-/// of a clock that runs while the host sleeps. Used on one thread; no allocation per request; who is told
-/// of an answer may ask for more at once, but effects answer later.
-/// Source: docs/REPLICATION.md, sections 4, 5 and 8.
+/// The primary of a volume in one epoch: gives every mutating operation a sequence, sends it to the replicas,
+/// answers the host when a write quorum has applied it, and serves reads that can never be un-read. A pure
+/// state machine with no thread, clock, socket or file. Events carry the time, in ticks of a clock that runs
+/// while the host sleeps. Used on one thread; no allocation per request. A completion callback may submit
+/// more requests at once, but effects complete asynchronously. Source: docs/REPLICATION.md, sections 4, 5 and
+/// 8.
 /// </summary>
 public sealed partial class VolumeMachine
 {
@@ -27,10 +27,10 @@ public sealed partial class VolumeMachine
 
     /// <summary>Starts to serve; the epoch's start record is durable on a write quorum.</summary>
     /// <param name="options">Settings.</param>
-    /// <param name="configuration">Who decides.</param>
+    /// <param name="configuration">The voting replicas.</param>
     /// <param name="firstSequence">First sequence of this epoch, above 0.</param>
     /// <param name="local">Place of the local replica; −1 without one.</param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     public VolumeMachine(
         VolumeOptions options, VolumeConfiguration configuration, ulong firstSequence, int local,
         IVolumeEffects effects)
@@ -54,11 +54,11 @@ public sealed partial class VolumeMachine
     }
 
     /// <summary>
-    /// The epoch began with one replica that has everything, and others that lag: before a region is shown, W
-    /// have it.
+    /// Notes a led start, with one complete replica and lagging followers. A region may be read only after W
+    /// replicas have it.
     /// </summary>
     /// <param name="regions">Regions of the volume.</param>
-    /// <param name="touched">Those that may hold there what is not on stable media on W.</param>
+    /// <param name="touched">Regions in which the leader may hold data that is not durable on W.</param>
     internal void BeginLed(int regions, IEnumerable<int> touched)
     {
         _replicas.BeginUnsettled(regions);
@@ -68,7 +68,7 @@ public sealed partial class VolumeMachine
         }
     }
 
-    /// <summary>Where the volume is in its life.</summary>
+    /// <summary>The volume's lifecycle stage.</summary>
     public VolumeStage Stage { get; private set; }
 
     /// <summary>Highest acknowledged sequence.</summary>
@@ -80,20 +80,20 @@ public sealed partial class VolumeMachine
     /// <summary>The operations that some replica may still need.</summary>
     public WriteWindow Window => _writes.Window;
 
-    /// <summary>What those may lack who have left.</summary>
+    /// <summary>The ranges that replicas may lack after leaving the stream.</summary>
     internal Absences Absences => _writes.Absences;
 
-    /// <summary>Whether a replica keeps back what it was sent, because its disk is full.</summary>
+    /// <summary>Whether a replica has operations waiting because its disk is full.</summary>
     /// <param name="replica">Its place.</param>
     public bool LacksRoom(int replica) => _writes.LacksRoom(replica);
 
-    /// <summary>Requests of the host in hand.</summary>
+    /// <summary>Number of pending host requests.</summary>
     public int RequestCount => _requests.Count;
 
     /// <summary>Takes a request of the host. A write's payload is ours until it is released.</summary>
     /// <param name="request">In range and aligned.</param>
     /// <param name="crc">CRC32C of a write's payload.</param>
-    /// <param name="completion">Hears of the end, exactly once.</param>
+    /// <param name="completion">The completion callback; called exactly once.</param>
     /// <param name="now">The clock.</param>
     public void Submit(in BlockRequest request, uint crc, IBlockCompletion completion, long now)
     {
@@ -122,8 +122,8 @@ public sealed partial class VolumeMachine
     }
 
     /// <summary>
-    /// Writes once more what a part of the replicas has lost, as an operation that nobody waits for; but only
-    /// if it can have its place in history at once, so that nothing of the host comes between.
+    /// Rewrites data that some replicas have lost, as an operation without a host request. Succeeds only if
+    /// it can be sequenced at once, so that no host write comes in between.
     /// </summary>
     /// <param name="operation">Write or write-zeroes.</param>
     /// <param name="offsetBytes">Start.</param>
@@ -145,7 +145,7 @@ public sealed partial class VolumeMachine
     /// <summary>A replica has answered an operation.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="sequence">The operation.</param>
-    /// <param name="status">How.</param>
+    /// <param name="status">The result.</param>
     /// <param name="applied">Its A.</param>
     /// <param name="durable">Its D.</param>
     /// <param name="now">The clock.</param>
@@ -180,7 +180,7 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    /// <summary>A replica has flushed, or otherwise tells where it stands.</summary>
+    /// <summary>A replica reports its progress, after a flush or otherwise.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="applied">Its A.</param>
     /// <param name="durable">Its D.</param>
@@ -210,9 +210,9 @@ public sealed partial class VolumeMachine
     }
 
     /// <summary>A read has ended: of the local image, from a peer, or because the peer went away.</summary>
-    /// <param name="read">As it was named.</param>
-    /// <param name="source">Who was asked.</param>
-    /// <param name="status">How; Ok when the whole buffer is filled.</param>
+    /// <param name="read">The ID that it was started with.</param>
+    /// <param name="source">The replica that was read.</param>
+    /// <param name="status">The result; Ok if the whole buffer is filled.</param>
     /// <param name="now">The clock.</param>
     public void OnReadEnded(ulong read, int source, BlockStatus status, long now)
     {
@@ -222,8 +222,8 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    /// <summary>Others decide from now on; that is durable on W of those before and of these.</summary>
-    /// <param name="configuration">Who.</param>
+    /// <summary>Switches to a configuration that is durable on W of the old and of the new voters.</summary>
+    /// <param name="configuration">The new configuration.</param>
     /// <param name="now">The clock.</param>
     public void Reconfigure(VolumeConfiguration configuration, long now)
     {
@@ -253,7 +253,7 @@ public sealed partial class VolumeMachine
         _requests.Deliver();
     }
 
-    /// <summary>Takes nothing new, finishes what it has and flushes it, for a planned switchover.</summary>
+    /// <summary>Refuses new requests, finishes pending ones and flushes, for a planned switchover.</summary>
     /// <param name="now">The clock.</param>
     public void Release(long now)
     {
@@ -267,7 +267,7 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    /// <summary>Time passes: heartbeats, overdue requests, the flush of an idle volume.</summary>
+    /// <summary>Handles timers: heartbeats, overdue requests, the flush of an idle volume.</summary>
     /// <param name="now">The clock.</param>
     public void OnTick(long now)
     {
@@ -298,7 +298,7 @@ public sealed partial class VolumeMachine
         }
 
         _writes.CopyWhatIsWaitedFor();
-        _writes.Pump(); // Whoever it waits for may have been silent for long enough.
+        _writes.Pump(); // A replica that blocks the window may have reached the silence limit.
         Settle();
     }
 
@@ -339,8 +339,8 @@ public sealed partial class VolumeMachine
         }
     }
 
-    // What was in hand when too few replicas were left is no better off than what comes afterwards. Of reads
-    // only those wait that touch such a write: nobody knows yet what they are to show.
+    // Requests that were pending when the quorum was lost fail like later ones. Reads fail only if they wait
+    // for such a write, because their result is not yet known.
     private void FailWhatWaits()
     {
         for (int slot = 0; slot < _requests.Capacity; slot++)
@@ -364,7 +364,7 @@ public sealed partial class VolumeMachine
         _requests.Answer(slot, status);
     }
 
-    // The end of every event: a release may be complete now, and who is to be told is told.
+    // Runs at the end of every event: completes a release if possible, and delivers callbacks.
     private void Settle()
     {
         if (Stage == VolumeStage.Releasing)

@@ -3,13 +3,13 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// Reads of the host. A byte is shown only when no later recovery can find an older one: no operation on
-/// its range is without its quorum when the source is asked, none begins before it has answered, and then
-/// the lease still runs (docs/REPLICATION.md, section 4.5 and rules 12 and 13).
+/// Reads of the host. Data is returned only if no later recovery can find older data. So every operation on
+/// the range has its quorum when the source is asked, none begins before the source replies, and the lease is
+/// still valid afterwards (docs/REPLICATION.md, section 4.5 and rules 12 and 13).
 /// </summary>
 internal sealed class VolumeReads
 {
-    // What a disk loses, and what has a checksum, is not smaller.
+    // The smallest unit that a disk loses or a checksum covers.
     private const int PieceBytes = 4096;
 
     private readonly HostRequests _requests;
@@ -29,7 +29,7 @@ internal sealed class VolumeReads
     /// <param name="reading">Ranges that are being read.</param>
     /// <param name="local">Place of the local replica; −1 without one.</param>
     /// <param name="isChecked">Whether the local replica is asked like a peer: it has checksums.</param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     public VolumeReads(
         HostRequests requests, VolumeWrites writes, ReplicaTable replicas, int capacity, RangeIndex reading,
         int local, bool isChecked, IVolumeEffects effects)
@@ -44,14 +44,14 @@ internal sealed class VolumeReads
         _waiting = new Queue<ulong>(capacity);
     }
 
-    /// <summary>Takes a read as far as it can go now.</summary>
+    /// <summary>Advances a read as far as possible.</summary>
     /// <param name="id">The request.</param>
     /// <param name="now">The clock.</param>
     public void Continue(ulong id, long now)
     {
         if (!_requests.TryFind(id, out int slot))
         {
-            return; // Its time was over while it waited.
+            return; // It timed out while waiting.
         }
 
         ref HostRequest request = ref _requests[slot];
@@ -86,9 +86,7 @@ internal sealed class VolumeReads
         now < _replicas.LeaseUntil && !_writes.IsOpenIn(offsetBytes, lengthBytes) &&
         _replicas.IsSettled(offsetBytes, lengthBytes) && _effects.CanReadLocally(offsetBytes, lengthBytes);
 
-    /// <summary>
-    /// The lease may have been renewed, a source have come, or a region be whole: who waits goes on.
-    /// </summary>
+    /// <summary>Retries waiting reads, after a lease renewal, a new source or a completed copy.</summary>
     /// <param name="now">The clock.</param>
     public void Wake(long now)
     {
@@ -98,7 +96,7 @@ internal sealed class VolumeReads
         }
     }
 
-    /// <summary>Reads that wait for an operation go on, one after the other.</summary>
+    /// <summary>Resumes the reads that waited for an operation, one after the other.</summary>
     /// <param name="first">The first of them.</param>
     /// <param name="now">The clock.</param>
     public void WakeChain(ulong first, long now)
@@ -121,7 +119,7 @@ internal sealed class VolumeReads
     /// <summary>A source has answered, or has gone.</summary>
     /// <param name="id">The request.</param>
     /// <param name="source">The source's place.</param>
-    /// <param name="status">How.</param>
+    /// <param name="status">The result.</param>
     /// <param name="isOver">Nothing is served any more.</param>
     /// <param name="now">The clock.</param>
     public void OnEnded(ulong id, int source, BlockStatus status, bool isOver, long now)
@@ -160,9 +158,9 @@ internal sealed class VolumeReads
         Continue(id, now);
     }
 
-    // The local image where it is current, otherwise a replica that has all of the range. Nobody is asked
-    // twice for the same; but what each of them cannot read may be another block. A local replica that was
-    // away is asked by message, which waits until it has caught up.
+    // Reads the local image if it is current, otherwise a replica that has the whole range. No replica is
+    // asked twice for the same range, but each may fail on a different block. A local replica that was absent
+    // is read by message, which waits until it has caught up.
     private void Ask(ulong id, int slot)
     {
         ref HostRequest request = ref _requests[slot];
@@ -174,7 +172,7 @@ internal sealed class VolumeReads
         bool isDirect = isLocal && !_isChecked && !_writes.IsLocalBehind;
         if (source >= 0 && !isDirect && !read.Buffer.IsMemory)
         {
-            _requests.Answer(slot, BlockStatus.NeedsMemory); // What a replica answers lies in memory first.
+            _requests.Answer(slot, BlockStatus.NeedsMemory); // A replica's reply needs a memory buffer.
         }
         else if (source >= 0)
         {
@@ -192,7 +190,7 @@ internal sealed class VolumeReads
         }
         else if (request.Tried.IsEmpty)
         {
-            _waiting.Enqueue(id); // Nobody is there; with the next grant somebody may be.
+            _waiting.Enqueue(id); // No source is available; retry at the next grant.
         }
         else if (!request.IsInPieces && request.Request.LengthBytes > PieceBytes)
         {
@@ -206,8 +204,8 @@ internal sealed class VolumeReads
         }
     }
 
-    // One that lags has enough to do, and one without room may not catch up: these are asked only where
-    // nobody else is left.
+    // A lagging replica is already busy, and one with a full disk may not catch up. They are asked only if no
+    // other is left.
     private int SourceFor(in BlockRequest read, ReplicaMask tried)
     {
         ReplicaMask full = _writes.OutOfRoom;
@@ -217,7 +215,7 @@ internal sealed class VolumeReads
             ? source : _replicas.WholeIn(read.OffsetBytes, read.LengthBytes).FirstOutside(tried, _local);
     }
 
-    // What is asked for next: all of it, or the rest of a block.
+    // The range to request next: the whole read, or the rest of a block.
     private static BlockRequest PartOf(ref HostRequest request)
     {
         BlockRequest read = request.Request;

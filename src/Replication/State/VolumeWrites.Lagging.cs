@@ -4,14 +4,14 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.State;
 
 /// <content>
-/// Fewer than W replicas have everything, and others lag: an operation has its place in history when W have
-/// all that it touches, and is held until that is copied (docs/REPLICATION.md, rule 23).
+/// Serving while fewer than W replicas are complete and others lag. An operation gets its sequence once W
+/// replicas have all its regions, and is held until they are copied (docs/REPLICATION.md, rule 23).
 /// </content>
 internal sealed partial class VolumeWrites
 {
     /// <summary>
-    /// Who has what has changed: what replicas that lag have answered counts where they are whole now, and
-    /// those who waited for a copy go on.
+    /// Counts the answers of lagging replicas in regions that are now whole there, and resumes requests that
+    /// waited for a copy.
     /// </summary>
     public void CountWhereWhole()
     {
@@ -40,7 +40,7 @@ internal sealed partial class VolumeWrites
         Pump();
     }
 
-    /// <summary>Whatever is waited for and missing somewhere is copied before all else.</summary>
+    /// <summary>Gives copy priority to all missing regions that requests wait for.</summary>
     public void CopyWhatIsWaitedFor()
     {
         if (_replicas.HasWriteQuorum || !_replicas.CanServe)
@@ -69,7 +69,7 @@ internal sealed partial class VolumeWrites
         CopyWhatIsTouched();
     }
 
-    /// <summary>A flush waits for W, and some of them miss what it is to cover.</summary>
+    /// <summary>Gives copy priority to the missing regions that a flush needs on W replicas.</summary>
     public void CopyWhatIsTouched()
     {
         foreach (int place in _replicas.Needed)
@@ -89,7 +89,7 @@ internal sealed partial class VolumeWrites
     private bool HasQuorumFor(in WindowOperation wanted) =>
         _replicas.HasWriteQuorumIn(wanted.OffsetBytes, wanted.LengthBytes);
 
-    // Others pass it: they may be for what W have.
+    // Later requests may overtake this one: W replicas may already have their regions.
     private bool TryWaitForCopy(ulong id, int slot)
     {
         BlockRequest request = _requests[slot].Request;

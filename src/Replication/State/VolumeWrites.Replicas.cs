@@ -5,7 +5,7 @@ internal sealed partial class VolumeWrites
 {
     /// <summary>A replica follows the stream from a sequence on.</summary>
     /// <param name="replica">Its place.</param>
-    /// <param name="applied">What it says it has; older operations it is not sent.</param>
+    /// <param name="applied">The A that it reports; it is sent only later operations.</param>
     /// <param name="isCurrent">None of it is stale.</param>
     public void Enter(int replica, ulong applied, bool isCurrent)
     {
@@ -42,7 +42,7 @@ internal sealed partial class VolumeWrites
 
     /// <summary>A replica of the stream counts from now on, also for what came with its resync.</summary>
     /// <param name="replica">Its place.</param>
-    /// <param name="applied">Its A; what it has answered it has too, and now it is current there.</param>
+    /// <param name="applied">Its A. It also has the operations that it answered, which now count.</param>
     public void BecomeCurrent(int replica, ulong applied)
     {
         _replicas.Move(replica, LinkStage.InStream, isCurrent: true);
@@ -59,11 +59,11 @@ internal sealed partial class VolumeWrites
     }
 
     /// <summary>
-    /// The sequence before the first operation that a replica is sent when it joins; what is older comes with
-    /// the resync. Whatever has no quorum yet it is sent: a copy of what one disk makes of an operation is no
-    /// second one. It is never told that it has less than it has.
+    /// The sequence before the first operation that a joining replica is sent; older ones come with the
+    /// resync. It is sent every operation without a quorum, because a copy of one disk's result does not
+    /// count as a second disk. The position is never below what the replica already has.
     /// </summary>
-    /// <param name="common">What it has, apart from what is missing.</param>
+    /// <param name="common">The last sequence that it has, outside its missing regions.</param>
     public ulong PositionFor(ulong common)
     {
         ulong last = Window.Next - 1, first = Window.Base;
@@ -77,10 +77,10 @@ internal sealed partial class VolumeWrites
 
     /// <summary>A replica no longer follows the stream.</summary>
     /// <param name="replica">Its place.</param>
-    /// <param name="stage">Where it stands now.</param>
+    /// <param name="stage">Its new stage.</param>
     /// <param name="mayReturn">
-    /// Whether the window is to keep what it misses, as long as there is room: one that was current and is
-    /// back soon then follows at once.
+    /// Whether the window keeps the replica's operations while it has room. A replica that was current and
+    /// returns soon then follows the stream at once.
     /// </param>
     public void Leave(int replica, LinkStage stage, bool mayReturn = false)
     {
@@ -89,7 +89,7 @@ internal sealed partial class VolumeWrites
         _replicas.Move(replica, stage, isCurrent: false);
         if (replica == _local)
         {
-            AcknowledgeAll(); // Nobody waits for the local image any more.
+            AcknowledgeAll(); // Writes no longer wait for the local image.
         }
 
         CopyWhatIsWaitedFor();

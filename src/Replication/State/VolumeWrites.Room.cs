@@ -3,13 +3,13 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.State;
 
 /// <content>
-/// A replica whose disk is full keeps what it has no room for, and tries again. The host waits for it only
-/// where W cannot be had without it: then writes wait for room, or fail, as the volume is set, and reads go
-/// on.
+/// A replica whose disk is full keeps the operations that do not fit, and retries them. The host waits for it
+/// only if there is no write quorum without it. Writes then wait for free space or fail, depending on the
+/// volume's setting, and reads continue.
 /// </content>
 internal sealed partial class VolumeWrites
 {
-    // Whether W replicas have room, as far as is known.
+    // Whether W replicas have free space, as far as is known.
     private bool HasRoom
     {
         get
@@ -42,7 +42,7 @@ internal sealed partial class VolumeWrites
         _lags[replica].OutOfRoomAt = Math.Max(_lags[replica].OutOfRoomAt, sequence);
         if (replica == _local)
         {
-            AcknowledgeAll(); // Nobody waits for the local image any more.
+            AcknowledgeAll(); // Writes no longer wait for the local image.
         }
 
         if (_options.OnQuorumLoss != QuorumLoss.Error || HasRoom)
@@ -59,9 +59,7 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    /// <summary>
-    /// The volume is given back: who has no room is not waited for, where W have everything.
-    /// </summary>
+    /// <summary>During a release, drops replicas with full disks if W others have everything.</summary>
     public void LeaveWhoLacksRoom()
     {
         foreach (int place in HasRoom ? OutOfRoom : default)
@@ -71,7 +69,7 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    /// <summary>Who has applied all that was acknowledged on the range of a read.</summary>
+    /// <summary>The replicas that have applied all acknowledged operations in a read's range.</summary>
     /// <param name="read">The read.</param>
     public ReplicaMask WhoHasAll(in BlockRequest read)
     {
@@ -88,8 +86,8 @@ internal sealed partial class VolumeWrites
     }
 
     /// <summary>
-    /// What a replica must have applied before it answers a read. One without room may never have all; but
-    /// what it has applied on the range may be shown.
+    /// The sequence that a replica must have applied before it answers a read. One with a full disk may never
+    /// catch up, but can be read if it has applied everything in the range.
     /// </summary>
     /// <param name="read">The read.</param>
     /// <param name="source">The replica.</param>

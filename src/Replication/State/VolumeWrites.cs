@@ -3,8 +3,8 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Replication.State;
 
 /// <summary>
-/// Mutating operations of the host: their place in history, the replicas' answers, the quorum,
-/// back-pressure (docs/REPLICATION.md, section 4 and rules 15 to 20).
+/// Mutating operations of the host: sequencing, the replicas' answers, the quorum, back-pressure
+/// (docs/REPLICATION.md, section 4 and rules 15 to 20).
 /// </summary>
 internal sealed partial class VolumeWrites
 {
@@ -27,11 +27,11 @@ internal sealed partial class VolumeWrites
     /// <param name="requests">The host's requests.</param>
     /// <param name="replicas">What is known of the replicas.</param>
     /// <param name="firstSequence">First sequence of the epoch.</param>
-    /// <param name="flushes">Whoever waits for stable media.</param>
+    /// <param name="flushes">Holds requests that wait for stable media.</param>
     /// <param name="reading">Ranges that are being read: no operation on one begins.</param>
     /// <param name="local">Place of the local replica; −1 without one.</param>
     /// <param name="clock">The time.</param>
-    /// <param name="effects">The surroundings.</param>
+    /// <param name="effects">The driver that performs I/O.</param>
     public VolumeWrites(
         VolumeOptions options, HostRequests requests, ReplicaTable replicas, ulong firstSequence,
         VolumeFlushes flushes, RangeIndex reading, int local, VolumeClock clock, IVolumeEffects effects)
@@ -55,15 +55,15 @@ internal sealed partial class VolumeWrites
     /// <summary>The operations that some replica may still need.</summary>
     public WriteWindow Window { get; }
 
-    /// <summary>What those may lack who have left.</summary>
+    /// <summary>The ranges that replicas may lack after leaving the stream.</summary>
     public Absences Absences { get; }
 
     /// <summary>Highest acknowledged sequence.</summary>
     public ulong Acknowledged { get; private set; }
 
     /// <summary>
-    /// Whether the local replica was away while operations were acknowledged, and has not answered all of
-    /// them yet: its image shows what was there before.
+    /// Whether the local replica was absent while operations were acknowledged, and has not answered all of
+    /// them yet. Its image then still has older data.
     /// </summary>
     public bool IsLocalBehind => _local >= 0 && _lags[_local].Operations > 0;
 
@@ -85,8 +85,8 @@ internal sealed partial class VolumeWrites
         Pump();
     }
 
-    /// <summary>Gives an operation of our own its place in history, if it can have it now.</summary>
-    /// <param name="operation">It.</param>
+    /// <summary>Sequences an internal operation, if that is possible now.</summary>
+    /// <param name="operation">The operation.</param>
     public bool TryAppend(in WindowOperation operation)
     {
         DropDone();
@@ -117,7 +117,7 @@ internal sealed partial class VolumeWrites
         return true;
     }
 
-    /// <summary>Takes a read out of the line for its operation, because its time is over.</summary>
+    /// <summary>Removes a read that has timed out from its operation's wait list.</summary>
     /// <param name="id">The request.</param>
     /// <param name="slot">Its slot.</param>
     public void StopWaiting(ulong id, int slot)
@@ -174,7 +174,7 @@ internal sealed partial class VolumeWrites
         Pump();
     }
 
-    /// <summary>Operations that may have their quorum by now are looked at.</summary>
+    /// <summary>Acknowledges all operations that now have their quorum.</summary>
     public void AcknowledgeAll()
     {
         for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)
@@ -187,7 +187,7 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    /// <summary>Makes room in the window, and gives held requests their place in history.</summary>
+    /// <summary>Makes room in the window, and sequences held requests.</summary>
     public void Pump()
     {
         DropDone();
@@ -202,7 +202,7 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    // Oldest first, so that what is kept stays one piece of history.
+    // Oldest first, so that the window stays contiguous.
     private void DropDone()
     {
         while (Window.Count > 0 && IsDone(Window[Window.Base]))
@@ -265,8 +265,8 @@ internal sealed partial class VolumeWrites
         return true;
     }
 
-    // Who is gone does not slow the host, and who alone holds more than half of the window only as long as it
-    // keeps pace: a quorum has what they lack.
+    // An absent replica never slows the host. One that alone holds more than half of the window may do so
+    // only while it keeps pace. In both cases a quorum has what the replica lacks.
     private bool TryRelieve(in WindowOperation wanted)
     {
         int payload = wanted.PayloadBytes;

@@ -6,16 +6,16 @@ namespace Ublk.Replication.State;
 /// <summary>A mutating operation from its sequencing until every replica in the stream has it.</summary>
 public struct WindowOperation
 {
-    /// <summary>Its place in the volume's history.</summary>
+    /// <summary>Its sequence number.</summary>
     public ulong Sequence;
 
     /// <summary>Write, discard or write-zeroes.</summary>
     public BlockOperation Operation;
 
-    /// <summary>How.</summary>
+    /// <summary>The request's flags.</summary>
     public BlockRequestFlags Flags;
 
-    /// <summary>When it got its place, in ticks of the primary's clock.</summary>
+    /// <summary>When it was sequenced, in ticks of the primary's clock.</summary>
     public long SequencedAt;
 
     /// <summary>Start in bytes.</summary>
@@ -45,21 +45,20 @@ public struct WindowOperation
     /// <summary>A write quorum has applied it: from now on every recovery finds it.</summary>
     public bool IsAcknowledged;
 
-    /// <summary>Bytes it keeps of the window.</summary>
+    /// <summary>Bytes that it occupies in the window.</summary>
     public readonly int PayloadBytes => Operation == BlockOperation.Write ? (int)LengthBytes : 0;
 }
 
 /// <summary>
-/// The operations of a volume that some replica of the stream may still need, in order of sequence. Bounded
-/// in number and in bytes of payload; a place of its own for each sequence, so that finding one is a mask.
-/// Used on one thread.
+/// The operations of a volume that some replica in the stream may still need, in sequence order. Bounded in
+/// number and in payload bytes. Each sequence has its own slot, found with a bit mask. Used on one thread.
 /// </summary>
 public sealed class WriteWindow
 {
     private readonly WindowOperation[] _operations;
     private readonly ulong _mask;
 
-    /// <summary>Makes an empty window.</summary>
+    /// <summary>Creates an empty window.</summary>
     /// <param name="firstSequence">Sequence of the first operation, above 0.</param>
     /// <param name="maxOperations">A power of two.</param>
     /// <param name="maxBytes">Most bytes of payload.</param>
@@ -88,25 +87,25 @@ public sealed class WriteWindow
     /// <summary>Most bytes of payload.</summary>
     public long MaxBytes { get; }
 
-    /// <summary>Places.</summary>
+    /// <summary>Number of slots.</summary>
     public int Capacity => _operations.Length;
 
     /// <summary>Operations kept.</summary>
     public int Count => (int)(Next - Base);
 
-    /// <summary>The place of a sequence.</summary>
-    /// <param name="sequence">One that is kept.</param>
+    /// <summary>The slot of a sequence.</summary>
+    /// <param name="sequence">A sequence in the window.</param>
     public int SlotOf(ulong sequence) => (int)(sequence & _mask);
 
     /// <summary>Whether a sequence is kept.</summary>
-    /// <param name="sequence">Any.</param>
+    /// <param name="sequence">Any sequence.</param>
     public bool Has(ulong sequence) => sequence - Base < Next - Base;
 
     /// <summary>An operation.</summary>
-    /// <param name="sequence">One that is kept.</param>
+    /// <param name="sequence">A sequence in the window.</param>
     public ref WindowOperation this[ulong sequence] => ref _operations[(int)(sequence & _mask)];
 
-    /// <summary>The operation in a place.</summary>
+    /// <summary>The operation in a slot.</summary>
     /// <param name="slot">From <see cref="SlotOf"/>.</param>
     public ref WindowOperation At(int slot) => ref _operations[slot];
 
@@ -117,7 +116,7 @@ public sealed class WriteWindow
 
     /// <summary>Gives the next sequence to an operation.</summary>
     /// <param name="operation">The operation; its sequence is set here.</param>
-    /// <returns>It in its place.</returns>
+    /// <returns>The operation in its slot.</returns>
     public ref WindowOperation Append(in WindowOperation operation)
     {
         if (!HasRoom(operation.PayloadBytes))

@@ -10,7 +10,7 @@ internal sealed class WrittenSince
 {
     private const int ChunkRegions = 4096;
     private const int BlockBytes = Wire.Messages.MessageLimits.CopyBlockBytes;
-    private const ushort Nothing = 0xff; // The last block before the first one.
+    private const ushort Nothing = 0xff; // An empty range: its last block is before its first.
 
     private ushort[]?[] _chunks = [];
 
@@ -33,10 +33,10 @@ internal sealed class WrittenSince
         }
     }
 
-    /// <summary>The part of a region that may hold something else than at that moment.</summary>
+    /// <summary>The part of a region that may have changed since that moment.</summary>
     /// <param name="region">The region.</param>
-    /// <param name="range">All of it.</param>
-    /// <returns>At least a block, because who compares learns more from that than what it holds.</returns>
+    /// <param name="range">The region's full range.</param>
+    /// <returns>At least one block, because a comparison yields more than the block's content.</returns>
     public (long OffsetBytes, int LengthBytes) Within(
         int region, (long OffsetBytes, int LengthBytes) range)
     {

@@ -34,7 +34,7 @@ internal sealed class AppendQueue
         return room;
     }
 
-    /// <summary>Takes back what was added last, before anything else happened.</summary>
+    /// <summary>Removes the entry just added; no other call may come in between.</summary>
     /// <param name="length">Its length.</param>
     public void DropLast(int length)
     {
@@ -66,7 +66,7 @@ internal sealed class AppendQueue
     public ReadOnlySpan<byte> Waiting => _bytes.AsSpan(_readAt, Bytes);
 
     /// <summary>The first bytes went into a record.</summary>
-    /// <param name="length">How many.</param>
+    /// <param name="length">Their number.</param>
     public void MoveOn(int length)
     {
         _readAt += length;
@@ -83,7 +83,7 @@ internal sealed class AppendQueue
     /// <summary>
     /// Takes the next token all of whose bytes lie before an end; false when there is none.
     /// </summary>
-    /// <param name="end">The end: <see cref="Taken"/> of some moment.</param>
+    /// <param name="end">The end: an earlier value of <see cref="Taken"/>.</param>
     /// <param name="token">The token.</param>
     public bool TryTakeWaiter(long end, out ulong token)
     {

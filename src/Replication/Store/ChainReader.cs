@@ -1,11 +1,11 @@
 namespace Ublk.Replication.Store;
 
-/// <summary>Reads records of a chain that a scan has found, and nothing else in their place.</summary>
+/// <summary>Rereads the records that a scan has found, and checks that they are unchanged.</summary>
 internal sealed class ChainReader(IMetadataReader reader, RingLayout layout, RingScan scan)
 {
     /// <summary>Reads a record; false when it is not the one that the scan has seen.</summary>
     /// <param name="number">Its number.</param>
-    /// <param name="record">It; its entries hold until the next call.</param>
+    /// <param name="record">The record; its entries are valid until the next call.</param>
     public bool TryRead(ulong number, out OpenRecord record)
     {
         int slot = layout.SlotOf(number);
@@ -21,13 +21,13 @@ internal sealed class ChainReader(IMetadataReader reader, RingLayout layout, Rin
 internal readonly record struct BatchPlace(ulong Record, int At)
 {
     /// <summary>
-    /// The batches that a crash cut off, in order: the next record after them was written by a log opened
-    /// anew, or there is none. Nothing of them counts.
+    /// The batches that a crash cut off, in order: the next record was written after reopening the log, or
+    /// there is none. None of their entries count.
     /// </summary>
     /// <param name="scan">The ring, whose chain is whole.</param>
-    /// <param name="layout">Where records lie.</param>
+    /// <param name="layout">The ring's layout.</param>
     /// <param name="begin">First record of the chain.</param>
-    /// <param name="last">Last one.</param>
+    /// <param name="last">Last record of the chain.</param>
     public static List<BatchPlace> FindCutOff(RingScan scan, RingLayout layout, ulong begin, ulong last)
     {
         var found = new List<BatchPlace>();

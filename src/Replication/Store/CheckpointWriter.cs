@@ -1,16 +1,16 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// Writes the whole state as entries, as many at a time as there is room for. The state may change in
-/// between: an entry carries the value of the moment it is written, and the chain has every change after
-/// that; a part that was already written needs no second look. The entries must stand in the record before
-/// the live ones, because the state has all that is in earlier records and nothing of this one.
+/// Writes the whole state as entries, as many per call as fit. The state may change between calls: an entry
+/// carries the value at the time it is written, and the chain has every later change, so written parts are
+/// not revisited. In a record these entries must precede the live ones, because the state includes all
+/// earlier records but nothing of this one.
 /// </summary>
 internal sealed class CheckpointWriter(MetadataState state)
 {
     /// <summary>
-    /// Fewest bytes that a call needs to get on in any case: half of a record's payload. Larger than the
-    /// longest entry, and than the head of a checkpoint, which is never split.
+    /// Minimum space that guarantees progress: half of a record's payload. Larger than the longest entry, and
+    /// than the head of a checkpoint, which is never split.
     /// </summary>
     public const int MinRoomBytes = MetadataRecord.MaxPayloadBytes / 2;
 
@@ -35,14 +35,14 @@ internal sealed class CheckpointWriter(MetadataState state)
         End,
     }
 
-    /// <summary>Whether a checkpoint is under way.</summary>
+    /// <summary>Whether a checkpoint is running.</summary>
     public bool IsActive => _stage != Stage.Idle;
 
-    /// <summary>Number of the record that the last one began with.</summary>
+    /// <summary>Number of the first record of the latest checkpoint.</summary>
     public ulong BeginRecord { get; private set; }
 
-    /// <summary>Begins one.</summary>
-    /// <param name="record">Number of the record that its first entry goes into, as its first.</param>
+    /// <summary>Begins a checkpoint.</summary>
+    /// <param name="record">Number of the record that starts with the checkpoint's first entry.</param>
     public void Begin(ulong record)
     {
         BeginRecord = record;
@@ -68,7 +68,7 @@ internal sealed class CheckpointWriter(MetadataState state)
     public static long BytesOf(MetadataState state) =>
         BytesFrom(state, Stage.Values, 0);
 
-    /// <summary>An upper bound of what is left of the one under way, in bytes of entries.</summary>
+    /// <summary>An upper bound of the rest of the current checkpoint, in bytes of entries.</summary>
     public long RemainingBytes => _stage == Stage.Idle ? 0 : BytesFrom(state, _stage, _next);
 
     private static long BytesFrom(MetadataState state, Stage stage, int next)
@@ -134,7 +134,7 @@ internal sealed class CheckpointWriter(MetadataState state)
             Put(room, state.View);
         if (!isPut)
         {
-            throw new InvalidOperationException($"{room.Length} bytes are no room for a checkpoint");
+            throw new InvalidOperationException($"{room.Length} bytes are too few for a checkpoint");
         }
 
         Enter(Stage.History);
@@ -259,7 +259,7 @@ internal sealed class CheckpointWriter(MetadataState state)
         return isPut;
     }
 
-    // Versions up to the next long run, as many as an entry and the room take.
+    // Versions up to the next long run, as many as fit into one entry and the remaining space.
     private int GatherVersions(int roomBytes)
     {
         RegionVersions versions = state.Versions;

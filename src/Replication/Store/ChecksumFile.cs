@@ -20,9 +20,9 @@ namespace Ublk.Replication.Store;
 ///  36  4  algorithm (1: CRC-32C, exclusive-or that of a block of zeros)
 ///  40     zero
 /// </code>
-/// All of its space is taken when it is made or extended, so that a checksum never lacks room that the bytes
-/// had; where the filesystem writes nothing in place, a page may find no room all the same, and that is a
-/// sync that fails.
+/// All of its space is allocated when it is created or extended, so that a checksum write never runs out of
+/// space after the data write succeeded. On a copy-on-write filesystem that can still happen, and counts as a
+/// failed sync.
 /// </summary>
 public static class ChecksumFile
 {
@@ -43,11 +43,11 @@ public static class ChecksumFile
     private const int FillBytes = 1 << 20;
     private const string UnfinishedEnding = ".new";
 
-    /// <summary>Path of the file of an image.</summary>
+    /// <summary>Path of an image's checksum file.</summary>
     /// <param name="image">Path of the image.</param>
     public static string PathOf(string image) => image + StoreFormat.ChecksumEnding;
 
-    /// <summary>Where a page lies.</summary>
+    /// <summary>The file offset of a page.</summary>
     /// <param name="page">The page, from 0.</param>
     public static long OffsetOf(int page) => (1L + page) * PageBytes;
 
@@ -71,11 +71,11 @@ public static class ChecksumFile
     }
 
     /// <summary>
-    /// Makes the file under another name, on stable media: the one that is there stays as it is. Where there
-    /// is no room nothing is left behind.
+    /// Creates the file durably under a temporary name, leaving an existing one unchanged. If there is no
+    /// space, nothing is left behind.
     /// </summary>
-    /// <param name="image">Path of the image; the caller has its metadata for itself.</param>
-    /// <param name="superblock">The replica that is being made.</param>
+    /// <param name="image">Path of the image; the caller holds the exclusive lock of its metadata.</param>
+    /// <param name="superblock">The replica that is being created.</param>
     /// <param name="isKnown">Whether every block of the image is known to be zeros.</param>
     /// <exception cref="ReplicaStoreException">There is no room, or it cannot be written.</exception>
     internal static void Prepare(string image, Superblock superblock, bool isKnown)
@@ -102,7 +102,7 @@ public static class ChecksumFile
         }
     }
 
-    /// <summary>Gives the prepared file its name, durably; there is no replica meanwhile.</summary>
+    /// <summary>Renames the prepared file durably. No valid replica exists at this point.</summary>
     /// <param name="image">Path of the image.</param>
     internal static void Install(string image)
     {
@@ -111,7 +111,7 @@ public static class ChecksumFile
         StoreFiles.SyncDirectoryOf(path);
     }
 
-    /// <summary>Removes what an earlier replica of the image left, also unfinished.</summary>
+    /// <summary>Removes an earlier replica's checksum file, including an unfinished one.</summary>
     /// <param name="image">Path of the image; it is a replica without checksums.</param>
     internal static void Remove(string image)
     {
@@ -119,11 +119,11 @@ public static class ChecksumFile
         File.Delete(PathOf(image) + UnfinishedEnding);
     }
 
-    /// <summary>Refuses a file that is not the one of a replica that keeps checksums.</summary>
+    /// <summary>Checks that the checksum file is valid and belongs to the replica.</summary>
     /// <param name="image">Path of the image.</param>
     /// <param name="incarnation">The replica.</param>
-    /// <param name="sizeBytes">Size of its volume: a growth that was cut short leaves a longer file.</param>
-    /// <exception cref="ReplicaStoreException">With what is wrong, and what mends it.</exception>
+    /// <param name="sizeBytes">Size of its volume; an interrupted growth leaves a longer file.</param>
+    /// <exception cref="ReplicaStoreException">Gives the problem and the remedy.</exception>
     internal static void Verify(string image, Incarnation incarnation, long sizeBytes)
     {
         string path = PathOf(image);
@@ -131,14 +131,14 @@ public static class ChecksumFile
         ReplicaStoreException Wrong(ReplicaStoreError error, string what) => new(error, $"{path} {what}");
         int opened = FileHandle.TryOpen(path, FileAccess.Read, OpenOptions.None, out FileHandle? file);
         using FileHandle found = file ?? throw Wrong(ReplicaStoreError.Damaged, opened == -Errno.ENOENT
-            ? $"is not there, and the replica keeps checksums: {replace}"
+            ? $"does not exist, but the replica keeps checksums: {replace}"
             : $"cannot be opened: {Errno.Describe(opened)}");
         Span<byte> header = stackalloc byte[PageBytes];
         bool isRead = new FileMetadataReader(found).TryRead(0, header);
         if (!isRead || BinaryPrimitives.ReadUInt64LittleEndian(header) != Magic)
         {
             throw Wrong(ReplicaStoreError.Damaged,
-                $"does not begin like a file of checksums, or cannot be read: {replace}");
+                $"has no checksum file header, or cannot be read: {replace}");
         }
 
         uint crc = BinaryPrimitives.ReadUInt32LittleEndian(header[CrcAt..]);
@@ -152,31 +152,31 @@ public static class ChecksumFile
             BinaryPrimitives.ReadUInt32LittleEndian(header[BlockAt..]) != BlockBytes ||
             BinaryPrimitives.ReadUInt32LittleEndian(header[AlgorithmAt..]) != Algorithm)
         {
-            throw Wrong(ReplicaStoreError.Newer, "is of a later version of this program; use that version");
+            throw Wrong(ReplicaStoreError.Newer, "is from a later version of this program; use that version");
         }
 
         if (BinaryPrimitives.ReadUInt128BigEndian(header[IncarnationAt..]) != incarnation.Value)
         {
             throw Wrong(ReplicaStoreError.WrongReplica,
-                $"belongs to another replica, or to another format of this one: {replace}");
+                $"belongs to another replica, or to another incarnation of this one: {replace}");
         }
 
         long length = new FileInfo(path).Length;
         if (length < LengthOf(sizeBytes) || length % PageBytes != 0)
         {
             throw Wrong(ReplicaStoreError.WrongSize,
-                $"has {length} bytes, and needs {LengthOf(sizeBytes)}: it was cut; {replace}");
+                $"has {length} bytes, but needs {LengthOf(sizeBytes)}: it was truncated; {replace}");
         }
     }
 
     /// <summary>
-    /// Makes the file long enough for a volume that is about to grow, on stable media: after the image was
-    /// extended by zeros, before the ring has the new size. Blocks. Pages that are in use are not touched.
+    /// Extends the file durably for a growing volume: after the image was extended with zeros, before the
+    /// ring has the new size. A blocking call. Pages in use are not touched.
     /// </summary>
     /// <param name="image">Path of the image.</param>
     /// <param name="beforeBytes">Size of the volume.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
-    /// <returns>0, or −errno; nothing has changed then.</returns>
+    /// <param name="sizeBytes">New size of the volume.</param>
+    /// <returns>0, or −errno; on failure nothing has changed.</returns>
     internal static int Extend(string image, long beforeBytes, long sizeBytes)
     {
         string path = PathOf(image);
@@ -204,10 +204,10 @@ public static class ChecksumFile
         return result;
     }
 
-    /// <summary>Takes the space that a larger volume needs, where it is not there yet. Blocks.</summary>
+    /// <summary>Allocates any additional space that a larger volume needs. A blocking call.</summary>
     /// <param name="image">Path of the image.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
-    /// <param name="formerBytes">Length of the file before, where it was made longer; else 0.</param>
+    /// <param name="sizeBytes">New size of the volume.</param>
+    /// <param name="formerBytes">The file's previous length if it was extended; otherwise 0.</param>
     /// <returns>0, or −errno.</returns>
     internal static int MakeRoom(string image, long sizeBytes, out long formerBytes)
     {
@@ -224,7 +224,7 @@ public static class ChecksumFile
         return result == -Errno.EOPNOTSUPP ? file.Truncate(length) : result;
     }
 
-    /// <summary>The volume does not grow after all. Blocks.</summary>
+    /// <summary>Frees that space if the volume does not grow after all. A blocking call.</summary>
     /// <param name="image">Path of the image.</param>
     /// <param name="formerBytes">Length of the file before.</param>
     /// <returns>0, or −errno.</returns>
@@ -237,7 +237,7 @@ public static class ChecksumFile
     private static int PagesOf(long sizeBytes) =>
         checked((int)((sizeBytes + VolumeBytesPerPage - 1) / VolumeBytesPerPage));
 
-    // Of a block of zeros the checksum is 0; with all bits set nothing is known of it.
+    // A block of zeros has checksum 0; all bits set means unknown.
     private static int Fill(FileHandle file, long from, long end, bool isKnown)
     {
         byte[] bytes = new byte[Math.Min(FillBytes, end - from)];

@@ -1,17 +1,17 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// Counts the claims of missing regions in a row of entries: one that is the same as that before it is none
-/// more. So there are at least as many as different ones, however many places they are for.
+/// Counts the claims of missing regions in a series of entries, skipping a claim that equals the previous
+/// one. The result is an upper bound of the distinct claims, however many regions they cover.
 /// </summary>
 internal struct ClaimCount
 {
     private HistoryPoint? _last;
 
-    /// <summary>How many.</summary>
+    /// <summary>Number of claims counted.</summary>
     public long Count { get; private set; }
 
-    /// <summary>The next entry of the row.</summary>
+    /// <summary>Adds the next entry of the series.</summary>
     /// <param name="type">Its type.</param>
     /// <param name="entry">All its bytes.</param>
     public void Add(MetadataEntryType type, ReadOnlySpan<byte> entry)

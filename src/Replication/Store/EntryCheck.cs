@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// Whether an entry is one that can be: known, of the right length, inside the volume. The same check before
-/// it is appended and before it is folded, so that nothing gets into a ring that a restart would refuse.
+/// Validates an entry: known type, right length, inside the volume. The same check runs before appending and
+/// before folding, so that nothing gets into a ring that a restart would refuse.
 /// </summary>
 internal static class EntryCheck
 {
@@ -20,7 +20,7 @@ internal static class EntryCheck
         _ => null,
     };
 
-    /// <summary>Judges an entry.</summary>
+    /// <summary>Validates an entry.</summary>
     /// <param name="type">Its type.</param>
     /// <param name="entry">All its bytes.</param>
     /// <param name="sizeBytes">Size of the volume before it.</param>
@@ -56,7 +56,7 @@ internal static class EntryCheck
         return isPossible ? FoldVerdict.Folded : FoldVerdict.Impossible;
     }
 
-    // The length that an entry of a type must have; its own where that varies within bounds; 0: unknown.
+    // The required length for a type: the entry's own, within bounds, if it varies; 0 for an unknown type.
     private static int LengthOf(MetadataEntryType type, ReadOnlySpan<byte> entry) => type switch
     {
         MetadataEntryType.Promise => default(PromiseEntry).EncodedBytes,

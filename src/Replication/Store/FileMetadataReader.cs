@@ -16,7 +16,7 @@ internal sealed class FileMetadataReader(FileHandle file) : IMetadataReader
             ? MetadataRecord.Open(_block, identity, out record) : RecordVerdict.Damaged;
     }
 
-    /// <summary>Reads 4096 bytes; false when the medium does not give them.</summary>
+    /// <summary>Reads 4096 bytes; false on a read error or at the end of the file.</summary>
     /// <param name="offsetBytes">Offset in the metadata file, a multiple of 4096.</param>
     /// <param name="block">Where they go.</param>
     public bool TryRead(long offsetBytes, Span<byte> block)

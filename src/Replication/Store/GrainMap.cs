@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// A set of grains: one bit each, 2 MiB per TiB of volume. Counts its grains, its runs and how many lie in
-/// each block of 4096 grains, so that the length of a checkpoint is known without looking.
+/// A set of grains: one bit each, 2 MiB per TiB of volume. Counts its grains, its runs and the grains in each
+/// block of 4096, so that the length of a checkpoint is known without a scan.
 /// </summary>
 public sealed class GrainMap
 {
@@ -17,7 +17,7 @@ public sealed class GrainMap
     private ulong[] _words;
     private ushort[] _blockCounts;
 
-    /// <summary>Makes an empty set.</summary>
+    /// <summary>Creates an empty set.</summary>
     /// <param name="grains">Grains of the volume.</param>
     public GrainMap(int grains)
     {
@@ -32,7 +32,7 @@ public sealed class GrainMap
     /// <summary>Grains in the set.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Runs of grains that follow one another.</summary>
+    /// <summary>Runs of consecutive grains.</summary>
     public int Runs { get; private set; }
 
     /// <summary>Blocks of 4096 grains that hold any.</summary>
@@ -59,7 +59,7 @@ public sealed class GrainMap
     /// <param name="count">Grains.</param>
     public void Add(int first, int count) => Change(first, count, isIn: true);
 
-    /// <summary>Puts what a range has within the volume into the set; others may be larger.</summary>
+    /// <summary>Adds the part of a range that is inside the volume; other replicas may be larger.</summary>
     /// <param name="first">First grain.</param>
     /// <param name="count">Grains.</param>
     public void AddWithin(long first, long count)
@@ -76,7 +76,7 @@ public sealed class GrainMap
     /// <param name="count">Grains.</param>
     public void Remove(int first, int count) => Change(first, count, isIn: false);
 
-    /// <summary>Takes everything out; costs as much as there is.</summary>
+    /// <summary>Empties the set, in time proportional to its content.</summary>
     public void Clear()
     {
         for (int block = 0; Count > 0; block++)
@@ -90,8 +90,8 @@ public sealed class GrainMap
     }
 
     /// <summary>
-    /// The first grain from one on that is in this set and in another one, which may be of another size; the
-    /// size of the smaller one when there is none.
+    /// The next grain that is in both this set and another, whose size may differ; the smaller size if there
+    /// is none.
     /// </summary>
     /// <param name="other">The other set.</param>
     /// <param name="from">Where to begin.</param>
@@ -112,13 +112,11 @@ public sealed class GrainMap
         return end;
     }
 
-    /// <summary>The first grain of the set from one on; <see cref="Grains"/> when there is none.</summary>
+    /// <summary>The next grain in the set; <see cref="Grains"/> if there is none.</summary>
     /// <param name="from">Where to begin.</param>
     public int NextIn(int from) => Next(from, Grains, flip: 0);
 
-    /// <summary>
-    /// The first grain not in the set from one on; <see cref="Grains"/> when there is none.
-    /// </summary>
+    /// <summary>The next grain not in the set; <see cref="Grains"/> if there is none.</summary>
     /// <param name="from">Where to begin.</param>
     public int NextOut(int from) => Next(from, Grains, flip: ulong.MaxValue);
 
@@ -165,8 +163,8 @@ public sealed class GrainMap
 
     private static int WordsOf(int grains) => StoreFormat.Covering(grains, WordBits);
 
-    // Looks no further than it is asked to, and passes over blocks by their counts: what looks at every
-    // region of a large volume would otherwise look at the whole map each time.
+    // Stops at the given end, and skips blocks by their counts. Otherwise a caller that checks every region
+    // of a large volume would scan the whole map each time.
     private int Next(int from, int end, ulong flip)
     {
         end = Math.Min(end, Grains);

@@ -19,10 +19,10 @@ public interface ILiveMemory
 }
 
 /// <summary>
-/// A live page in a file that is mapped shared: what was stored is in the page cache, so it outlives the
-/// process, however that ends, and not the machine.
+/// A live page in a shared file mapping. Stores go to the page cache, so they survive any end of the process,
+/// but not a reboot.
 /// </summary>
-/// <param name="mapping">The mapping; owned by who made it.</param>
+/// <param name="mapping">The mapping; owned by its creator.</param>
 public readonly struct MappedLiveMemory(MemoryMapping mapping) : ILiveMemory
 {
     /// <inheritdoc/>

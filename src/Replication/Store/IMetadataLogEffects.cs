@@ -2,15 +2,15 @@ using Ublk.Uring;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>What became of a wish to append.</summary>
+/// <summary>The result of an append.</summary>
 public enum AppendResult : byte
 {
     /// <summary>Queued; its token completes once it is durable.</summary>
     Queued,
     /// <summary>
-    /// No room now. While <see cref="MetadataLog.IsCheckpointing"/>, there will be after it; otherwise
-    /// intents must be cleared, and for an entry that takes reserved room the ring is too small for the
-    /// state: the replica cannot go on.
+    /// No room now. If <see cref="MetadataLog.IsCheckpointing"/>, there will be room after the checkpoint.
+    /// Otherwise intents must be cleared; or, for an entry that uses reserved room, the ring is too small for
+    /// the state and the replica cannot continue.
     /// </summary>
     NoRoom,
     /// <summary>A write of the ring failed; nothing will ever complete again.</summary>
@@ -39,7 +39,7 @@ public interface IMetadataLogEffects
     /// <param name="token">The token.</param>
     void Completed(ulong token);
 
-    /// <summary>The metadata of this replica failed, for good; once.</summary>
+    /// <summary>The replica's metadata has failed permanently. Called once.</summary>
     /// <param name="result">−errno of the write.</param>
     void MetadataFailed(int result);
 }

@@ -5,11 +5,11 @@ namespace Ublk.Replication.Store;
 /// <summary>Reads the metadata file of a replica, one record at a time.</summary>
 public interface IMetadataReader
 {
-    /// <summary>Opens what lies somewhere as a record, as <see cref="MetadataRecord"/> does.</summary>
+    /// <summary>Reads and validates the record at an offset, as <see cref="MetadataRecord"/> does.</summary>
     /// <param name="offsetBytes">Offset in the metadata file, a multiple of 4096.</param>
     /// <param name="identity">The log's identity.</param>
-    /// <param name="record">The record, if it is valid; its entries hold until the next call.</param>
-    /// <returns>What it is: damaged also where the medium does not give the bytes.</returns>
+    /// <param name="record">The record, if valid; its entries can be used until the next call.</param>
+    /// <returns>The verdict; a read error counts as damaged.</returns>
     RecordVerdict Open(long offsetBytes, Incarnation identity, out OpenRecord record);
 }
 

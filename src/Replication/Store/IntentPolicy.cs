@@ -41,12 +41,12 @@ public readonly record struct IntentNeed(IntentStep Step, ulong Ticket, int Firs
 public readonly record struct IntentClearing(int Region, int First, int Count, ulong Version);
 
 /// <summary>
-/// Decides what is marked as an intent and what is cleared, and when. Every in-place write needs its grains
-/// to be durable intents first; so that this costs an append per cold area and not per write, whole regions
-/// are marked, more of them for a sequential writer. Clearing is lazy, the longest unwritten region first,
-/// and by regions, because their versions tell what was applied in them:
-/// <b>a grain leaves I only when every operation applied in it is ≤ own D and ≤ C.</b> Operations stamp
-/// the version of their regions when they are issued, so one under way holds its region.
+/// Decides when intents are marked and cleared. Every in-place write first needs durable intents for its
+/// grains. Whole regions are marked, several for a sequential writer, so that this costs one append per cold
+/// area and not per write. Clearing is lazy, least recently written region first. It works by region, because
+/// region versions show what was applied: <b>a grain leaves I only when every operation applied in it is ≤
+/// own D and ≤ C.</b> Operations stamp the version of their regions when they are issued, so one in flight
+/// keeps its region marked.
 /// </summary>
 /// <remarks>
 /// Without effects: the owner appends. Memory: two bits per grain, 4 MiB per TiB, and 16 bytes per hot
@@ -86,7 +86,7 @@ public sealed class IntentPolicy
         }
     }
 
-    /// <summary>Grains that are intents, or become so.</summary>
+    /// <summary>Grains with durable or queued intents.</summary>
     public int HotGrains => _marked.Count;
 
     /// <summary>Regions that hold them.</summary>
@@ -165,13 +165,13 @@ public sealed class IntentPolicy
 
     /// <summary>Finds a region whose intents may be cleared.</summary>
     /// <param name="bound">The lower of D and C, of this history.</param>
-    /// <param name="isIdle">Also regions that were written not long ago; for a volume at rest.</param>
+    /// <param name="isIdle">Whether to include recently written regions; for an idle volume.</param>
     /// <param name="budget">
-    /// Regions to look at, the longest unwritten first; what is left to do at the next call.
+    /// Regions to examine, least recently written first; reduced by the number examined.
     /// </param>
     /// <param name="clearing">
-    /// What to append: first the version, then the clearing. Then <see cref="Cleared"/>, or, where the log
-    /// had no room, <see cref="Kept"/>.
+    /// What to append: first the version, then the clearing. Then call <see cref="Cleared"/>, or
+    /// <see cref="Kept"/> if the log had no room.
     /// </param>
     public bool TryFindClearable(ulong bound, bool isIdle, ref int budget, out IntentClearing clearing)
     {
@@ -195,7 +195,7 @@ public sealed class IntentPolicy
         return false;
     }
 
-    /// <summary>The log has queued a clearing; the next write to the region marks it anew.</summary>
+    /// <summary>The log has queued a clearing; the next write to the region marks it again.</summary>
     /// <param name="clearing">The clearing.</param>
     public void Cleared(IntentClearing clearing)
     {
@@ -214,7 +214,7 @@ public sealed class IntentPolicy
         _fresh.Grow(_state.Intents.Grains);
     }
 
-    // Whole regions from the cold one on; only what is needed where the bound is near.
+    // Marks whole regions, starting at the cold one. Near the limit, marks only the needed grains.
     private IntentNeed MarkFrom(int cold, int end, bool isForced)
     {
         const int PerRegion = StoreFormat.GrainsPerRegion;
@@ -265,7 +265,7 @@ public sealed class IntentPolicy
         _nextStream = (_nextStream + 1) % _streams.Length;
     }
 
-    // A region is in line exactly once while any of its grains is marked.
+    // A region is queued exactly once while any of its grains is marked.
     private void Enqueue(int first, int count)
     {
         int lastRegion = (first + count - 1) / StoreFormat.GrainsPerRegion;
@@ -292,7 +292,7 @@ public sealed class IntentCounters
     /// <summary>Writes that found their grains durable.</summary>
     public long Hits { get; internal set; }
 
-    /// <summary>Writes that had to wait for a mark of another one.</summary>
+    /// <summary>Writes that had to wait for another write's mark.</summary>
     public long Waits { get; internal set; }
 
     /// <summary>Marks: appends that a write waited for.</summary>
@@ -311,7 +311,7 @@ public sealed class IntentCounters
     public long Refusals { get; internal set; }
 }
 
-/// <summary>Items in a line; grows by doubling, no allocation once it is long enough.</summary>
+/// <summary>A FIFO queue; grows by doubling, no allocation once it is long enough.</summary>
 /// <param name="capacity">Capacity to begin with.</param>
 internal sealed class Line<T>(int capacity) where T : struct
 {
@@ -342,7 +342,7 @@ internal sealed class Line<T>(int capacity) where T : struct
     {
         if (Count == 0)
         {
-            throw new InvalidOperationException("the line is empty");
+            throw new InvalidOperationException("the queue is empty");
         }
 
         T item = _items[_head];

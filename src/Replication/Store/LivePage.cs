@@ -3,18 +3,20 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>How a live page is to be taken.</summary>
+/// <summary>Whether a live page can be trusted.</summary>
 public enum LivePageTrust : byte
 {
-    /// <summary>It is this replica's, of this start of the machine: it holds exactly.</summary>
+    /// <summary>It belongs to this replica and this boot, so it is exact.</summary>
     Trusted,
     /// <summary>There is none, or it was never completed.</summary>
     Absent,
     /// <summary>It belongs to another format of the replica, or to another version of the program.</summary>
     Foreign,
-    /// <summary>The machine was started anew since: what it says may never have reached the disk.</summary>
+    /// <summary>
+    /// The machine has rebooted since: the writes it lists may never have reached the disk.
+    /// </summary>
     OtherBoot,
-    /// <summary>The device behind the image is another one since: unsynced data may be gone.</summary>
+    /// <summary>The image's backing device has changed since: unsynced data may be gone.</summary>
     OtherBacking,
 }
 
@@ -34,8 +36,8 @@ public readonly record struct LiveOperation(
     ulong Sequence, byte Operation, long OffsetBytes, int LengthBytes);
 
 /// <summary>
-/// What a replica knows while the machine runs: exact after a process was killed at any instruction, and
-/// worth nothing after a power cut. All values are 8 bytes, little endian.
+/// A replica's volatile state: exact after a process is killed at any instruction, but invalid after a power
+/// cut. All values are 8 bytes, little endian.
 /// <code>
 /// offset size
 ///      0  8  magic "UBLKLIV1"
@@ -62,12 +64,12 @@ public readonly record struct LiveOperation(
 ///      8  8  offset in bytes
 ///     16  8  length in bytes (the low 32 bits) and operation (1 write, 2 discard, 3 zeroes) above
 /// </code>
-/// Why a kill cannot tear it: everything on the way of an operation becomes so by one store. A place of the
-/// list gets its offset and length while it is free, and the store of its sequence makes it valid; A goes
-/// up by one store, which at the same moment makes the places up to A free. Places are taken from the first
-/// one on and emptied from the last one on: behind one whose sequence is 0 there is nothing, ever.
-/// Only a new history changes several values that belong together; they are written to the area not in use,
-/// and one store puts it into use. A new page is ready by its last store.
+/// A kill cannot tear it, because each step of an operation takes effect with one store. A place in the list
+/// gets its offset and length while it is free, and storing its sequence makes it valid. A rises with one
+/// store, which also frees the places up to A. Places are filled from the first and emptied from the last, so
+/// no used place ever follows one with sequence 0. Only a new history changes several related values: they
+/// are written to the unused area, and one store switches to it. A new page becomes ready with its last
+/// store.
 /// </summary>
 /// <typeparam name="TMemory">Its memory.</typeparam>
 public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
@@ -76,7 +78,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     private long _area;
     private int _nextPlace;
 
-    /// <summary>Takes memory as a live page; it need not be one yet.</summary>
+    /// <summary>Wraps memory as a live page; it need not be initialized yet.</summary>
     /// <param name="memory">
     /// At least as long as <see cref="LivePageLayout.BytesOf"/> says; all zeros, or a page of any version.
     /// </param>
@@ -89,14 +91,14 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     /// <summary>Regions that it has versions of.</summary>
     public int Regions => (int)_memory.Load(LivePageLayout.RegionsAt);
 
-    /// <summary>The last durable record of the ring. Set before anybody hears of it.</summary>
+    /// <summary>The last durable record of the ring. Set before its completions are reported.</summary>
     public ulong LastRecord
     {
         get => _memory.Load(LivePageLayout.LastRecordAt);
         set => _memory.Store(LivePageLayout.LastRecordAt, value);
     }
 
-    /// <summary>The replica's condition. It knows of a failure before the ring does.</summary>
+    /// <summary>The replica's condition. A failure is recorded here before it is in the ring.</summary>
     public ReplicaCondition Condition
     {
         get => (ReplicaCondition)_memory.Load(LivePageLayout.ConditionAt);
@@ -106,9 +108,9 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     /// <summary>A, and the epoch of its history.</summary>
     public HistoryPoint Applied => new(_memory.Load(_area), _memory.Load(_area + LivePageLayout.AppliedAt));
 
-    /// <summary>How the page is to be taken.</summary>
-    /// <param name="incarnation">The replica's.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
+    /// <summary>Whether the page can be trusted.</summary>
+    /// <param name="incarnation">The replica's incarnation.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
     /// <param name="regions">Regions of the volume.</param>
     public LivePageTrust TrustOf(Incarnation incarnation, BootEntry boot, int regions)
     {
@@ -137,8 +139,8 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     }
 
     /// <summary>Makes a new page, with what is known from the ring.</summary>
-    /// <param name="incarnation">The replica's.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
+    /// <param name="incarnation">The replica's incarnation.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
     /// <param name="state">The state of the ring.</param>
     /// <param name="lastRecord">Its last record.</param>
     /// <param name="applied">A to begin with.</param>
@@ -152,7 +154,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
             _memory.Load(LivePageLayout.VersionAt) == StoreFormat.Version;
         if (magic != 0 && !isOfVersion)
         {
-            // Nobody knows where another version begins its list.
+            // Another format version may have left any data in the lists.
             Empty(LivePageLayout.FirstAreaAt, StoreFormat.MaxOutOfOrder);
             Empty(LivePageLayout.SecondAreaAt, StoreFormat.MaxOutOfOrder);
         }
@@ -207,7 +209,8 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     }
 
     /// <summary>
-    /// A new history: A begins anew, nothing is out of order. After the ring has the history, durably.
+    /// Starts a new history: resets A and empties the out-of-order list. Call after the history is durable in
+    /// the ring.
     /// </summary>
     /// <param name="applied">A, with the epoch of the history.</param>
     public void BeginHistory(HistoryPoint applied)
@@ -235,10 +238,10 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         _memory.Store(LivePageLayout.VersionsAt + 8L * region, version);
 
     /// <summary>
-    /// The volume is about to grow; the memory is long enough, and what was added to it is zero. Before the
+    /// Sets the region count of a growing volume; the memory is already extended with zeros. Call before the
     /// ring has the new size, so that a page is never too short for its ring.
     /// </summary>
-    /// <param name="regions">Regions then.</param>
+    /// <param name="regions">New number of regions.</param>
     public void Grow(int regions)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(

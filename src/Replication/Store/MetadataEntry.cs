@@ -45,11 +45,11 @@ public enum MetadataEntryType : ushort
     RegionVersions = 24,
     /// <summary><see cref="RegionVersionRunEntry"/>.</summary>
     RegionVersionRun = 25,
-    /// <summary>Begin of a checkpoint; the first entry of its record.</summary>
+    /// <summary>Start of a checkpoint; the first entry of its record.</summary>
     CheckpointBegin = 32,
-    /// <summary>End of a checkpoint; offset 8: number of the record of its begin.</summary>
+    /// <summary>End of a checkpoint; offset 8: number of the record of its start.</summary>
     CheckpointEnd = 33,
-    /// <summary>Begin of a batch: what follows counts only together with its end.</summary>
+    /// <summary>Start of a batch: what follows counts only together with its end.</summary>
     BatchBegin = 34,
     /// <summary>End of a batch.</summary>
     BatchEnd = 35,
@@ -61,18 +61,18 @@ public enum MetadataEntryType : ushort
 public enum EntryRoom : byte
 {
     /// <summary>
-    /// What is left over. Intents and what else can wait: refused early, so that they never stand in the
-    /// way of the rest.
+    /// Unreserved room, for intents and other entries that can wait. They are refused early, so that they
+    /// never block the rest.
     /// </summary>
     Common,
-    /// <summary>Also what is kept for promises, missing regions, epoch starts and the like.</summary>
+    /// <summary>Also the room reserved for promises, missing regions, epoch starts and the like.</summary>
     Reserved,
 }
 
 /// <summary>
 /// One fact for the metadata ring. All entries are multiples of 8 bytes long and begin with type (2 bytes),
-/// length of the whole entry (2 bytes) and a field of 4 bytes. They carry absolute values, never
-/// differences: so a checkpoint may lie between them, and the last one that speaks of a thing holds.
+/// length of the whole entry (2 bytes) and a field of 4 bytes. They carry absolute values, never differences,
+/// so a checkpoint may be interleaved with them, and the last entry for a value wins.
 /// </summary>
 public interface IMetadataEntry
 {
@@ -94,7 +94,8 @@ public static class MetadataEntry
     public const int MinBytes = 8;
 
     /// <summary>
-    /// Longest entry, below half a record: so a checkpoint and live entries each get on in every record.
+    /// Longest entry: below half a record, so that both a checkpoint and live entries make progress in every
+    /// record.
     /// </summary>
     public const int MaxBytes = 1984;
 
@@ -102,7 +103,7 @@ public static class MetadataEntry
     /// <param name="payload">What is left of the payload; afterwards what follows the entry.</param>
     /// <param name="type">Its type, known or not.</param>
     /// <param name="entry">All its bytes.</param>
-    /// <returns>False at the end, and where the bytes are no entry: then something is left.</returns>
+    /// <returns>False at the end, or at an invalid entry; the payload is then not empty.</returns>
     public static bool TryTake(
         ref ReadOnlySpan<byte> payload, out MetadataEntryType type, out ReadOnlySpan<byte> entry)
     {

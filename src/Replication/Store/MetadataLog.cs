@@ -3,21 +3,21 @@ using Ublk.Uring;
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// Appends to the metadata ring. What is appended while a write is under way goes into the next record
-/// together (group commit); one write at a time, so that after a crash at most the last record is torn and
-/// anything else that is damaged is damage. Records fold into the state as they become durable, and tokens
-/// complete in the order of appending. Promises, configurations and epoch starts complete when they are in
-/// the vault too. Checkpoints come by themselves. A failed write is the end: nothing completes after it.
+/// Appends to the metadata ring. Entries appended during a write share the next record (group commit). One
+/// write runs at a time, so a crash can tear only the last record, and any other bad record is real damage.
+/// Records fold into the state as they become durable, and tokens complete in append order. Promises,
+/// configurations and epoch starts complete when they are in the vault too. Checkpoints are automatic. A
+/// failed write is fatal: nothing completes after it.
 /// </summary>
 /// <remarks>
 /// Without threads, clocks and files. No allocation per append once the queue has grown to its working size.
 /// </remarks>
 public sealed class MetadataLog
 {
-    /// <summary>Token of an append whose end nobody waits for.</summary>
+    /// <summary>Token for an append that needs no completion callback.</summary>
     public const ulong NoToken = 0;
 
-    // One is kept for regions of which nothing is claimed any more.
+    // One is reserved for regions with an empty claim.
     private const int MaxClaims = StoreFormat.MaxMissingClaims - 1;
 
     private readonly RingLayout _layout;
@@ -37,7 +37,7 @@ public sealed class MetadataLog
     private bool _isFirst = true;
     private bool _mustCheckpoint;
 
-    // The write under way.
+    // The write in flight.
     private Flight _flight;
     private RecordHeader _flightHeader;
     private uint _flightCrc;
@@ -45,15 +45,15 @@ public sealed class MetadataLog
     private long _flightEnd;
     private int _flightLiveAt;
 
-    // As of the end of the record under way. The vault never has what a batch that is not ended says.
+    // As of the end of the record in flight. The vault never holds entries of an unfinished batch.
     private bool _isVaultBehind;
     private bool _isBatchOpen;
 
     /// <summary>Goes on where a recovery, or a format, has left off.</summary>
-    /// <param name="state">The state at that position; the log's own from now on.</param>
-    /// <param name="layout">Where the records lie.</param>
+    /// <param name="state">The state at that position; owned by the log from now on.</param>
+    /// <param name="layout">The ring's layout.</param>
     /// <param name="position">The position.</param>
-    /// <param name="record">4096 bytes for the record under way; the driver may need them aligned.</param>
+    /// <param name="record">4096 bytes for the record in flight; the driver may need them aligned.</param>
     /// <param name="effects">The driver.</param>
     public MetadataLog(
         MetadataState state, RingLayout layout, LogPosition position, in IoBuffer record,
@@ -81,19 +81,19 @@ public sealed class MetadataLog
         Vault,
     }
 
-    /// <summary>What is durable.</summary>
+    /// <summary>The durable state.</summary>
     public MetadataState State { get; }
 
-    /// <summary>Whether a write failed; for good.</summary>
+    /// <summary>Whether a write has failed. This is permanent.</summary>
     public bool HasFailed { get; private set; }
 
     /// <summary>Number of the last durable record.</summary>
     public ulong LastRecord => _lastRecord;
 
-    /// <summary>Whether nothing is queued or under way.</summary>
+    /// <summary>Whether nothing is queued or in flight.</summary>
     public bool IsIdle => _flight == Flight.None && _queue.Bytes == 0 && !_checkpoint.IsActive;
 
-    /// <summary>Whether a checkpoint is under way or about to begin: there will be room after it.</summary>
+    /// <summary>Whether a checkpoint is running or about to begin: there will be room after it.</summary>
     public bool IsCheckpointing => _checkpoint.IsActive || _mustCheckpoint;
 
     /// <summary>Records of the ring that may be written before another checkpoint is complete.</summary>
@@ -103,18 +103,18 @@ public sealed class MetadataLog
     /// <summary>What the log has done since it was opened.</summary>
     public MetadataLogCounters Counters { get; } = new();
 
-    // At least as many as there are, with what is queued.
+    // An upper bound of the distinct claims, including queued ones.
     private long ClaimCount => State.Missing.ClaimCount + _queuedClaims.Count - _durableClaims;
 
-    /// <summary>Whether so many more different claims can be kept for missing regions.</summary>
-    /// <param name="more">How many.</param>
+    /// <summary>Whether more distinct claims can be stored for missing regions.</summary>
+    /// <param name="more">Number of additional claims.</param>
     public bool HasRoomForClaims(int more) => more == 0 || ClaimCount + more <= MaxClaims;
 
     /// <summary>Queues an entry; <see cref="Issue"/> starts writing.</summary>
     /// <typeparam name="T">Type of the entry.</typeparam>
     /// <param name="entry">The entry.</param>
-    /// <param name="token">Completes when it is durable; <see cref="NoToken"/> where nobody waits.</param>
-    /// <exception cref="ArgumentException">The entry cannot be: outside of the volume, for one.</exception>
+    /// <param name="token">Completes when it is durable; <see cref="NoToken"/> for no callback.</param>
+    /// <exception cref="ArgumentException">The entry is invalid, e.g. outside the volume.</exception>
     public AppendResult Append<T>(in T entry, ulong token) where T : IMetadataEntry, allows ref struct
     {
         ThrowUnless(_batchBytes == 0);
@@ -148,8 +148,8 @@ public sealed class MetadataLog
     }
 
     /// <summary>
-    /// Begins a batch: entries that hold together, or after a crash not at all. Nothing else may be appended
-    /// before <see cref="EndBatch"/>; all of it belongs into one step of the owner.
+    /// Begins a batch: after a crash, either all of its entries count or none. Nothing else may be appended
+    /// before <see cref="EndBatch"/>, which must be called in the same step of the owner.
     /// </summary>
     /// <param name="bytes">Upper bound of the entries' length; takes reserved room.</param>
     /// <param name="claims">Different claims among those that make regions missing.</param>
@@ -171,7 +171,7 @@ public sealed class MetadataLog
     /// <summary>Adds an entry to the batch.</summary>
     /// <typeparam name="T">Type of the entry.</typeparam>
     /// <param name="entry">The entry.</param>
-    /// <exception cref="InvalidOperationException">The batch is longer than it was said to be.</exception>
+    /// <exception cref="InvalidOperationException">The batch is longer than declared.</exception>
     public void AddToBatch<T>(in T entry) where T : IMetadataEntry, allows ref struct
     {
         ThrowUnless(_batchBytes - entry.EncodedBytes >= MetadataEntry.MinBytes);
@@ -193,7 +193,7 @@ public sealed class MetadataLog
     }
 
     /// <summary>
-    /// Starts a write when there is something to write and none is under way. The owner calls it at the end
+    /// Starts a write when there is something to write and none is in flight. The owner calls it at the end
     /// of each of its rounds, so that all of a round goes into one record.
     /// </summary>
     public void Issue()
@@ -246,7 +246,7 @@ public sealed class MetadataLog
 
     private void Complete()
     {
-        // An owner that appends and issues in between puts more into records, but not before this end.
+        // A callback may append and issue more entries, but those come after this end.
         long end = _flightEnd;
         while (_queue.TryTakeWaiter(end, out ulong token))
         {
@@ -292,7 +292,7 @@ public sealed class MetadataLog
         if (EntryCheck.Of(type, encoded, _queuedSizeBytes) != FoldVerdict.Folded)
         {
             _queue.DropLast(bytes.Length);
-            throw new ArgumentException($"an entry of type {type} that cannot be", nameof(entry));
+            throw new ArgumentException($"an entry of type {type} is invalid", nameof(entry));
         }
 
         Counters.Entries++;
@@ -317,7 +317,7 @@ public sealed class MetadataLog
         int filled = _flightLiveAt + FillLive(payload[_flightLiveAt..]);
         _flightEnd = _queue.Taken;
         RecordFlags flags = _isFirst ? RecordFlags.Opened : RecordFlags.None;
-        _isVaultBehind |= _isFirst; // It catches up with what a crash kept from it.
+        _isVaultBehind |= _isFirst; // A crash may have left the vault behind the ring.
         _isFirst = false;
         _flightHeader = new RecordHeader(RecordKind.Ring, flags, number, _lastCrc, _checkpointBegin, filled);
         _flightCrc = MetadataRecord.Seal(_record.Span, _layout.Identity, _flightHeader);
@@ -364,8 +364,8 @@ public sealed class MetadataLog
         return filled;
     }
 
-    // The record is durable: what recovery would find from now on is what the state becomes. The entries of
-    // a checkpoint change nothing.
+    // The record is durable, so fold it into the state, which then equals what a recovery would find.
+    // Checkpoint entries change nothing.
     private void Settle()
     {
         ReadOnlySpan<byte> left = MetadataRecord.Payload(_record.Span, _flightHeader)[_flightLiveAt..];

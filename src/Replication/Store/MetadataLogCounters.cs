@@ -15,6 +15,6 @@ public sealed class MetadataLogCounters
     /// <summary>Checkpoints completed.</summary>
     public long CheckpointCount { get; internal set; }
 
-    /// <summary>Appends refused for want of room.</summary>
+    /// <summary>Appends refused for lack of room.</summary>
     public long Refused { get; internal set; }
 }

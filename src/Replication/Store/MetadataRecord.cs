@@ -13,20 +13,20 @@ public enum RecordKind : byte
     Vault = 2,
 }
 
-/// <summary>Marks of a record.</summary>
+/// <summary>Flags of a record.</summary>
 [Flags]
 public enum RecordFlags : byte
 {
     /// <summary>None.</summary>
     None = 0,
     /// <summary>
-    /// First record after the log was opened. A batch or a checkpoint that was under way before it was cut
+    /// First record after the log was opened. A batch or a checkpoint that was unfinished before it was cut
     /// off by a crash and will never end.
     /// </summary>
     Opened = 1,
 }
 
-/// <summary>What some 4 KiB turn out to be.</summary>
+/// <summary>The result of validating 4 KiB as a record.</summary>
 public enum RecordVerdict : byte
 {
     /// <summary>A whole record of this log.</summary>
@@ -43,7 +43,7 @@ public enum RecordVerdict : byte
 
 /// <summary>Header of a record.</summary>
 /// <param name="Kind">Where it belongs.</param>
-/// <param name="Flags">Marks.</param>
+/// <param name="Flags">Its flags.</param>
 /// <param name="Number">
 /// Number of the record, from 1, without gaps. The ring's slot is number modulo ring length.
 /// </param>
@@ -77,8 +77,8 @@ public readonly record struct RecordHeader(
 /// 56  8  zero
 /// 64     entries, then zeros
 /// </code>
-/// The identity keeps records of an earlier format of the same file from ever being taken; the chain of
-/// checksums keeps a record from following another one than it was written after.
+/// The identity rejects records left by an earlier format of the same file. The chain of checksums ensures
+/// that a record follows only the record that it was written after.
 /// </summary>
 public static class MetadataRecord
 {
@@ -136,7 +136,7 @@ public static class MetadataRecord
         return crc;
     }
 
-    /// <summary>Judges 4096 bytes and reads the header of a valid record.</summary>
+    /// <summary>Validates 4096 bytes and reads the header of a valid record.</summary>
     /// <param name="record">The bytes.</param>
     /// <param name="identity">The log's identity.</param>
     /// <param name="opened">The record; nothing unless it is valid.</param>

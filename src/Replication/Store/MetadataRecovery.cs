@@ -1,8 +1,8 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// Finds the state of a replica in its metadata ring, without guessing. The log writes one record at a time,
-/// each after the one before was durable; so of a log that is whole
+/// Recovers a replica's state from its metadata ring, without guessing. The log writes one record at a time,
+/// each after the previous one is durable. So in an intact log:
 /// <list type="bullet">
 /// <item>everything up to the highest record is whole and chained,</item>
 /// <item>the slot after it is what it was before, or torn,</item>
@@ -30,11 +30,10 @@ public sealed class MetadataRecovery
 
     /// <summary>Recovers.</summary>
     /// <param name="reader">The metadata file.</param>
-    /// <param name="layout">Where the records lie.</param>
+    /// <param name="layout">The ring's layout.</param>
     /// <param name="sizeBytes">Size of the volume at format.</param>
     /// <param name="liveRecord">
-    /// The last durable record that the live page names, where it is of this start of the machine; otherwise
-    /// 0.
+    /// The last durable record according to the live page, if that is from this boot; otherwise 0.
     /// </param>
     public static RecoveryResult Run(
         IMetadataReader reader, RingLayout layout, long sizeBytes, ulong liveRecord = 0)
@@ -67,7 +66,7 @@ public sealed class MetadataRecovery
         if (begin == 0 || begin > last || last - begin >= (ulong)_layout.Records)
         {
             return Damaged(MetadataDamage.ImpossibleEntry, last,
-                $"it names record {begin} as the begin of the checkpoint");
+                $"it names record {begin} as the start of the checkpoint");
         }
 
         for (ulong number = last; number >= begin; number--)
@@ -76,21 +75,21 @@ public sealed class MetadataRecovery
             if (slot.Content != SlotContent.Record || slot.Number != number)
             {
                 return Damaged(MetadataDamage.Hole, number,
-                    $"it is damaged or was never written, but record {last} is whole");
+                    $"it is damaged or was never written, but record {last} is intact");
             }
 
             RingScan.Slot next = _scan[_layout.SlotOf(number + 1)];
             if (number < last && next.PreviousCrc != slot.Crc)
             {
                 return Damaged(MetadataDamage.BrokenChain, number + 1,
-                    "it was written after another record than the one that lies before it");
+                    "the record before it is not the one that it was written after");
             }
         }
 
         return JudgeTail(last, begin);
     }
 
-    // Slots that can be told to be wrong by themselves.
+    // Finds a slot that is wrong regardless of the other slots.
     private RecoveryResult? FindMisfit()
     {
         for (int i = 0; i < _layout.Records; i++)
@@ -105,7 +104,7 @@ public sealed class MetadataRecovery
             if (slot.Content == SlotContent.Record && _layout.SlotOf(slot.Number) != i)
             {
                 return DamagedAt(MetadataDamage.Misplaced, slot.Number, RingLayout.OffsetOfSlot(i),
-                    $"record {slot.Number} lies in slot {i}, where another one belongs");
+                    $"record {slot.Number} is in slot {i}, which belongs to another record");
             }
         }
 
@@ -233,7 +232,7 @@ public sealed class MetadataRecovery
             last, _scan[_layout.SlotOf(last)].Crc, checkpoint, vault.NewestNumber));
     }
 
-    // Also where a batch that was cut off is skipped: its entries do not count, but a checkpoint ends.
+    // Also checked while skipping a cut-off batch: its entries do not count, but a checkpoint's end does.
     private static bool IsPossibleEnd(MetadataEntryType type, ReadOnlySpan<byte> entry, ulong number) =>
         type != MetadataEntryType.CheckpointEnd ||
         entry.Length == new MarkEntry(type).EncodedBytes && entry.U64(8) <= number;
@@ -265,9 +264,9 @@ public sealed class MetadataRecovery
     private RecoveryResult NotFolded(FoldVerdict verdict, ulong number, MetadataEntryType type) =>
         verdict == FoldVerdict.Unknown
             ? Damaged(MetadataDamage.Newer, number,
-                $"it has an entry of type {(ushort)type}, which a later version of this program knows")
+                $"it has an entry of type {(ushort)type}, which needs a later version of this program")
             : Damaged(MetadataDamage.ImpossibleEntry, number,
-                $"its entry of type {(ushort)type} says what cannot be");
+                $"its entry of type {(ushort)type} is invalid");
 
     private RecoveryResult Damaged(MetadataDamage damage, ulong number, string text) =>
         DamagedAt(damage, number, RingLayout.OffsetOfSlot(_layout.SlotOf(number)),

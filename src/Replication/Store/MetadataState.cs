@@ -2,21 +2,21 @@ using System.Numerics;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>What became of an entry that was folded.</summary>
+/// <summary>The result of folding an entry.</summary>
 public enum FoldVerdict : byte
 {
     /// <summary>The state changed accordingly.</summary>
     Folded,
     /// <summary>Its type is not known: a later version wrote it.</summary>
     Unknown,
-    /// <summary>It speaks of what cannot be: outside the volume, a wrong length, a shrunk volume.</summary>
+    /// <summary>It is invalid: outside the volume, a wrong length, or a shrunk volume.</summary>
     Impossible,
 }
 
 /// <summary>
-/// All that a replica durably knows of itself: the fold of the entries of its metadata ring. The running
-/// replica and recovery fold with the same code, so what is here is what a restart would find. Changed by
-/// the log only, entry by entry as they become durable; everyone else reads. Used on one thread.
+/// A replica's durable state: the fold of the entries in its metadata ring. The running replica and recovery
+/// fold with the same code, so this is what a restart would find. Only the log changes it, entry by entry as
+/// they become durable. Used on one thread.
 /// </summary>
 /// <remarks>
 /// Memory per TiB of volume: intents 2 MiB, versions at most 8 MiB, missing regions at most 2 MiB.
@@ -51,7 +51,7 @@ public sealed class MetadataState
     /// <summary>D: everything up to it is on stable media, outside the missing regions.</summary>
     public HistoryPoint Durable { get; private set; }
 
-    /// <summary>What A began with in this history; counts where the live page does not.</summary>
+    /// <summary>The initial A of this history; used if the live page does not have this history.</summary>
     public HistoryPoint AppliedFloor { get; private set; }
 
     /// <summary>What is wrong with the replica.</summary>
@@ -65,13 +65,13 @@ public sealed class MetadataState
     /// <summary>The longest lease ever configured, in milliseconds.</summary>
     public uint LongestLeaseMs { get; private set; }
 
-    /// <summary>Under which start of the machine the replica was last opened.</summary>
+    /// <summary>The boot in which the replica was last opened.</summary>
     public BootEntry Boot { get; private set; }
 
     /// <summary>How far a resync has come.</summary>
     public ResyncCursorEntry Cursor { get; private set; }
 
-    /// <summary>The newest view; of another epoch than that of the history it says nothing.</summary>
+    /// <summary>The newest view; ignored unless its epoch is that of the history.</summary>
     public ViewEntry View { get; private set; }
 
     /// <summary>I: grains that may hold bytes newer than D, or not yet known durable on W.</summary>
@@ -81,8 +81,8 @@ public sealed class MetadataState
     public MissingMap Missing { get; }
 
     /// <summary>
-    /// rv: versions of regions, the durable part. Those of regions with intents are older than the truth,
-    /// which counts as unknown.
+    /// rv: the durable region versions. For regions with intents they are outdated, and the real version
+    /// counts as unknown.
     /// </summary>
     public RegionVersions Versions { get; }
 
@@ -185,7 +185,7 @@ public sealed class MetadataState
                 View = ViewEntry.Decode(entry);
                 break;
             default:
-                break; // Marks of the chain mean nothing to the state.
+                break; // Chain markers do not affect the state.
         }
     }
 

@@ -3,9 +3,8 @@ using System.Numerics;
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// The missing regions of one block of 4096 on their way into a checkpoint: one claim at a time, as runs or
-/// as a map, whichever is shorter. Remembers which regions were written, because claims may change in
-/// between.
+/// Encodes the missing regions of one block of 4096 for a checkpoint: one claim at a time, as runs or as a
+/// map, whichever is shorter. Remembers which regions were written, because claims may change in between.
 /// </summary>
 internal sealed class MissingBlock(MissingMap missing)
 {
@@ -38,7 +37,7 @@ internal sealed class MissingBlock(MissingMap missing)
     /// <summary>The bits of the map.</summary>
     public ReadOnlySpan<ulong> Words => _words.AsSpan(_lowWord, _highWord - _lowWord + 1);
 
-    /// <summary>An upper bound of what all of a map takes, in bytes of entries.</summary>
+    /// <summary>An upper bound of the size of a whole map, in bytes of entries.</summary>
     /// <param name="missing">The map.</param>
     public static long BytesOf(MissingMap missing) => Math.Min(
         (long)RunBytes * (missing.Runs + missing.UsedChunks),
@@ -91,7 +90,7 @@ internal sealed class MissingBlock(MissingMap missing)
         }
     }
 
-    // All regions of the block with the claim of one, which is the first of them.
+    // Collects the block's regions that share the given region's claim, starting with that region.
     private void Gather(int region)
     {
         int start = _block * MissingMap.ChunkRegions;

@@ -13,7 +13,7 @@ public sealed class MissingMap
     private readonly MissingClaims _claims = new();
     private PackedNumbers?[] _chunks;
 
-    /// <summary>Makes an empty map.</summary>
+    /// <summary>Creates an empty map.</summary>
     /// <param name="regions">Regions of the volume.</param>
     public MissingMap(int regions)
     {
@@ -50,7 +50,7 @@ public sealed class MissingMap
         return id != 0;
     }
 
-    /// <summary>The first missing region from one on; <see cref="Regions"/> when there is none.</summary>
+    /// <summary>The next missing region; <see cref="Regions"/> if there is none.</summary>
     /// <param name="from">Where to begin.</param>
     public int NextMissing(int from)
     {
@@ -69,7 +69,7 @@ public sealed class MissingMap
         return Regions;
     }
 
-    /// <summary>The first region from one on that is not missing with the same claim as that one.</summary>
+    /// <summary>The first region after a run of missing regions with the same claim.</summary>
     /// <param name="from">Where to begin.</param>
     public int EndOfRun(int from)
     {

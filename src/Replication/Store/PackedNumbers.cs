@@ -5,7 +5,7 @@ namespace Ublk.Replication.Store;
 /// <summary>
 /// An array of small numbers that takes as many bits for each as the largest one needs: 1, 2, 4, 8 or 16.
 /// </summary>
-/// <param name="length">How many, a multiple of 64; all are 0 at first.</param>
+/// <param name="length">Number of elements, a multiple of 64; all are 0 at first.</param>
 internal sealed class PackedNumbers(int length)
 {
     private const int WordBits = 64;
@@ -16,8 +16,8 @@ internal sealed class PackedNumbers(int length)
     /// <summary>How many of them are not 0.</summary>
     public int NonZero { get; private set; }
 
-    /// <summary>One of them.</summary>
-    /// <param name="index">Which.</param>
+    /// <summary>An element.</summary>
+    /// <param name="index">The index.</param>
     public ushort this[int index]
     {
         get => (ushort)(_words[index * _bits / WordBits] >> index * _bits % WordBits & (1ul << _bits) - 1);
@@ -34,7 +34,7 @@ internal sealed class PackedNumbers(int length)
         }
     }
 
-    /// <summary>The first index from one on whose number is not 0; −1 where there is none.</summary>
+    /// <summary>The next index whose number is not 0; −1 if there is none.</summary>
     /// <param name="from">Where to begin.</param>
     public int NextNonZero(int from)
     {

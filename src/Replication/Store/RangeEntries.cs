@@ -49,7 +49,7 @@ public readonly record struct IntentClearEntry(uint First, uint Count) : IMetada
 }
 
 /// <summary>
-/// Scattered grains that are intents; a bit of 0 says nothing.
+/// Scattered grains that are intents; a 0 bit changes nothing.
 /// <code>
 ///  0  2  type 18;  2  2  length 8 + 8 n, n up to 64
 ///  4  4  first grain, a multiple of 64
@@ -90,8 +90,8 @@ public readonly ref struct IntentMapEntry(uint first, ReadOnlySpan<ulong> words)
 /// <param name="First">First region.</param>
 /// <param name="Count">Regions, 1 or more.</param>
 /// <param name="Claim">
-/// What the replica may still claim for them. It replaces the one that a region had: who adds a region that
-/// is missing already leaves it out, because the oldest claim holds.
+/// What the replica may still claim for them. It replaces a region's previous claim, so callers leave out
+/// regions that are already missing: the oldest claim must stay.
 /// </param>
 public readonly record struct MissingAddEntry(uint First, uint Count, HistoryPoint Claim) : IMetadataEntry
 {
@@ -111,7 +111,7 @@ public readonly record struct MissingAddEntry(uint First, uint Count, HistoryPoi
 }
 
 /// <summary>
-/// Scattered regions that are stale here, with one older claim; a bit of 0 says nothing.
+/// Scattered regions that are stale here, with one older claim; a 0 bit changes nothing.
 /// <code>
 ///  0  2  type 21;  2  2  length 24 + 8 n, n up to 64
 ///  4  4  first region, a multiple of 64
@@ -252,13 +252,13 @@ internal static class RangeEntry
         }
     }
 
-    /// <summary>Whether a range that an entry names is one of the volume's, and not empty.</summary>
+    /// <summary>Whether an entry's range is inside the volume and not empty.</summary>
     public static bool IsWithin(ReadOnlySpan<byte> entry, int units) =>
         entry.U32(8) is > 0 and var count && (ulong)entry.U32(4) + count <= (ulong)units;
 }
 
 /// <summary>
-/// Entries that structure the chain: type, and where it has one, a record number at offset 8.
+/// Entries that structure the chain: a type and, for some types, a record number at offset 8.
 /// </summary>
 /// <param name="type">Type.</param>
 /// <param name="record">The record it names; only with the types that have one.</param>

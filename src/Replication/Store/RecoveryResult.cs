@@ -13,7 +13,7 @@ public enum MetadataDamage : byte
     Hole,
     /// <summary>A record does not follow the one before it.</summary>
     BrokenChain,
-    /// <summary>A record lies where another one belongs: a misdirected write.</summary>
+    /// <summary>A record is in the wrong slot: a misdirected write.</summary>
     Misplaced,
     /// <summary>More records at the end are damaged than one write could have torn.</summary>
     UnclearTail,
@@ -21,18 +21,18 @@ public enum MetadataDamage : byte
     LostRecord,
     /// <summary>The vault names a durable record that the ring does not have.</summary>
     VaultAhead,
-    /// <summary>The vault cannot be read, so nobody can tell whether the ring is complete.</summary>
+    /// <summary>The vault cannot be read, so it is unknown whether the ring is complete.</summary>
     NoVault,
-    /// <summary>A whole record holds what cannot be.</summary>
+    /// <summary>An intact record has invalid content.</summary>
     ImpossibleEntry,
 }
 
-/// <summary>What recovery found that needs no quarantine, but should be known.</summary>
-/// <param name="Text">What, and where.</param>
+/// <summary>A problem found by recovery that needs no quarantine, but should be reported.</summary>
+/// <param name="Text">A description of the problem and its location.</param>
 /// <param name="OffsetBytes">Offset in the metadata file.</param>
 public readonly record struct StoreFinding(string Text, long OffsetBytes);
 
-/// <summary>What the metadata of a replica turned out to be.</summary>
+/// <summary>The result of recovering a replica's metadata.</summary>
 public sealed record RecoveryResult
 {
     /// <summary>What is wrong; None when the state can be used.</summary>
@@ -41,13 +41,13 @@ public sealed record RecoveryResult
     /// <summary>The state; null when anything is wrong.</summary>
     public MetadataState? State { get; init; }
 
-    /// <summary>Where the log goes on.</summary>
+    /// <summary>The position at which the log continues.</summary>
     public LogPosition Position { get; init; }
 
-    /// <summary>For people: what is damaged, and where. Empty when nothing is.</summary>
+    /// <summary>A human-readable description of the damage and its location; empty without damage.</summary>
     public string Text { get; init; } = "";
 
-    /// <summary>Number of the record that is damaged or missing; 0 where that makes no sense.</summary>
+    /// <summary>Number of the record that is damaged or missing; 0 if not applicable.</summary>
     public ulong Record { get; init; }
 
     /// <summary>Its offset in the metadata file.</summary>
@@ -56,7 +56,7 @@ public sealed record RecoveryResult
     /// <summary>Whether the last write was torn, which is normal after a crash.</summary>
     public bool HasTornTail { get; init; }
 
-    /// <summary>What should be known; nothing that keeps the replica from being used.</summary>
+    /// <summary>Problems to report that do not prevent using the replica.</summary>
     public IReadOnlyList<StoreFinding> Findings { get; init; } = [];
 
     /// <summary>What the newest record of the vault says; null when it has none.</summary>

@@ -6,16 +6,14 @@ namespace Ublk.Replication.Store;
 /// </summary>
 public sealed class RegionVersions
 {
-    /// <summary>
-    /// The version of a region that holds operations which nobody knows any more: newer than anything.
-    /// </summary>
+    /// <summary>The version of a region whose operations are no longer known: newer than any other.</summary>
     public const ulong Unknown = ulong.MaxValue;
 
     private const int ChunkRegions = 4096;
 
     private ulong[]?[] _chunks;
 
-    /// <summary>Makes versions of 0.</summary>
+    /// <summary>Starts with all versions at 0.</summary>
     /// <param name="regions">Regions of the volume.</param>
     public RegionVersions(int regions)
     {

@@ -28,7 +28,7 @@ public sealed class ReplicaConfiguration : IMetadataEntry
     private readonly ReplicaMember[] _members;
     private readonly int _oldCount;
 
-    /// <summary>Makes a configuration of one set.</summary>
+    /// <summary>Creates a configuration of one set.</summary>
     /// <param name="number">Number, from 1.</param>
     /// <param name="members">1 to 7 replicas.</param>
     /// <param name="writeQuorum">W, 1 to their number.</param>
@@ -38,7 +38,7 @@ public sealed class ReplicaConfiguration : IMetadataEntry
     {
     }
 
-    /// <summary>Makes a joint configuration.</summary>
+    /// <summary>Creates a joint configuration.</summary>
     /// <param name="number">Number, from 1.</param>
     /// <param name="oldMembers">The old set, up to 7; empty: not joint.</param>
     /// <param name="oldWriteQuorum">Its W; 0 when empty.</param>
@@ -103,7 +103,7 @@ public sealed class ReplicaConfiguration : IMetadataEntry
         }
     }
 
-    /// <summary>Reads an entry; null when it is none that could have been written.</summary>
+    /// <summary>Reads an entry; null if it is invalid.</summary>
     internal static ReplicaConfiguration? Decode(ReadOnlySpan<byte> bytes)
     {
         int oldCount = bytes[4], count = bytes[6];

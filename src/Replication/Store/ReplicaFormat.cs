@@ -3,19 +3,18 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>What the bytes of an image are worth at format.</summary>
+/// <summary>How a format treats the image's existing data.</summary>
 public enum ImageContent : byte
 {
-    /// <summary>
-    /// A new volume: the image must not exist, and is made as a hole that reads as zeros.
-    /// </summary>
+    /// <summary>A new volume: the image must not exist, and is created as a sparse file of zeros.</summary>
     New,
     /// <summary>
-    /// The image's bytes are the volume's: the replica claims all of them, and the others are made equal.
+    /// The image holds the volume's data: the replica claims all of it, and it is copied to the others.
     /// </summary>
     Imported,
     /// <summary>
-    /// Nothing: every region is missing and comes from the other replicas. For a replaced or damaged one.
+    /// The data is ignored: every region is missing and is copied from the other replicas. For a replaced or
+    /// damaged replica.
     /// </summary>
     Replacement,
 }
@@ -23,10 +22,10 @@ public enum ImageContent : byte
 /// <summary>How a replica is formatted.</summary>
 public sealed record ReplicaFormatOptions
 {
-    /// <summary>Who it is; the incarnation is new.</summary>
+    /// <summary>The replica's identity, with a new incarnation.</summary>
     public required ReplicaIdentity Identity { get; init; }
 
-    /// <summary>What the image's bytes are worth.</summary>
+    /// <summary>How the image's existing data is treated.</summary>
     public required ImageContent Content { get; init; }
 
     /// <summary>
@@ -42,21 +41,19 @@ public sealed record ReplicaFormatOptions
     /// <summary>Logical block in bytes, 512 to 4096.</summary>
     public int LogicalBlockBytes { get; init; } = 512;
 
-    /// <summary>Choices.</summary>
+    /// <summary>Optional features.</summary>
     public StoreOptions Options { get; init; }
 
-    /// <summary>
-    /// What an imported image is claimed as; its sequence becomes the version of all regions.
-    /// </summary>
+    /// <summary>The claim of an imported image; its sequence becomes the version of all regions.</summary>
     public HistoryPoint ImportedAs { get; init; } = new(1, 1);
 
-    /// <summary>Overwrite the metadata of a replica that is there.</summary>
+    /// <summary>Overwrite the metadata of an existing replica.</summary>
     public bool Overwrite { get; init; }
 }
 
 /// <summary>
-/// Makes a replica: the metadata file next to its image. The superblocks are written last, the first of them
-/// at the very end, so a format that was cut short leaves none, or a replica that is complete.
+/// Creates a replica: the metadata file next to its image. The superblocks are written last, the first copy
+/// at the very end, so an interrupted format leaves either no replica or a complete one.
 /// </summary>
 public static class ReplicaFormat
 {
@@ -73,9 +70,9 @@ public static class ReplicaFormat
 
     /// <summary>Formats a replica.</summary>
     /// <param name="image">Path of the image: a regular file or a block device.</param>
-    /// <param name="options">How.</param>
+    /// <param name="options">Format settings.</param>
     /// <returns>Its superblock.</returns>
-    /// <exception cref="ReplicaStoreException">With what is wrong and what mends it.</exception>
+    /// <exception cref="ReplicaStoreException">Gives the problem and the remedy.</exception>
     /// <exception cref="BlockImageException">The image cannot be used.</exception>
     public static Superblock Create(string image, ReplicaFormatOptions options)
     {
@@ -100,7 +97,7 @@ public static class ReplicaFormat
             file.Flush(flushToDisk: true);
         }
 
-        // What an earlier replica of this image knew means nothing any more.
+        // The live page of an earlier replica of this image is obsolete.
         File.Delete(LivePath(image));
         if (!hasChecksums)
         {
@@ -112,10 +109,10 @@ public static class ReplicaFormat
     }
 
     /// <summary>
-    /// Removes a replica that nobody has open: image, metadata, checksums and live page. Cut short, no
-    /// replica is left, and called again it removes the rest.
+    /// Removes a replica that is not open: image, metadata, checksums and live page. If interrupted, it
+    /// leaves no valid replica, and a second call removes the rest.
     /// </summary>
-    /// <param name="image">Path of the image, a regular file; one that is not there changes nothing.</param>
+    /// <param name="image">Path of the image, a regular file; it need not exist.</param>
     /// <exception cref="IOException">Something could not be removed.</exception>
     public static void Remove(string image)
     {
@@ -148,8 +145,8 @@ public static class ReplicaFormat
         if (!superblock.IsPossible || !RingSpace.IsEnough(superblock.RingRecords, options.SizeBytes))
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"a volume of {options.SizeBytes} bytes with blocks of {options.LogicalBlockBytes} cannot " +
-                $"be: blocks are 512 to 4096 bytes, a power of two; the size is a multiple of them, " +
+                $"a volume of {options.SizeBytes} bytes with blocks of {options.LogicalBlockBytes} is " +
+                $"invalid: blocks must be 512 to 4096 bytes, a power of two; the size a multiple of that, " +
                 $"at most {StoreFormat.MaxVolumeBytes} bytes");
         }
 
@@ -164,11 +161,11 @@ public static class ReplicaFormat
         }
 
         throw new ReplicaStoreException(ReplicaStoreError.AlreadyFormatted,
-            $"{path} is there already; see: qublk replica inspect, or overwrite it with " +
+            $"{path} already exists; see: qublk replica inspect, or overwrite it with " +
             "qublk replica format --overwrite");
     }
 
-    // Answers whether it has made the image.
+    // Returns whether it created the image.
     private static bool PrepareImage(string image, ReplicaFormatOptions options)
     {
         if (options.Content == ImageContent.New || !File.Exists(image))
@@ -181,7 +178,7 @@ public static class ReplicaFormat
         if (existing.SizeBytes < options.SizeBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{image} has {existing.SizeBytes} bytes, the volume {options.SizeBytes}; " +
+                $"{image} has {existing.SizeBytes} bytes, but the volume needs {options.SizeBytes}; " +
                 $"extend it: truncate -s {options.SizeBytes} {image}");
         }
 
@@ -193,7 +190,7 @@ public static class ReplicaFormat
         if (options.Content == ImageContent.Imported)
         {
             throw new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{image} is not there, so nothing can be imported from it");
+                $"{image} does not exist, so nothing can be imported from it");
         }
 
         try
@@ -205,14 +202,14 @@ public static class ReplicaFormat
         catch (IOException) when (File.Exists(image))
         {
             throw new ReplicaStoreException(ReplicaStoreError.HasContent,
-                $"{image} is there already; say what its bytes are worth: qublk replica format --import " +
-                "where they are the volume's, --replacement where they come from the other replicas");
+                $"{image} already exists; use qublk replica format --import " +
+                "if it holds the volume's data, or --replacement to overwrite it from the other replicas");
         }
 
         StoreFiles.SyncDirectoryOf(image);
     }
 
-    // All of the space is taken before anything is overwritten: a replica that is there survives a full disk.
+    // All space is allocated before anything is overwritten, so an existing replica survives a full disk.
     private static FileStream Reserved(
         string image, bool isImageMade, Superblock superblock, ReplicaFormatOptions options)
     {
@@ -261,7 +258,7 @@ public static class ReplicaFormat
         catch (IOException failure)
         {
             throw new ReplicaStoreException(ReplicaStoreError.Busy,
-                $"cannot open {path} for itself: {failure.Message}");
+                $"cannot open {path} exclusively: {failure.Message}");
         }
     }
 
@@ -271,7 +268,8 @@ public static class ReplicaFormat
         StoreFiles.ThrowIfNoSpace(path, lengthBytes, file.Reserve(0, lengthBytes));
     }
 
-    // From here on until the end there is no replica. Written out, so that later writes find their space.
+    // No valid replica exists from here until the format ends. Zeros are written, so that later writes need
+    // no new space.
     private static void Erase(FileStream file, Superblock superblock)
     {
         byte[] zeros = new byte[ZeroBytes];
@@ -331,7 +329,7 @@ public static class ReplicaFormat
         RandomAccess.Write(file.SafeFileHandle, bytes, offset);
 
     /// <summary>
-    /// Writes at once; the order is made by the flush at the end, before any superblock.
+    /// Writes at once, without a sync. The flush at the end orders these writes before any superblock.
     /// </summary>
     private sealed class DirectEffects(FileStream file) : IMetadataLogEffects
     {

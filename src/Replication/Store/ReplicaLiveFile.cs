@@ -15,10 +15,10 @@ public sealed class ReplicaLiveFile : IDisposable
         Page = new LivePage<MappedLiveMemory>(new MappedLiveMemory(mapping));
     }
 
-    /// <summary>The page; another one after <see cref="Grow"/>.</summary>
+    /// <summary>The page; replaced by <see cref="Grow"/>.</summary>
     public LivePage<MappedLiveMemory> Page { get; private set; }
 
-    /// <summary>Opens the live page of an image for writing; makes the file, or extends it.</summary>
+    /// <summary>Opens the live page of an image for writing; creates or extends the file.</summary>
     /// <param name="image">Path of the image; the caller holds its exclusive lock.</param>
     /// <param name="regions">Regions of the volume.</param>
     /// <exception cref="IOException">There is no space for it.</exception>
@@ -47,7 +47,7 @@ public sealed class ReplicaLiveFile : IDisposable
     /// Makes room for a volume that is about to grow: after the image was extended, before the ring has the
     /// new size.
     /// </summary>
-    /// <param name="regions">Regions then.</param>
+    /// <param name="regions">New number of regions.</param>
     /// <exception cref="IOException">There is no space for it; then nothing changed.</exception>
     public void Grow(int regions)
     {
@@ -61,7 +61,7 @@ public sealed class ReplicaLiveFile : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _mapping.Dispose();
 
-    // The name may be a link, whose own length says nothing, and which may lead nowhere after a restart.
+    // The path may be a symlink: its own length is irrelevant, and it may dangle after a reboot.
     private static long LengthOf(string path)
     {
         var target = (FileInfo?)File.ResolveLinkTarget(path, returnFinalTarget: true);
@@ -71,8 +71,7 @@ public sealed class ReplicaLiveFile : IDisposable
 
     private static int MaxRegions => MetadataState.RegionsOf(StoreFormat.MaxVolumeBytes);
 
-    // All of its space is there from the beginning: a store into a hole of a full filesystem would kill the
-    // process.
+    // All space is allocated up front: a store into a hole on a full filesystem would kill the process.
     private static MemoryMapping Map(string path, long lengthBytes)
     {
         using FileStream file = new(

@@ -9,19 +9,19 @@ public sealed record OpenedReplica
     /// <summary>What was fixed at format.</summary>
     public required Superblock Superblock { get; init; }
 
-    /// <summary>What is durable.</summary>
+    /// <summary>The durable state.</summary>
     public required MetadataState State { get; init; }
 
-    /// <summary>Where the log goes on.</summary>
+    /// <summary>The position at which the log continues.</summary>
     public required LogPosition Position { get; init; }
 
-    /// <summary>How the live page is to be taken.</summary>
+    /// <summary>Whether the live page can be trusted.</summary>
     public required LivePageTrust Trust { get; init; }
 
-    /// <summary>What the replica may claim: A where the live page holds, otherwise D.</summary>
+    /// <summary>What the replica may claim: A if the live page is trusted, otherwise D.</summary>
     public required HistoryPoint Applied { get; init; }
 
-    /// <summary>What was applied above it, ascending by sequence; empty unless the live page holds.</summary>
+    /// <summary>Operations applied above it, ascending; empty unless the live page is trusted.</summary>
     public required IReadOnlyList<LiveOperation> OutOfOrder { get; init; }
 
     /// <summary>
@@ -36,25 +36,25 @@ public sealed record OpenedReplica
     /// </summary>
     public bool HasFailed { get; init; }
 
-    /// <summary>What should be known.</summary>
+    /// <summary>Problems to report that do not prevent using the replica.</summary>
     public required IReadOnlyList<StoreFinding> Findings { get; init; }
 
-    /// <summary>Where the records lie.</summary>
+    /// <summary>The ring's layout.</summary>
     public RingLayout Layout => new(Superblock.Identity.Incarnation, Superblock.RingRecords);
 }
 
-/// <summary>Opens replicas: reads, judges, refuses. Everything on the caller's thread.</summary>
+/// <summary>Reads and validates replicas, on the caller's thread.</summary>
 public static class ReplicaStore
 {
     /// <summary>Reads a replica that is to be used.</summary>
     /// <param name="image">
-    /// Path of the image. The caller holds the exclusive locks of image and metadata file, so that nothing
-    /// of a killed process is under way any more.
+    /// Path of the image. The caller holds the exclusive locks of image and metadata file, so no I/O of a
+    /// killed process is still in flight.
     /// </param>
     /// <param name="imageBytes">Size of the image now.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
-    /// <param name="expected">Who it must be, whatever its incarnation; null: anyone.</param>
-    /// <exception cref="ReplicaStoreException">With what is wrong, where, and what mends it.</exception>
+    /// <param name="boot">The current boot id and backing device.</param>
+    /// <param name="expected">The required identity, ignoring the incarnation; null accepts any.</param>
+    /// <exception cref="ReplicaStoreException">Gives the problem, its location and the remedy.</exception>
     public static OpenedReplica Load(
         string image, long imageBytes, BootEntry boot, ReplicaIdentity? expected)
     {
@@ -76,12 +76,10 @@ public static class ReplicaStore
         return opened;
     }
 
-    /// <summary>
-    /// Looks at a replica without changing it; also at one in use, whose last write may be torn.
-    /// </summary>
+    /// <summary>Reads a replica without changing it. It may be in use, and its last write torn.</summary>
     /// <param name="image">Path of the image.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
-    /// <exception cref="ReplicaStoreException">With what is wrong, where, and what mends it.</exception>
+    /// <param name="boot">The current boot id and backing device.</param>
+    /// <exception cref="ReplicaStoreException">Gives the problem, its location and the remedy.</exception>
     public static OpenedReplica Inspect(string image, BootEntry boot)
     {
         using FileHandle file = StoreFiles.OpenMetadata(image, FileAccess.Read);
@@ -96,7 +94,7 @@ public static class ReplicaStore
         return opened;
     }
 
-    /// <summary>What was fixed when a replica was formatted; null where that cannot be told.</summary>
+    /// <summary>The replica's superblock; null if it cannot be read.</summary>
     /// <param name="image">Path of the image.</param>
     public static Superblock? TryReadSuperblock(string image)
     {
@@ -112,14 +110,13 @@ public static class ReplicaStore
     }
 
     /// <summary>
-    /// What a replica may claim, and whether it lost its memory. After a process crash the live page is
-    /// exact, where it speaks of the last history; a history that the ring has and the page not yet begins
-    /// with its floor. After anything else the claim is D, and with intents pending operations that were
-    /// acknowledged may be gone.
+    /// What a replica may claim, and whether it must be voided. After a process crash the live page is exact
+    /// if it has the last history; if only the ring has that history, the claim is its floor. After anything
+    /// else the claim is D, and if intents are pending, acknowledged operations may be lost.
     /// </summary>
     /// <param name="state">The state of the ring.</param>
-    /// <param name="trust">How the live page is to be taken.</param>
-    /// <param name="live">What it says.</param>
+    /// <param name="trust">Whether the live page can be trusted.</param>
+    /// <param name="live">The live page's content.</param>
     public static (LiveProgress Claim, bool MustBeVoided) ClaimOf(
         MetadataState state, LivePageTrust trust, LiveProgress live)
     {
@@ -185,7 +182,7 @@ public static class ReplicaStore
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
                 $"{ReplicaFormat.MetadataPath(image)} is replica {found.Replica} of volume " +
                 $"{found.Volume} in cluster {found.Cluster}, not replica {wanted.Replica} of volume " +
-                $"{wanted.Volume} in cluster {wanted.Cluster}; name the right image");
+                $"{wanted.Volume} in cluster {wanted.Cluster}; specify the right image");
         }
     }
 
@@ -194,7 +191,7 @@ public static class ReplicaStore
         if (imageBytes < sizeBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{image} has {imageBytes} bytes, but the volume {sizeBytes}: it was cut; " +
+                $"{image} has {imageBytes} bytes, but the volume needs {sizeBytes}: it was truncated; " +
                 StoreFiles.Replace(image));
         }
     }

@@ -3,25 +3,25 @@ namespace Ublk.Replication.Store;
 /// <summary>Why a replica cannot be formatted or used.</summary>
 public enum ReplicaStoreError : byte
 {
-    /// <summary>Another failure; the message has the system's words.</summary>
+    /// <summary>Another failure; the message includes the system's error text.</summary>
     Failed,
-    /// <summary>The image or its metadata file is not there.</summary>
+    /// <summary>The image or its metadata file does not exist.</summary>
     Missing,
     /// <summary>The metadata file is empty or was never completed.</summary>
     NotFormatted,
     /// <summary>There is a replica already; it is not overwritten.</summary>
     AlreadyFormatted,
-    /// <summary>The file is something else than the metadata of a replica.</summary>
+    /// <summary>The file is not replica metadata.</summary>
     NotOurs,
-    /// <summary>It is another replica than was asked for.</summary>
+    /// <summary>It is not the requested replica.</summary>
     WrongReplica,
     /// <summary>A later version of the program wrote it.</summary>
     Newer,
     /// <summary>It is damaged: quarantine it.</summary>
     Damaged,
-    /// <summary>Image and metadata do not fit each other, or a size that cannot be.</summary>
+    /// <summary>The sizes of image and metadata do not match, or a size is invalid.</summary>
     WrongSize,
-    /// <summary>The image has a content, and it was not said what to do with it.</summary>
+    /// <summary>The image exists, and the caller did not say how to treat its data.</summary>
     HasContent,
     /// <summary>Another process uses it.</summary>
     Busy,
@@ -29,16 +29,18 @@ public enum ReplicaStoreError : byte
     NoSpace,
 }
 
-/// <summary>A replica cannot be formatted or used; the message says what, where, and what mends it.</summary>
+/// <summary>
+/// A replica cannot be formatted or used; the message gives the problem, its location and the remedy.
+/// </summary>
 /// <param name="error">Kind.</param>
-/// <param name="message">For people.</param>
-/// <param name="offsetBytes">Offset in the metadata file; −1 where that makes no sense.</param>
+/// <param name="message">A human-readable explanation.</param>
+/// <param name="offsetBytes">Offset in the metadata file; −1 if not applicable.</param>
 public sealed class ReplicaStoreException(ReplicaStoreError error, string message, long offsetBytes = -1)
     : IOException(message)
 {
     /// <summary>Kind.</summary>
     public ReplicaStoreError Error { get; } = error;
 
-    /// <summary>Offset in the metadata file; −1 where that makes no sense.</summary>
+    /// <summary>Offset in the metadata file; −1 if not applicable.</summary>
     public long OffsetBytes { get; } = offsetBytes;
 }

@@ -22,7 +22,7 @@ public readonly record struct RingLayout(Incarnation Identity, int Records)
         StoreFormat.RingOffsetBytes + (long)(Records + slot) * MetadataRecord.Bytes;
 }
 
-/// <summary>Where a log goes on.</summary>
+/// <summary>The position at which a log continues.</summary>
 /// <param name="LastRecord">Number of the last record; 0 in an empty ring.</param>
 /// <param name="LastCrc">Its checksum.</param>
 /// <param name="CheckpointBegin">Record that begins the last complete checkpoint; 1 in an empty ring.</param>

@@ -1,6 +1,6 @@
 namespace Ublk.Replication.Store;
 
-/// <summary>What lies in a slot of the ring.</summary>
+/// <summary>The content of a ring slot.</summary>
 internal enum SlotContent : byte
 {
     /// <summary>Zeros, or a record of an earlier format: never written by this log.</summary>
@@ -13,17 +13,17 @@ internal enum SlotContent : byte
     Newer,
 }
 
-/// <summary>A look at every slot of a ring, without judgement.</summary>
+/// <summary>A scan of every slot of a ring, without checking the chain.</summary>
 internal sealed class RingScan
 {
     private readonly Slot[] _slots;
 
     private RingScan(RingLayout layout) => _slots = new Slot[layout.Records];
 
-    /// <summary>The highest record that lies where it belongs; 0 when there is none.</summary>
+    /// <summary>The highest record that is in its correct slot; 0 if there is none.</summary>
     public ulong Highest { get; private set; }
 
-    /// <summary>The begin of the last complete checkpoint, as the highest record names it.</summary>
+    /// <summary>The start of the last complete checkpoint, as the highest record names it.</summary>
     public ulong CheckpointBegin { get; private set; }
 
     /// <summary>A slot.</summary>
@@ -67,7 +67,7 @@ internal sealed class RingScan
         _ => SlotContent.Damaged,
     };
 
-    // Where the last batch of a record begins that does not end in it, or that it only ends one.
+    // The record's last batch marker: the offset of an unfinished batch, EndMark, or NoMark.
     private static short LastMarkOf(ReadOnlySpan<byte> payload)
     {
         short mark = Slot.NoMark;

@@ -1,26 +1,28 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// The ring's room. Records from the begin of the last complete checkpoint on are needed; a checkpoint makes
-/// the older ones free. While one is under way at least half of every record belongs to it, so one that
-/// needs K records is complete after 2 K, whatever else is appended. It begins while 2 K and the reserve
-/// are still free; so the ring never runs full.
+/// Space accounting for the ring. Records from the start of the last complete checkpoint on are needed; a
+/// checkpoint frees older ones. A running checkpoint gets at least half of every record, so one that needs K
+/// records is complete after 2 K, whatever else is appended. It begins while 2 K and the reserve are still
+/// free, so the ring never fills up.
 /// </summary>
 public static class RingSpace
 {
     /// <summary>
-    /// Bytes of entries that a record surely takes: its payload less the longest entry that may not fit any
-    /// more. Live entries are short; only maps and versions come near.
+    /// Bytes of entries that always fit into a record: its payload minus the longest entry that may no longer
+    /// fit. Live entries are short; only maps and versions come near that.
     /// </summary>
     private const int SureBytes = MetadataRecord.MaxPayloadBytes - MetadataEntry.MaxBytes / 4;
 
-    /// <summary>Reserve for what comes in ones: promises, configurations, starts, D.</summary>
+    /// <summary>Reserve for single entries: promises, configurations, starts, D.</summary>
     private const int FixedReserve = 32;
 
-    /// <summary>Bytes per region of a map of missing regions, with its head, generously.</summary>
+    /// <summary>
+    /// Bits per region in a map of missing regions, including its head, rounded up generously.
+    /// </summary>
     private const int ReserveBitsPerRegion = 2;
 
-    /// <summary>Records that a length of entries surely fits into.</summary>
+    /// <summary>Number of records that is always enough for a length of entries.</summary>
     /// <param name="bytes">Bytes of entries.</param>
     public static long RecordsOf(long bytes) => (bytes + SureBytes - 1) / SureBytes;
 
@@ -32,8 +34,8 @@ public static class RingSpace
         FixedReserve + RecordsOf((long)regions * ReserveBitsPerRegion / 8);
 
     /// <summary>
-    /// Records that an entry must leave free: with common room, those of a checkpoint along with as much
-    /// else, and the reserve; otherwise those of a checkpoint that has all records for itself.
+    /// Records that an entry must leave free. For common room: twice a checkpoint's records, plus the
+    /// reserve. For reserved room: enough for a checkpoint with no other entries.
     /// </summary>
     /// <param name="room">Which room the entry may take.</param>
     /// <param name="checkpoint">Records that a checkpoint needs, or still needs.</param>
@@ -42,19 +44,19 @@ public static class RingSpace
         room == EntryRoom.Common ? 2 * checkpoint + ReserveOf(regions) : checkpoint + 1;
 
     /// <summary>
-    /// The room in which a checkpoint is begun: twice its records and the reserve, and a part of the ring
-    /// more, so that intents are not refused while it is under way.
+    /// The number of free records at which a checkpoint begins: twice its records, the reserve, and a further
+    /// part of the ring, so that intents are not refused while it runs.
     /// </summary>
     /// <param name="state">The state.</param>
-    /// <param name="queuedBytes">What waits for records.</param>
+    /// <param name="queuedBytes">Bytes of queued entries.</param>
     /// <param name="ringRecords">Length of the ring.</param>
     public static long StartOf(MetadataState state, int queuedBytes, int ringRecords) =>
         2 * RecordsOf(CheckpointWriter.BytesOf(state) + queuedBytes) +
         ReserveOf(state.Missing.Regions) + ringRecords / 8;
 
     /// <summary>
-    /// Length of ring for a volume: checkpoints of a state with many intents and missing regions, six
-    /// times, so that one is rare and another still fits while it is under way.
+    /// Ring length for a volume: six checkpoints of a state with many intents and missing regions, so that
+    /// checkpoints are rare, and another still fits while one is running.
     /// </summary>
     /// <param name="sizeBytes">Size that the volume may grow to.</param>
     public static int RingRecordsFor(long sizeBytes)

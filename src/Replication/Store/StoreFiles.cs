@@ -30,15 +30,15 @@ internal static class StoreFiles
 
         throw result == -Errno.ENOENT
             ? new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{path} is not there: {image} is no replica; make it one with qublk replica format")
+                $"{path} does not exist: {image} is not a replica; format it with qublk replica format")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
                 $"cannot open {path}: {Errno.Describe(result)}");
     }
 
-    /// <summary>Reads both superblocks and answers the one that holds.</summary>
+    /// <summary>Reads both superblock copies and returns a valid one.</summary>
     /// <param name="image">Path of the image.</param>
     /// <param name="file">The metadata file.</param>
-    /// <param name="findings">Gets what should be known.</param>
+    /// <param name="findings">Receives problems to report.</param>
     /// <exception cref="ReplicaStoreException">There is none that can be used.</exception>
     public static Superblock ReadSuperblock(string image, FileHandle file, List<StoreFinding> findings)
     {
@@ -63,14 +63,14 @@ internal static class StoreFiles
         if (copies[0] is { } first && copies[1] is { } second && first != second)
         {
             throw new ReplicaStoreException(ReplicaStoreError.Damaged,
-                $"{path}: the two superblocks, at 0 and {length - Superblock.Bytes}, are of different " +
+                $"{path}: the two superblocks, at 0 and {length - Superblock.Bytes}, are from different " +
                 $"replicas; {Replace(image)}", 0);
         }
 
         if (length != found.FileBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{path} has {length} bytes, and its superblock says {found.FileBytes}: it was cut or " +
+                $"{path} has {length} bytes, its superblock says {found.FileBytes}: it was truncated or " +
                 $"extended; {Replace(image)}", 0);
         }
 
@@ -79,7 +79,7 @@ internal static class StoreFiles
             if (copies[copy] is null)
             {
                 findings.Add(new StoreFinding(
-                    $"superblock copy {copy} is damaged; the other one holds",
+                    $"superblock copy {copy} is damaged; the other copy is used",
                     Superblock.OffsetOf(copy, length)));
             }
         }
@@ -87,10 +87,10 @@ internal static class StoreFiles
         return found;
     }
 
-    /// <summary>Refuses to go on where a file has not got its space.</summary>
+    /// <summary>Throws if allocating or writing a file failed.</summary>
     /// <param name="path">The file.</param>
     /// <param name="lengthBytes">Its length.</param>
-    /// <param name="result">What the system said: 0 or −errno.</param>
+    /// <param name="result">The system call's result: 0 or −errno.</param>
     /// <exception cref="ReplicaStoreException">There is no space, or another failure.</exception>
     public static void ThrowIfNoSpace(string path, long lengthBytes, int result)
     {
@@ -103,9 +103,9 @@ internal static class StoreFiles
         }
     }
 
-    /// <summary>What to do with a replica that cannot be mended.</summary>
+    /// <summary>The advice for a replica that cannot be repaired.</summary>
     public static string Replace(string image) =>
-        "it takes no part any more; make it a replacement, which is copied from the other replicas: " +
+        "this replica is unusable; format it as a replacement, which is copied from the other replicas: " +
         $"qublk replica format --replacement --overwrite {image}";
 
     /// <summary>What a recovery found, as an exception.</summary>
@@ -127,7 +127,7 @@ internal static class StoreFiles
         if (copy >= 0)
         {
             throw new ReplicaStoreException(ReplicaStoreError.Newer,
-                $"{path}: superblock copy {copy} is of a later version of this program, " +
+                $"{path}: superblock copy {copy} is from a later version of this program, " +
                 $"or has a feature that version {StoreFormat.Version} does not know; use that version", 0);
         }
     }
@@ -150,6 +150,6 @@ internal static class StoreFiles
                 $"{where}: both superblocks are damaged; format it as a replacement, which is copied " +
                 "from the other replicas: qublk replica format --replacement --overwrite", 0)
             : new ReplicaStoreException(ReplicaStoreError.NotOurs,
-                $"{where} is not the metadata of a replica; move it away, or name another image", 0);
+                $"{where} is not the metadata of a replica; move it away, or specify another image", 0);
     }
 }

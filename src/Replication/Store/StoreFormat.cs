@@ -33,8 +33,8 @@ public static class StoreFormat
     public const long TrailerBytes = 64 * 1024;
 
     /// <summary>
-    /// Slots of the vault: the second home of promises, configurations and epoch starts. More than two,
-    /// so that writing one never touches the page of flash that the one before lies in.
+    /// Slots of the vault, which holds the second copy of promises, configurations and epoch starts. More
+    /// than two, so that writing one never touches the flash page of the previous one.
     /// </summary>
     public const int VaultSlots = 8;
 
@@ -53,9 +53,9 @@ public static class StoreFormat
     public const int MaxHistory = 1024;
 
     /// <summary>
-    /// Different claims among missing regions. One for each time the replica fell behind before it had
-    /// caught up, and one for each region that a write error took; at the limit it claims nothing for
-    /// what else it misses, and is voided.
+    /// Maximum of distinct claims among missing regions. There is one for each time the replica fell behind
+    /// before it had caught up, and one for each region lost to a write error. At the limit the replica
+    /// claims nothing for further missing regions, and is voided.
     /// </summary>
     public const int MaxMissingClaims = 4096;
 
@@ -68,16 +68,16 @@ public static class StoreFormat
     /// </summary>
     public const int MaxOutOfOrder = 8 * 1024;
 
-    /// <summary>Ending of the metadata file's name, after that of the image.</summary>
+    /// <summary>Suffix added to the image's name for the metadata file.</summary>
     public const string MetadataEnding = ".qmeta";
 
-    /// <summary>Ending of the name of the file of checksums, after that of the image.</summary>
+    /// <summary>Suffix added to the image's name for the checksum file.</summary>
     public const string ChecksumEnding = ".qsums";
 
-    /// <summary>Ending of the live page's name, after that of the image.</summary>
+    /// <summary>Suffix added to the image's name for the live page.</summary>
     public const string LiveEnding = ".qlive";
 
-    /// <summary>The bytes of a region; the last one may be shorter.</summary>
+    /// <summary>The byte range of a region; the last one may be shorter.</summary>
     /// <param name="region">The region.</param>
     /// <param name="sizeBytes">Size of the volume.</param>
     public static (long OffsetBytes, int LengthBytes) RangeOfRegion(int region, long sizeBytes)

@@ -4,7 +4,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>Who a replica is.</summary>
+/// <summary>The identity of a replica.</summary>
 /// <param name="Cluster">The cluster.</param>
 /// <param name="Volume">The volume.</param>
 /// <param name="Replica">
@@ -86,7 +86,7 @@ public sealed record Superblock
     private const int VaultSlotsAt = 144;
     private const int OptionsAt = 148;
 
-    /// <summary>Who the replica is.</summary>
+    /// <summary>The replica's identity.</summary>
     public required ReplicaIdentity Identity { get; init; }
 
     /// <summary>Size of the volume at format, in bytes; a multiple of the logical block.</summary>
@@ -102,12 +102,12 @@ public sealed record Superblock
     public StoreOptions Options { get; init; }
 
     /// <summary>
-    /// Features without which the replica cannot be used. Bit 0: a checksum is kept for every block, so
-    /// whoever writes the image without changing it spoils the replica. Follows from the options.
+    /// Features without which the replica cannot be used; derived from the options. Bit 0: every block has a
+    /// checksum, so a program that writes the image without updating it corrupts the replica.
     /// </summary>
     public ulong IncompatibleFeatures => Options.HasFlag(StoreOptions.Checksums) ? ChecksumFeature : 0;
 
-    /// <summary>Features that a program may pass over; none yet.</summary>
+    /// <summary>Features that a program may ignore; none yet.</summary>
     public ulong CompatibleFeatures { get; init; }
 
     /// <summary>Where the vault begins in the metadata file.</summary>
@@ -151,10 +151,10 @@ public sealed record Superblock
         BinaryPrimitives.WriteUInt32LittleEndian(block[CrcAt..], Crc32C.Compute(block));
     }
 
-    /// <summary>Judges a copy and reads a valid one.</summary>
+    /// <summary>Validates a copy and decodes it.</summary>
     /// <param name="block">Its 4096 bytes.</param>
     /// <param name="copy">Which copy is expected there.</param>
-    /// <param name="superblock">What it says; null unless valid.</param>
+    /// <param name="superblock">Its content; null unless valid.</param>
     public static SuperblockVerdict Decode(
         ReadOnlySpan<byte> block, int copy, out Superblock? superblock)
     {
@@ -211,7 +211,7 @@ public sealed record Superblock
         return SuperblockVerdict.Valid;
     }
 
-    /// <summary>Whether replica, size, block and ring are such as this version makes.</summary>
+    /// <summary>Whether replica number, size, block size and ring length are valid in this version.</summary>
     public bool IsPossible =>
         Identity.Replica.Value > 0 &&
         LogicalBlockBytes is >= 512 and <= 4096 && int.IsPow2(LogicalBlockBytes) &&
@@ -233,14 +233,14 @@ public sealed record Superblock
         BinaryPrimitives.ReadInt32LittleEndian(block[VaultSlotsAt..]) == StoreFormat.VaultSlots;
 }
 
-/// <summary>What a copy of the superblock turns out to be.</summary>
+/// <summary>The result of validating a superblock copy.</summary>
 public enum SuperblockVerdict : byte
 {
     /// <summary>Whole, and of this version.</summary>
     Valid,
     /// <summary>Only zeros: not formatted.</summary>
     Blank,
-    /// <summary>Something else than a superblock.</summary>
+    /// <summary>Not a superblock.</summary>
     NotOurs,
     /// <summary>Of a later version, or with a feature that is not known here.</summary>
     Newer,

@@ -2,7 +2,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>A place in a volume's history: sequences compare only within one epoch's history.</summary>
+/// <summary>A position in a volume's history: sequences compare only within one epoch's history.</summary>
 /// <param name="Epoch">Epoch of the history.</param>
 /// <param name="Sequence">Sequence number.</param>
 public readonly record struct HistoryPoint(ulong Epoch, ulong Sequence);
@@ -19,7 +19,7 @@ public readonly record struct HistoryPoint(ulong Epoch, ulong Sequence);
 /// </code>
 /// </summary>
 /// <param name="Epoch">Epoch; 0: none promised yet.</param>
-/// <param name="Writer">Whom it was promised to.</param>
+/// <param name="Writer">The writer that it was promised to.</param>
 /// <param name="Configuration">Number of the configuration it belongs to.</param>
 public readonly record struct PromiseEntry(ulong Epoch, Writer Writer, ulong Configuration)
     : IMetadataEntry
@@ -45,7 +45,7 @@ public readonly record struct PromiseEntry(ulong Epoch, Writer Writer, ulong Con
     internal static PromiseEntry Decode(ReadOnlySpan<byte> bytes) =>
         new(bytes.U64(8), new Writer(new NodeId(bytes.U32(NodeAt)), bytes.U64(24)), bytes.U64(32));
 
-    /// <summary>Whether the node of an entry of the right length is a number that can be.</summary>
+    /// <summary>Whether the node number is valid, in an entry of the right length.</summary>
     internal static bool IsPossible(ReadOnlySpan<byte> bytes) => bytes.U64(NodeAt) <= uint.MaxValue;
 }
 
@@ -60,7 +60,7 @@ public readonly record struct PromiseEntry(ulong Epoch, Writer Writer, ulong Con
 /// </summary>
 /// <param name="Epoch">Epoch; 0: none yet.</param>
 /// <param name="FirstSequence">Its first sequence.</param>
-/// <param name="AdoptedDurable">The D that the reconciliation made.</param>
+/// <param name="AdoptedDurable">The D that results from the reconcile.</param>
 public readonly record struct EpochStartEntry(ulong Epoch, ulong FirstSequence, ulong AdoptedDurable)
     : IMetadataEntry
 {
@@ -84,7 +84,7 @@ public readonly record struct EpochStartEntry(ulong Epoch, ulong FirstSequence, 
 }
 
 /// <summary>
-/// An entry of the epoch history, which tells where two histories part.
+/// An entry of the epoch history, which tells where two histories diverge.
 /// <code>
 ///  0  2  type 4;  2  2  length 24;  4  4  zero
 ///  8  8  epoch
@@ -121,7 +121,7 @@ public readonly record struct EpochEntry(ulong Epoch, ulong FirstSequence) : IMe
 /// 16  8  sequence
 /// </code>
 /// </summary>
-/// <param name="Point">The place in the history.</param>
+/// <param name="Point">The position in the history.</param>
 public readonly record struct DurableEntry(HistoryPoint Point) : IMetadataEntry
 {
     /// <inheritdoc/>
@@ -143,15 +143,15 @@ public readonly record struct DurableEntry(HistoryPoint Point) : IMetadataEntry
 }
 
 /// <summary>
-/// What A was set to when this history began here: the position of the epoch's start, before the first
-/// operation that was sent here. Holds until the live page speaks of the same history.
+/// The value of A when this history began here: the position of the epoch's start, before the first operation
+/// that was sent here. Used until the live page has the same history.
 /// <code>
 ///  0  2  type 6;  2  2  length 24;  4  4  zero
 ///  8  8  epoch of the history
 /// 16  8  sequence
 /// </code>
 /// </summary>
-/// <param name="Point">The place in the history.</param>
+/// <param name="Point">The position in the history.</param>
 public readonly record struct AppliedFloorEntry(HistoryPoint Point) : IMetadataEntry
 {
     /// <inheritdoc/>
@@ -178,7 +178,9 @@ public enum ReplicaCondition : uint
 {
     /// <summary>Nothing.</summary>
     Sound = 0,
-    /// <summary>It lost its memory with intents pending, and is not in sync again yet.</summary>
+    /// <summary>
+    /// It may have lost unsynced writes while intents were pending, and is not in sync yet.
+    /// </summary>
     Voided = 1,
     /// <summary>An fdatasync of the image failed: what was claimed beyond D is void.</summary>
     Failed = 2,
@@ -192,7 +194,7 @@ public enum ReplicaCondition : uint
 ///  8  8  epoch of the history in which memory was lost; 0 unless voided
 /// </code>
 /// </summary>
-/// <param name="Condition">All that holds from now on.</param>
+/// <param name="Condition">The complete new condition.</param>
 /// <param name="VoidedIn">
 /// Epoch of the history in which memory was lost, which tells this outage from an older one; 0 unless voided.
 /// </param>
@@ -211,7 +213,7 @@ public readonly record struct ConditionEntry(ReplicaCondition Condition, ulong V
         bytes.PutU64(8, VoidedIn);
     }
 
-    /// <summary>Whether an epoch is named only where memory was lost.</summary>
+    /// <summary>Whether an epoch is set only if the replica is voided.</summary>
     internal bool IsPossible =>
         VoidedIn == 0 || (Condition & ReplicaCondition.Voided) != ReplicaCondition.Sound;
 
@@ -268,8 +270,8 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 }
 
 /// <summary>
-/// Under which start of the machine the replica was last opened. Kept also here, because the live page may
-/// be lost: with another boot id and intents pending, the replica is voided.
+/// The boot in which the replica was last opened. Also kept here because the live page may be lost: with
+/// another boot id and intents pending, the replica is voided.
 /// <code>
 ///  0  2  type 10;  2  2  length 32;  4  4  zero
 ///  8 16  boot id
@@ -277,7 +279,7 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 /// </code>
 /// </summary>
 /// <param name="Boot">The boot id of the system.</param>
-/// <param name="Backing">Number that changes when the device behind the image is another one.</param>
+/// <param name="Backing">Number that changes when the image's backing device changes.</param>
 public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEntry
 {
     /// <inheritdoc/>
@@ -307,7 +309,7 @@ public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEnt
 /// 24  8  next region; everything before it was copied in this pass
 /// </code>
 /// </summary>
-/// <param name="Pass">Number of the pass; 0: no resync is under way.</param>
+/// <param name="Pass">Number of the pass; 0: no resync is running.</param>
 /// <param name="Position">Where in the stream the pass began.</param>
 /// <param name="NextRegion">First region that is not copied yet.</param>
 public readonly record struct ResyncCursorEntry(uint Pass, HistoryPoint Position, ulong NextRegion)
@@ -333,16 +335,16 @@ public readonly record struct ResyncCursorEntry(uint Pass, HistoryPoint Position
 }
 
 /// <summary>
-/// The newest view: which replicas count changes within an epoch, and what is applied here in a view is
-/// answered only once its number is durable. A replica that has lost its memory thereby tells whether others
-/// went on without it.
+/// The newest view. The set of replicas that count changes within an epoch, and operations of a view are
+/// answered only once its number is durable here. So a voided replica's view shows whether the others
+/// continued without it.
 /// <code>
 ///  0  2  type 12;  2  2  length 24;  4  4  zero
 ///  8  8  epoch
 /// 16  8  number of the view, from 1
 /// </code>
 /// </summary>
-/// <param name="Epoch">Epoch; of another one than that of the history it says nothing.</param>
+/// <param name="Epoch">Epoch; the entry is ignored unless this is the history's epoch.</param>
 /// <param name="Number">Number within the epoch.</param>
 public readonly record struct ViewEntry(ulong Epoch, ulong Number) : IMetadataEntry
 {

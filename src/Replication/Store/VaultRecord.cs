@@ -1,13 +1,13 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// A record of the vault: the number of the ring record that it belongs to (VaultMark), then promise,
-/// configuration where there is one, and epoch start, as they were after that record. Written only when that
-/// record is durable; so a vault that names a record which the ring has not proves that the ring lost it.
+/// A record of the vault: the number of its ring record (VaultMark), then the promise, the configuration if
+/// any, and the epoch start, as they were after that record. Written only once that record is durable, so if
+/// the vault names a record that the ring lacks, the ring has lost it.
 /// </summary>
 internal static class VaultRecord
 {
-    /// <summary>Whether the vault holds what an entry says.</summary>
+    /// <summary>Whether entries of a type are copied to the vault.</summary>
     public static bool Holds(MetadataEntryType type) => type is MetadataEntryType.Promise
         or MetadataEntryType.Configuration or MetadataEntryType.EpochStart;
 
@@ -25,7 +25,7 @@ internal static class VaultRecord
         return Put(payload, filled, state.EpochStart);
     }
 
-    /// <summary>Reads the entries; null when they are not such as are written here.</summary>
+    /// <summary>Reads the entries; null if they are invalid.</summary>
     /// <param name="payload">The entries.</param>
     public static VaultContent? Read(ReadOnlySpan<byte> payload)
     {

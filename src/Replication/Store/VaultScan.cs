@@ -1,6 +1,6 @@
 namespace Ublk.Replication.Store;
 
-/// <summary>A look at the slots of the vault.</summary>
+/// <summary>A scan of the vault's slots.</summary>
 internal sealed class VaultScan
 {
     private readonly bool[] _damaged = new bool[StoreFormat.VaultSlots];
