@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Numbers out of fio's report, and of processes. What the benchmarks of clusters use.
+# Reads figures from fio's report and from processes, for the cluster benchmarks.
 
 # fio_numbers FILE: of a report in JSON (a run of only reads or only writes, with percentiles of the whole
 # latency), prints "PER_SECOND REQUESTS MEDIAN", the median in microseconds.
@@ -26,7 +26,7 @@ fio_sync() {
         inside && /"mean" :/ { gsub(/,/, ""); printf "%.1f\n", $3 / 1000; exit }' "$1"
 }
 
-# ticks PID...: CPU time of processes, of their threads that have ended too, in ticks of the system's clock.
+# ticks PID...: CPU time of processes, including threads that have exited, in clock ticks.
 ticks() {
     local pid
     for pid in "$@"; do cat "/proc/$pid/stat"; done |
@@ -47,5 +47,5 @@ joined() {
     echo "${all:3}"
 }
 
-# ratio A B: with two places.
+# ratio A B: with two decimal places.
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf (b > 0) ? "%.2f" : "-", a / (b > 0 ? b : 1) }'; }

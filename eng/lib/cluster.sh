@@ -2,8 +2,8 @@
 # A cluster on one host: daemons of qublk, each with directories of its own, and as root each in a network
 # namespace of its own, with a link to every other one. Source this file; it only defines functions.
 #
-# Set before: qublk (the program), cluster (an empty directory), nodes (how many); cluster_limit (seconds in
-# which a daemon has to answer) where 30 will not do.
+# Set before: qublk (the program), cluster (an empty directory), nodes (how many); optionally cluster_limit
+# (seconds in which a daemon must answer, default 30).
 
 cluster_names=(none alpha beta gamma delta epsilon)
 
@@ -15,15 +15,15 @@ cluster_address() { if [[ -e $cluster/apart ]]; then echo "10.97.83.$1"; else ec
 
 cluster_namespace() { echo "qublk-$(basename "$cluster")-$1"; }
 
-# in_node I COMMAND...: in the node's namespace, where it has one. Of the network alone: with mounts of its own
-# a daemon would hold every filesystem that was there when it started, also on its own devices.
+# in_node I COMMAND...: runs in the node's network namespace, if it has one. No mount namespace: with one, a
+# daemon would hold every filesystem that was mounted when it started, even those on its own devices.
 in_node() {
     local i=$1
     shift
     if [[ -e $cluster/apart ]]; then nsenter --net="/run/netns/$(cluster_namespace "$i")" "$@"; else "$@"; fi
 }
 
-# node I VERB...: asks the daemon of a node.
+# node I VERB...: runs a command against the daemon of a node.
 node() {
     local i=$1
     shift
@@ -56,7 +56,7 @@ cluster_start() {
     local i=$1 limit=$((SECONDS + ${cluster_limit:-30}))
     mkdir -p "$cluster/$i/run"
     rm -f "$cluster/$i/run/admin.sock"
-    # From a shell of its own, so that nobody tells that it was killed.
+    # In a subshell, so that bash prints no message when the daemon is killed.
     (
         trap - ERR
         in_node "$i" env QUBLK_RUN_DIR="$cluster/$i/run" setsid "$qublk" serve --data "$cluster/$i/data" \
@@ -72,13 +72,13 @@ cluster_start() {
     done
 }
 
-# cluster_pid I: the process of a node's daemon; nothing where there is none.
+# cluster_pid I: prints the PID of a node's daemon, or nothing if it is not running.
 cluster_pid() { { pgrep -f "serve --data $cluster/$1/data" || true; } | head -n 1; }
 
 # cluster_signal SIGNAL I
 cluster_signal() { kill "-$1" "$(cluster_pid "$2")"; }
 
-# cluster_begin: all daemons, and one cluster of them, joined by token.
+# cluster_begin: starts all daemons and joins them into one cluster by token.
 cluster_begin() {
     local i token
     if cluster_is_apart; then
@@ -94,7 +94,7 @@ cluster_begin() {
     done
 }
 
-# cluster_cut I J and cluster_heal I J: nothing passes between two nodes.
+# cluster_cut I J and cluster_heal I J: cut and restore the link between two nodes.
 cluster_cut() { ip -n "$(cluster_namespace "$1")" link set "to$2" down; }
 cluster_heal() {
     ip -n "$(cluster_namespace "$1")" link set "to$2" up
@@ -102,7 +102,7 @@ cluster_heal() {
     ip -n "$(cluster_namespace "$2")" route replace "10.97.83.$1/32" dev "to$1" src "10.97.83.$2"
 }
 
-# cluster_end: nothing is left but the directory.
+# cluster_end: removes everything except the directory.
 cluster_end() {
     local i pid
     for ((i = 1; i <= nodes; i++)); do

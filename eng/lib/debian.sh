@@ -184,9 +184,9 @@ debian_unpack() {
 # the same whatever the host's release is. A cached one is a directory $qublk_cache/NAME/VERSION with usr/
 # and marker (written last); VERSION is without the epoch, whose colon would cut the library path in two.
 #
-# debian_resolve NAME SUITE PACKAGE...: prints the directory of the newest one offered, or cached when none
-# can be had. The version is that of the first package. Functions of the caller: NAME_keep prints the
-# paths below usr to keep, NAME_runs DIRECTORY tells whether they work there.
+# debian_resolve NAME SUITE PACKAGE...: prints the directory of the newest version offered, or of a cached one
+# if none is available. The version is that of the first package. The caller defines NAME_keep, which prints
+# the paths below usr to keep, and NAME_runs DIRECTORY, which tests whether the programs work there.
 debian_resolve() {
     local name=$1 suite=$2 home=$qublk_cache/$1 version='' directory cached lock result=0
     shift 2

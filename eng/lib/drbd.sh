@@ -2,7 +2,7 @@
 # The programs that set up the kernel's DRBD 8.4, unpacked and run in place: installed, their package would
 # bring units and rules of udev. Needs debian.sh.
 
-# drbd_resolve: prints the directory of the newest ones offered, or cached when none can be had.
+# drbd_resolve: prints the directory of the newest version offered, or else of a cached one.
 drbd_resolve() { debian_resolve drbd trixie drbd-utils; }
 
 drbd_keep() { echo lib/drbd sbin/drbdmeta lib/x86_64-linux-gnu lib64; }

@@ -2,7 +2,7 @@
 # A libnbd that knows extended headers, which is 1.18 and later, whatever the host's release has: its
 # programs, and Python with its bindings. Needs debian.sh.
 
-# libnbd_resolve: prints the directory of the one offered, or cached when none can be had.
+# libnbd_resolve: prints the directory of the version offered, or else of a cached one.
 libnbd_resolve() { debian_resolve libnbd trixie libnbd-bin python3-libnbd; }
 
 libnbd_keep() {

@@ -80,7 +80,7 @@ need_native_toolchain() {
     need_packages 'clang|gcc:gcc' '/usr/include/zlib.h:zlib1g-dev'
 }
 
-# What the scenarios of tests/Vm use of the host's programs: the guest runs on the host's files.
+# Host programs that the scenarios of tests/Vm need: the guest runs on the host's files.
 need_scenario_tools() {
     need_packages fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs mkfs.btrfs:btrfs-progs \
         dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \

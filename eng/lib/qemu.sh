@@ -4,7 +4,7 @@
 # patches its own code (a stale int3 panics the guest, or it hangs in early boot), leaves garbage in the
 # flags after cmpxchg16b, and forks at a third of the speed. Needs debian.sh.
 
-# qemu_resolve: prints the directory of the newest emulator offered, or cached when none can be had.
+# qemu_resolve: prints the directory of the newest emulator offered, or else of a cached one.
 qemu_resolve() { debian_resolve qemu trixie-backports qemu-system-x86 virtiofsd; }
 
 qemu_keep() {

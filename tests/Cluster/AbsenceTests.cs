@@ -3,10 +3,10 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>A replica that was away comes back and counts, however much it has missed.</summary>
+/// <summary>A replica that was down returns and counts for the quorum, however much it missed.</summary>
 public sealed class AbsenceTests
 {
-    // More than a replica keeps different claims of what it misses, each in a region of its own.
+    // More than the distinct claims that a replica keeps for missing regions; each write has its own region.
     private const int Places = 4200;
     private const int WritesEach = 24;
     private const long TwoRegions = 2 << 20;
@@ -24,13 +24,13 @@ public sealed class AbsenceTests
             await cluster.Gamma.KillAsync();
             await WritesAt(cluster.Alpha).WriteAsync();
 
-            // Beside requests of the host a resync takes its time.
+            // A resync is slow while the host sends requests.
             await load.PauseAsync();
             await cluster.Gamma.StartAsync();
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
             await cluster.Alpha.DoAsync("volume", "detach", "db");
 
-            // It reads what it has itself.
+            // Gamma reads from its own replica.
             await cluster.Gamma.DoAsync("volume", "attach", "db", "--nbd");
             await WritesAt(cluster.Gamma).CheckAsync();
             load.Redirect(cluster.Gamma.SocketOf("db"));
@@ -39,7 +39,7 @@ public sealed class AbsenceTests
         });
     }
 
-    // The new one has next to nothing when the next node is lost: it decides all the same.
+    // The new replica is almost empty when the next node is lost, but already counts for the quorum.
     [Fact]
     public async Task WhoReplacesADeadReplicaDecidesFromTheStart()
     {

@@ -5,38 +5,40 @@ using System.Text.RegularExpressions;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// Something that programs may rely on in an answer: a name with a value, or only with the value's kind.
+/// A part of the output that programs may rely on: a name with its value, or only the value's kind.
 /// </summary>
-/// <param name="Name">A member of JSON with those that it is in, an option, a route.</param>
-/// <param name="Value">What it is.</param>
-/// <param name="Kind">Of the value.</param>
+/// <param name="Name">The path of a JSON member, an option or a route.</param>
+/// <param name="Value">The value.</param>
+/// <param name="Kind">The kind of the value.</param>
 internal sealed record AnswerFact(string Name, string Value, string Kind = "")
 {
     private const string Required = "required";
     private const RegexOptions Lines = RegexOptions.Multiline | RegexOptions.ExplicitCapture;
 
-    // Numbers that tell how often something has happened, or what a host has.
+    // Event counters, and numbers that depend on the host.
     private static readonly string[] s_counts =
     [
         "revision", "version", "epoch", "configuration", "missingRegions", "progress", "totalBytes",
         "freeBytes",
     ];
 
-    /// <summary>With the value.</summary>
+    /// <summary>The name and the value.</summary>
     public string Exact => $"{Name}: {Value}";
 
     /// <summary>Whether its value is not promised, only its kind.</summary>
     public bool IsCount => s_counts.Contains(Name.Split('.')[^1], StringComparer.Ordinal);
 
-    /// <summary>With its kind only, where it has one.</summary>
+    /// <summary>The name and only the kind, if there is one.</summary>
     public string Loose => Kind.Length > 0 ? $"{Name}: {Kind}" : Exact;
 
-    /// <summary>Whether it is something that who asks must give; less of these is no loss, more is.</summary>
+    /// <summary>
+    /// Whether the caller must supply it. Dropping such a fact is compatible; adding one is not.
+    /// </summary>
     public static bool IsDemand(string line) => line.EndsWith($": {Required}", StringComparison.Ordinal);
 
-    /// <summary>Of a command that was carried out.</summary>
-    /// <param name="outcome">How it ended.</param>
-    /// <param name="arguments">What it was asked.</param>
+    /// <summary>The facts of a command's result.</summary>
+    /// <param name="outcome">The result.</param>
+    /// <param name="arguments">The command's arguments.</param>
     public static IEnumerable<AnswerFact> Of(Outcome outcome, IReadOnlyList<string> arguments) =>
     [
         new("exit", $"{outcome.Code}", "number"),
@@ -45,7 +47,7 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
             ? OfJson(outcome.Output, "").Concat(OfError(outcome)) : [],
     ];
 
-    /// <summary>Of the description of the admin API.</summary>
+    /// <summary>The facts of the admin API's description.</summary>
     public static IEnumerable<AnswerFact> OfApi(JsonElement document)
     {
         var requests = new HashSet<string>(StringComparer.Ordinal);
@@ -113,7 +115,7 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
     private static List<AnswerFact> OfError(Outcome outcome) =>
         outcome.Error.StartsWith('{') ? OfJson(outcome.Error, "error.") : [];
 
-    // Of a stream of objects it is the members of all.
+    // For a stream of objects, returns the members of all of them.
     private static List<AnswerFact> OfJson(string text, string prefix)
     {
         var facts = new List<AnswerFact>();
@@ -158,7 +160,7 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
         }
     }
 
-    // Arguments count by their place, as they are given; options by name, with the words that they take.
+    // Arguments are identified by position; options by name, with the values that they accept.
     private static IEnumerable<AnswerFact> OfHelp(string text)
     {
         string usage = Regex.Match(text, "^Usage:\n(?<line>.*)$", Lines).Groups["line"].Value;

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What cannot be done is refused in words and with a code, and changes nothing.</summary>
+/// <summary>Invalid requests are refused with a message and a code, and change nothing.</summary>
 public sealed class BadInputTests
 {
     private const int Failure = 1;
@@ -14,7 +14,7 @@ public sealed class BadInputTests
     private const int Busy = 6;
     private const int BadImage = 7;
 
-    // Exit code, what the text has to say, and the verb. "full" has a replica on both nodes, and is attached.
+    // Exit code, expected text and command. "full" has a replica on both nodes, and is attached.
     private static readonly (int Code, string Word, string[] Verb)[] s_wrong =
     [
         (Usage, "Required", ["volume", "create", "x"]),
@@ -157,7 +157,7 @@ public sealed class BadInputTests
                 alpha.Run, "serve", "--data", Path.Combine(alpha.Data, "..", "data2"));
             second.Refused(Busy, "admin.sock");
 
-            // Somebody has the ports.
+            // The ports are in use.
             foreach (int port in (int[])[7450, 7451, 7452])
             {
                 using var taken = new TcpListener(IPAddress.Parse(alpha.Address), port);
@@ -167,17 +167,17 @@ public sealed class BadInputTests
                 Assert.False(alpha.IsNodes, $"a node without port {port}");
             }
 
-            // Nobody runs there any more.
+            // The daemon is not running.
             await alpha.TerminateAsync();
             (await alpha.AskAsync("status")).Refused(Failure, "no daemon answers", "qublk serve");
 
-            // A directory of somebody else.
+            // A directory that holds unrelated files.
             await cluster.Beta.TerminateAsync();
             await File.WriteAllTextAsync(Path.Combine(cluster.Beta.Data, "thesis.txt"), "mine");
             await cluster.Beta.RefusesToStartAsync(BadImage, "thesis.txt", "empty directory");
             Assert.Equal("mine", await File.ReadAllTextAsync(Path.Combine(cluster.Beta.Data, "thesis.txt")));
 
-            // A node whose ports somebody has taken meanwhile, and one whose files are damaged.
+            // A node whose ports another process has taken, and one whose files are damaged.
             TestNode gamma = cluster.Gamma;
             await gamma.DoAsync("node", "init", "--address", gamma.Address, "--name", "gamma");
             await gamma.TerminateAsync();

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Replicas go where more room is, while their volumes are used.</summary>
+/// <summary>Replicas move to nodes with more free space while their volumes are in use.</summary>
 public sealed class BalanceTests
 {
     private const int VolumeMebibytes = 48;
@@ -61,7 +61,7 @@ public sealed class BalanceTests
     private static async Task<JsonElement[]> PlanAsync(TestNode node) =>
         [.. (await node.DoAsync("node", "balance", "--plan", "--json")).Json.EnumerateArray()];
 
-    // Images take no room before there is something in them. The load wants zeros where it works.
+    // Images use no space until they hold data. The load needs zeros in its own range.
     private static async Task FillAsync(TestNode node, string volume)
     {
         byte[] data = new byte[1 << 20];

@@ -3,18 +3,18 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What a load has seen.</summary>
-/// <param name="Operations">Requests that were answered well.</param>
+/// <summary>The results of a load.</summary>
+/// <param name="Operations">Requests that succeeded.</param>
 /// <param name="Errors">Requests that were answered with an error.</param>
 /// <param name="Connections">How often it has connected.</param>
-/// <param name="LongestStall">Longest time between two good answers.</param>
-/// <param name="Problems">Acknowledged writes that are lost, and reads of what cannot be.</param>
+/// <param name="LongestStall">Longest time between two successful replies.</param>
+/// <param name="Problems">Lost acknowledged writes, and reads that returned impossible data.</param>
 internal sealed record LoadReport(
     long Operations, long Errors, int Connections, TimeSpan LongestStall, IReadOnlyList<string> Problems);
 
 /// <summary>
-/// Reads, writes and zeroes the first blocks of a volume, several at once, with flushes and FUA, and knows
-/// what was acknowledged. When its server goes away it connects again, there or where it is told to.
+/// Reads, writes and zeroes the first blocks of a volume concurrently, with flushes and FUA, and tracks what
+/// was acknowledged. If it loses its server it reconnects, to the same socket or a given one.
 /// </summary>
 internal sealed class BlockLoad : IAsyncDisposable
 {
@@ -52,7 +52,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         _workers = [.. Enumerable.Range(0, Depth).Select(_ => Task.Run(WorkAsync))];
     }
 
-    /// <summary>Requests that were answered well.</summary>
+    /// <summary>Requests that succeeded.</summary>
     public long Operations => Interlocked.Read(ref _operations);
 
     /// <summary>Requests that were answered with an error.</summary>
@@ -62,7 +62,7 @@ internal sealed class BlockLoad : IAsyncDisposable
     /// <param name="socket">Path of the server's socket.</param>
     /// <param name="export">Name of the volume.</param>
     /// <param name="blocks">How many blocks of 4 KiB.</param>
-    /// <param name="seed">Of what it does.</param>
+    /// <param name="seed">Seed of the random requests.</param>
     public static async Task<BlockLoad> StartAsync(
         string socket, string export, int blocks = 2048, int seed = 1)
     {
@@ -71,7 +71,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         return load;
     }
 
-    /// <summary>Waits until so many more requests were answered well.</summary>
+    /// <summary>Waits until this many more requests have succeeded.</summary>
     public async Task GoOnAsync(int operations)
     {
         long wanted = Operations + operations;
@@ -80,7 +80,7 @@ internal sealed class BlockLoad : IAsyncDisposable
             () => $"the load stands still: {Report()}, {string.Join("; ", _problems)}");
     }
 
-    /// <summary>The longest time between two good answers since stalls were forgotten.</summary>
+    /// <summary>The longest time between two successful replies since the last reset.</summary>
     public TimeSpan LatestStall
     {
         get
@@ -92,7 +92,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         }
     }
 
-    /// <summary>What was so far counts no more for <see cref="LatestStall"/>.</summary>
+    /// <summary>Resets <see cref="LatestStall"/>.</summary>
     public void ForgetStalls()
     {
         lock (_lock)
@@ -101,11 +101,10 @@ internal sealed class BlockLoad : IAsyncDisposable
         }
     }
 
-    /// <summary>Nothing may be lost or wrong so far.</summary>
+    /// <summary>Asserts that no data was lost or wrong so far.</summary>
     public void ThrowIfWrong() => Assert.Empty(Report().Problems);
 
-    /// <summary>From now on it uses another socket; what was asked for at the one before is given up.
-    /// </summary>
+    /// <summary>Switches to another socket, and abandons requests in flight on the old one.</summary>
     public void Redirect(string socket)
     {
         lock (_lock)
@@ -116,13 +115,13 @@ internal sealed class BlockLoad : IAsyncDisposable
     }
 
     /// <summary>
-    /// So many have lost their power that only what was flushed is owed; nobody has read anything since.
+    /// So many nodes lost power that only flushed writes must survive. Call before any further read.
     /// </summary>
     public void DoubtUnflushed()
     {
         lock (_lock)
         {
-            // What it has answered, and was not looked at yet, is of before.
+            // Replies of this connection that are not processed yet predate the power loss.
             _doubted = _client;
             _client?.Dispose();
             foreach (BlockRecord block in _blocks)
@@ -133,7 +132,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends its connection when all is answered, and asks for nothing until it goes on.</summary>
+    /// <summary>Waits for all replies, disconnects, and sends nothing until resumed.</summary>
     public async Task PauseAsync()
     {
         _pause = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -152,7 +151,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         }
     }
 
-    /// <summary>It goes on.</summary>
+    /// <summary>Resumes after a pause.</summary>
     public void Resume()
     {
         Volatile.Write(ref _lastAnswer, Stopwatch.GetTimestamp());
@@ -222,11 +221,11 @@ internal sealed class BlockLoad : IAsyncDisposable
             }
             catch (IOException)
             {
-                // The next one connects again.
+                // The next request reconnects.
             }
             catch (OperationCanceledException) when (_end.IsCancellationRequested)
             {
-                // The end has come while nobody answers.
+                // The load was stopped while the server was not answering.
             }
 
             lock (_lock)
@@ -292,7 +291,7 @@ internal sealed class BlockLoad : IAsyncDisposable
         return error;
     }
 
-    // All blocks forget now and then, and not with each of them.
+    // Trim the history of all blocks occasionally, not on every flush.
     private void NoteFlush(long begun)
     {
         const long Often = 10_000;

@@ -3,9 +3,9 @@ using System.Buffers.Binary;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// What may stand in one block of 4 KiB: what is known to, or what was asked for after that and not
-/// acknowledged. Each change has a number; the block is full of that and of its own number, or of zeros.
-/// What was known since the last flush is kept: a loss of power may bring it back.
+/// The allowed contents of one 4 KiB block: its known content, or a later unacknowledged change. Each change
+/// has a number; the block is filled with that and the block number, or with zeros. All known contents since
+/// the last flush are kept, because a power loss may bring one back.
 /// </summary>
 /// <param name="number">The block's number.</param>
 internal sealed class BlockRecord(int number)
@@ -14,10 +14,10 @@ internal sealed class BlockRecord(int number)
 
     private readonly List<Change> _maybe = [];
 
-    // What was known, and since when: the first one was flushed, the last one is known now.
+    // Known contents with their times: the first was flushed, the last is current.
     private readonly List<(Change Change, long At)> _known = [(new Change(0, IsZeros: true), 0)];
 
-    /// <summary>Whether a request for it is under way.</summary>
+    /// <summary>Whether a request for the block is in flight.</summary>
     public bool IsBusy { get; set; }
 
     /// <summary>A change begins.</summary>
@@ -29,7 +29,7 @@ internal sealed class BlockRecord(int number)
 
     /// <summary>A change was acknowledged.</summary>
     /// <param name="value">Its number.</param>
-    /// <param name="now">Rises with everything that becomes known.</param>
+    /// <param name="now">Logical time, which rises with each observation.</param>
     /// <param name="isFlushed">Whether it was answered from stable media.</param>
     public void Settle(ulong value, long now, bool isFlushed)
     {
@@ -40,15 +40,15 @@ internal sealed class BlockRecord(int number)
         }
     }
 
-    /// <summary>Nobody has to remember what was known before a flush.</summary>
-    /// <param name="flushed">When the latest flush began that was answered.</param>
+    /// <summary>Drops the contents that were replaced before a flush.</summary>
+    /// <param name="flushed">Start time of the latest completed flush.</param>
     public void Forget(long flushed)
     {
         int last = _known.FindLastIndex(known => known.At <= flushed);
         _known.RemoveRange(0, Math.Max(0, last));
     }
 
-    /// <summary>What was not flushed may be lost: any of what was known since may be there.</summary>
+    /// <summary>Unflushed writes may be lost: allows any content known since the last flush.</summary>
     public void Doubt()
     {
         _maybe.InsertRange(0, _known.Skip(1).Select(known => known.Change));
@@ -68,9 +68,9 @@ internal sealed class BlockRecord(int number)
         return bytes;
     }
 
-    /// <summary>Looks at what was read; null if it may be so, else what is wrong.</summary>
+    /// <summary>Checks a read. Returns null if it is allowed, otherwise the problem.</summary>
     /// <param name="bytes">What was read.</param>
-    /// <param name="now">Rises with everything that becomes known.</param>
+    /// <param name="now">Logical time, which rises with each observation.</param>
     public string? Check(ReadOnlySpan<byte> bytes, long now)
     {
         ulong value = BinaryPrimitives.ReadUInt64LittleEndian(bytes);
@@ -80,7 +80,7 @@ internal sealed class BlockRecord(int number)
             return $"block {number} is torn or another one's: it begins with {value}";
         }
 
-        // Zeros do not tell whose they are: no more is known than that it was the first who may have.
+        // Zeros do not identify their change, so assume the earliest one that could have written them.
         bool IsThis(Change change) => change.IsZeros ? value == 0 : change.Value == value;
         if (IsThis(Known))
         {

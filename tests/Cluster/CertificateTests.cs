@@ -12,7 +12,7 @@ public sealed class CertificateTests
 {
     private const int SessionPort = 7450;
 
-    // One of them is switched off until nobody takes its certificate any more.
+    // One node is switched off until its certificate has expired.
     [Fact]
     public async Task CertificatesOutliveTheirDatesUnderLoad()
     {
@@ -40,7 +40,7 @@ public sealed class CertificateTests
                 cluster.Alpha, now => DateTimeOffset.UtcNow > first && cluster.Nodes.All(
                     node => EndOf(now, node) > DateTimeOffset.UtcNow), "all have other certificates");
 
-            // What was connected before has seen none of all that.
+            // Existing connections were not affected.
             Assert.Empty(sessions.Except(SessionsAt(cluster.Beta), StringComparer.Ordinal));
             await load.GoOnAsync(200);
             Assert.Equal(2, (await load.FinishAsync()).Connections); // Its own, and that of the last look.
@@ -53,7 +53,7 @@ public sealed class CertificateTests
             .First(one => one.GetProperty("name").GetString() == node.Name)
             .Member("certificateExpiresAt")?.GetDateTimeOffset() ?? default;
 
-    // Where the other ends are of what is connected to a node's replicas: proc_pid_net(5).
+    // Remote addresses of the connections to a node's replicas: proc_pid_net(5).
     private static string[] SessionsAt(TestNode node)
     {
         const string Established = "01";

@@ -5,11 +5,11 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Volumes go on elsewhere without an operator, and only where they have to.</summary>
+/// <summary>Volumes fail over without an operator, and only if necessary.</summary>
 [Collection(nameof(Alone))]
 public sealed class FailoverTests
 {
-    // Above a lease, with all that comes after it; the aim is 3 s, for the native program on an idle host.
+    // Longer than a lease plus recovery. The target is 3 s, for the native program on an idle host.
     private static readonly TimeSpan s_longest = TimeSpan.FromSeconds(10);
 
     [Theory]
@@ -29,7 +29,7 @@ public sealed class FailoverTests
             string explained = (await next.DoAsync("volume", "explain", "db")).Output;
             Assert.Contains($"by itself: node {host.Name} was silent", explained);
 
-            // Back again, it does not fight.
+            // The returning node does not take the volume back.
             await host.StartAsync();
             await TestCluster.UntilServedAsync(host, "db", next);
             await TestCluster.UntilInSyncAsync(next, "db");
@@ -42,7 +42,7 @@ public sealed class FailoverTests
     [Fact]
     public async Task ADaemonThatIsStartedAnewKeepsItsVolume()
     {
-        // A busy host, or a daemon that is compiled as it starts, takes longer than the usual silence.
+        // On a busy host, or with JIT compilation, a restart exceeds the default silence timeout.
         await using TestCluster cluster = await TestCluster.StartAsync(
             set: node => node.Settings["silence"] = "15s");
         await cluster.GuardAsync(async () =>
@@ -88,7 +88,7 @@ public sealed class FailoverTests
         });
     }
 
-    // Each time it comes later than the time before, and nothing is lost.
+    // Each failover waits longer than the previous one, and nothing is lost.
     [Fact]
     public async Task NodesThatComeAndGoDoNotHaveItWanderForEver()
     {
@@ -143,8 +143,8 @@ public sealed class FailoverTests
             () => $"{node.Name} was not told '{words}'");
     }
 
-    // A measurement, for 'eng/bench failover': QUBLK_ROUNDS of them; QUBLK_CABLE=1 pulls the host's cable in
-    // place of a kill.
+    // A measurement for 'eng/bench failover', repeated QUBLK_ROUNDS times. QUBLK_CABLE=1 cuts the host's link
+    // instead of killing its daemon.
     [Fact(Explicit = true)]
     [Trait("Kind", "Measurement")]
     public async Task HowLongItTakes()
@@ -230,7 +230,7 @@ public sealed class FailoverTests
                 }
                 catch (IOException)
                 {
-                    // What an earlier daemon has left there, or it is about to listen.
+                    // The socket is left from an earlier daemon, or the daemon is not listening yet.
                 }
             }
 

@@ -3,9 +3,9 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// Every fault at the node that has a volume, and at one that has not, and some of them at once: no
-/// acknowledged write is lost, no read is wrong, nobody writes beside another, and afterwards all replicas
-/// are the same. QUBLK_ROUNDS says how often all of it, with other pairs each time.
+/// Every fault on the writer's node and on another node, and some faults together: no acknowledged write is
+/// lost, no read is wrong, there are never two writers, and afterwards all replicas are identical.
+/// QUBLK_ROUNDS sets the number of rounds, each with different pairs.
 /// </summary>
 public sealed class FaultMatrixTests
 {
@@ -35,7 +35,7 @@ public sealed class FaultMatrixTests
         });
     }
 
-    // The next fault does not wait until what was missed at the last one is copied, and nor does the volume.
+    // Neither the next fault nor the volume waits for the resync after the previous fault.
     [Fact]
     public async Task NothingIsLostWhileAReplicaLags()
     {
@@ -71,12 +71,12 @@ public sealed class FaultMatrixTests
             await run.MeetAsync(new Hit(two[0], run.Holder), new Hit(two[1], run.Other));
         }
 
-        // It has to start anew where its disk takes nothing.
+        // The daemon must restart while its disk is full.
         await run.MeetAsync(new Hit(Fault.FullDisk, run.Other), new Hit(Fault.Kill, run.Other));
         await run.MeetAsync(new Hit(Fault.Kill, run.Holder));
         await run.TakeOverAsync(Fault.Kill);
 
-        // From here on the daemons live.
+        // From here on no daemon is killed.
         await run.RestAsync();
         foreach (Fault fault in Fault.All.Where(fault => fault != Fault.Kill))
         {

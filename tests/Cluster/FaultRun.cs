@@ -11,8 +11,8 @@ namespace Ublk.Tests.Cluster;
 internal readonly record struct Hit(Fault Fault, int Node);
 
 /// <summary>
-/// A cluster whose volume is under a load that knows what was acknowledged, while faults come and go. After
-/// each of them everything has to be well again; whatever is not so says which one it was.
+/// A cluster whose volume is under a verifying load while faults come and go. The cluster must recover after
+/// each fault; a failure names the fault.
 /// </summary>
 internal sealed class FaultRun : IAsyncDisposable
 {
@@ -20,7 +20,7 @@ internal sealed class FaultRun : IAsyncDisposable
     private const int Requests = 200;
     private const long BehindTheLoad = 32 << 20;
 
-    // Of a line over which a region takes a third of a second, and the load still goes on.
+    // A link so slow that a region takes a third of a second, but the load still makes progress.
     private static readonly LineFaults s_long = new(TimeSpan.FromMilliseconds(40), LostPermille: 0);
 
     private readonly TestCluster _cluster;
@@ -37,13 +37,13 @@ internal sealed class FaultRun : IAsyncDisposable
     /// <summary>The node that has the volume.</summary>
     public int Holder => _holder;
 
-    /// <summary>A node that has not.</summary>
+    /// <summary>A node that is not the writer.</summary>
     public int Other => Next(_holder);
 
-    /// <summary>The one that is neither.</summary>
+    /// <summary>The remaining node.</summary>
     public int Third => Next(Other);
 
-    /// <summary>Makes the volume, has it on the first node, and begins the load.</summary>
+    /// <summary>Creates the volume, attaches it to the first node, and starts the load.</summary>
     /// <param name="cluster">Three nodes, each with a network and a disk of its own.</param>
     /// <param name="mebibytes">Size of the volume.</param>
     public static async Task<FaultRun> StartAsync(TestCluster cluster, int mebibytes = 64)
@@ -58,7 +58,7 @@ internal sealed class FaultRun : IAsyncDisposable
     /// <param name="hits">What happens at the same time.</param>
     public Task MeetAsync(params Hit[] hits) => StepAsync(Describe(hits), async () =>
     {
-        // Two of three have to have a write, and who asks them is one of the three or not there.
+        // A write needs two of the three replicas, and the writer's node must be available.
         bool standsStill = hits.Count(hit => hit.Fault.IsOutage) > 1 ||
             hits.Any(hit => hit.Fault.IsOutage && hit.Node == _holder);
         foreach (Hit hit in hits)
@@ -86,8 +86,8 @@ internal sealed class FaultRun : IAsyncDisposable
     });
 
     /// <summary>
-    /// A fault comes to the node that has the volume, and another one takes the volume over. Whatever the old
-    /// one is asked for from then on must fail, also when the fault has gone.
+    /// The writer's node has a fault, and another node takes the volume over. All later requests to the old
+    /// writer must fail, even after the fault ends.
     /// </summary>
     /// <param name="fault">An outage.</param>
     public Task TakeOverAsync(Fault fault) => StepAsync($"taken over, {Describe(new Hit(fault, _holder))}",
@@ -131,8 +131,8 @@ internal sealed class FaultRun : IAsyncDisposable
         });
 
     /// <summary>
-    /// The third node was away while something was written everywhere, and is a long way off: from now on it
-    /// lags, until the next fault has been met.
+    /// The third node misses writes all over the volume and returns on a slow link. It lags until the next
+    /// fault is over.
     /// </summary>
     public Task LagAsync() => StepAsync($"{_cluster.Nodes[Third].Name} lags", async () =>
     {
@@ -147,10 +147,10 @@ internal sealed class FaultRun : IAsyncDisposable
     });
 
     /// <summary>
-    /// Several nodes lose their power at once. Where the one that has the volume is among them, only what was
-    /// flushed is owed: two of three had it, and both may have forgotten.
+    /// Several nodes lose power at once. If the writer is among them, only flushed writes must survive: two
+    /// of three replicas had the others, and both may have lost them.
     /// </summary>
-    /// <param name="nodes">Which.</param>
+    /// <param name="nodes">Indexes of the nodes.</param>
     public Task LosePowerAsync(params int[] nodes) => StepAsync(
         $"{string.Join(" and ", nodes.Select(node => _cluster.Nodes[node].Name))} lose their power",
         async () =>
@@ -167,8 +167,8 @@ internal sealed class FaultRun : IAsyncDisposable
         });
 
     /// <summary>
-    /// The volume is attached nowhere for a moment: its replicas are the same, and no daemon has grown since
-    /// the last time.
+    /// Detaches the volume briefly. Checks that its replicas are identical, and that no daemon's resource use
+    /// has grown since the last check.
     /// </summary>
     public Task RestAsync() => StepAsync("at rest", async () =>
     {
@@ -196,7 +196,7 @@ internal sealed class FaultRun : IAsyncDisposable
 
     private int Next(int node) => (node + 1) % _cluster.Nodes.Count;
 
-    // The volume went on while a replica lagged, and did not wait for it; now that may end.
+    // The volume kept serving without waiting for the lagging replica. Now let that catch up.
     private async Task CatchUpAsync()
     {
         if (_lagging >= 0)
@@ -228,7 +228,7 @@ internal sealed class FaultRun : IAsyncDisposable
         {
             if (hit.Fault == Fault.FullDisk)
             {
-                _cluster.Disks[hit.Node].Fill(); // What the load zeroes gives room back.
+                _cluster.Disks[hit.Node].Fill(); // Zeroing by the load frees space.
             }
 
             return volume.GetProperty("replicas").EnumerateArray().Any(replica =>
@@ -252,7 +252,7 @@ internal sealed class FaultRun : IAsyncDisposable
         }
     }
 
-    // In each region behind the load, each time something else, and more than is kept for who is away.
+    // New data each time, in each region beyond the load, and more than is kept for an absent replica.
     private ScatteredWrites WritesEverywhere()
     {
         const int Region = 1 << 20, Blocks = 12;

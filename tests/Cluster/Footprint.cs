@@ -3,18 +3,18 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What a daemon takes from its host.</summary>
-/// <param name="Descriptors">Open files, sockets and the like, without the program's own parts.</param>
-/// <param name="MemoryKiB">Memory that is its own, in use.</param>
+/// <summary>The host resources that a daemon uses.</summary>
+/// <param name="Descriptors">Open files, sockets and the like, except the program's own files.</param>
+/// <param name="MemoryKiB">Private memory in use.</param>
 internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
 {
     // Connections between nodes come and go, and so does the heap.
     private const int SpareDescriptors = 8;
     private const long SpareMemoryKiB = 64 << 10;
 
-    /// <summary>Looks at a daemon: it may not take more than it did the first time.</summary>
+    /// <summary>Checks that a daemon uses no more than at its first measurement.</summary>
     /// <param name="node">The node.</param>
-    /// <param name="first">What was seen the first time, by process; is added to.</param>
+    /// <param name="first">First measurements by process; new ones are added.</param>
     public static async Task CompareAsync(TestNode node, Dictionary<int, Footprint> first)
     {
         Footprint now = Of(node.ProcessId);
@@ -35,7 +35,7 @@ internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
         }
     }
 
-    // What is open; a program that is not native opens more and more of itself.
+    // Open descriptors. A non-native build keeps opening more of its own assemblies.
     private static string[] Open(int process) =>
     [
         .. Directory.GetFileSystemEntries($"/proc/{process}/fd")

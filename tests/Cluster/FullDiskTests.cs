@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Disks that have no room left while volumes are written to.</summary>
+/// <summary>Disks that fill up while volumes are written to.</summary>
 public sealed class FullDiskTests
 {
     private const int VolumeMebibytes = 48;

@@ -5,8 +5,8 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// What operators put on volumes: a machine that has one as its disk, over NBD, with a filesystem and two
-/// databases on it that commit all the time. Its power can be cut. Needs root.
+/// A realistic workload: a machine whose disk is a volume over NBD, with a filesystem and two databases that
+/// commit continuously. Its power can be cut. Needs root.
 /// </summary>
 /// <param name="export">The volume.</param>
 internal sealed class Guest(string export) : IAsyncDisposable
@@ -17,7 +17,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
     private Process? _machine;
     private GuestDatabase[] _databases = [];
 
-    /// <summary>Where it finds the volume from its next connection on.</summary>
+    /// <summary>Sets the socket that the next connection uses.</summary>
     /// <param name="socket">Path of the server's socket.</param>
     public void PointTo(string socket)
     {
@@ -26,7 +26,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
         File.Move($"{link}.new", link, overwrite: true);
     }
 
-    /// <summary>Turns it on. What its databases had committed before must be there.</summary>
+    /// <summary>Starts the guest. All earlier commits of its databases must be present.</summary>
     public async Task StartAsync()
     {
         File.SetUnixFileMode(_directory.FullName, UnixFileMode.UserRead | UnixFileMode.UserWrite |
@@ -44,7 +44,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
                 new GuestDatabase("PostgreSQL", "psql", "--host", Path.Combine(_directory.FullName, "run"),
                     "--username", "postgres", "--no-psqlrc", "--quiet", "--no-align", "--tuples-only",
                     "--set", "ON_ERROR_STOP=1"),
-                // By itself it does not sync the removal of its journal, which is what commits: the last
+                // By default SQLite does not sync the removal of its journal, which is the commit: the last
                 // transaction before a power cut would be undone.
                 new GuestDatabase("SQLite", "sqlite3", "-bail", "-cmd", "PRAGMA synchronous = EXTRA",
                     Path.Combine(files, "lite")),
@@ -54,7 +54,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
         await Task.WhenAll(_databases.Select(database => database.StartAsync(inside)));
     }
 
-    /// <summary>Waits until each of its databases has committed so many transactions more.</summary>
+    /// <summary>Waits until each database has committed this many more transactions.</summary>
     public Task GoOnAsync(int transactions) =>
         Task.WhenAll(_databases.Select(database => database.GoOnAsync(transactions)));
 
@@ -68,7 +68,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
         _machine = null;
     }
 
-    /// <summary>Turns it off in order; neither its databases nor its filesystem may be damaged.</summary>
+    /// <summary>Shuts down cleanly, and checks the databases and the filesystem for damage.</summary>
     public async Task EndAsync()
     {
         await Task.WhenAll(_databases.Select(database => database.EndAsync()));
@@ -90,14 +90,14 @@ internal sealed class Guest(string export) : IAsyncDisposable
         _directory.Delete(recursive: true);
     }
 
-    /// <summary>Starts a program that is spoken with.</summary>
+    /// <summary>Starts a program with redirected input and output.</summary>
     internal static Process Begin(string program, params string[] arguments) => Process.Start(
         new ProcessStartInfo(program, arguments)
         {
             UseShellExecute = false, RedirectStandardInput = true, RedirectStandardOutput = true,
         })!;
 
-    // The first process of its namespaces, as this one sees it.
+    // The first process in the guest's namespaces, by its PID on the host.
     private static string Inside(int process) =>
         File.ReadAllText($"/proc/{process}/task/{process}/children").Trim();
 }

@@ -7,7 +7,7 @@ namespace Ublk.Tests.Cluster;
 /// A database of a <see cref="Guest"/> and its one client, which inserts the numbers from 1 on, each in a
 /// transaction of its own, and knows the last that was committed.
 /// </summary>
-/// <param name="name">For people.</param>
+/// <param name="name">Display name.</param>
 /// <param name="client">
 /// Command of a client that takes SQL, prints rows, and ends with the first error.
 /// </param>
@@ -18,8 +18,8 @@ internal sealed class GuestDatabase(string name, params string[] client)
     private long _last;
     private volatile bool _isEnding;
 
-    /// <summary>Looks whether all is there that was committed, and goes on behind it.</summary>
-    /// <param name="inside">What runs a command where the database is.</param>
+    /// <summary>Checks that all commits are present, and continues inserting.</summary>
+    /// <param name="inside">Command prefix that runs a program in the guest.</param>
     public async Task StartAsync(string[] inside)
     {
         _isEnding = false;
@@ -37,7 +37,7 @@ internal sealed class GuestDatabase(string name, params string[] client)
         _working = WorkAsync();
     }
 
-    /// <summary>Waits until it has committed so many transactions more.</summary>
+    /// <summary>Waits until this many more transactions are committed.</summary>
     public async Task GoOnAsync(int transactions)
     {
         long wanted = Interlocked.Read(ref _last) + transactions;
@@ -47,7 +47,7 @@ internal sealed class GuestDatabase(string name, params string[] client)
         Assert.False(_working.IsCompleted, $"{name} has failed at {_last + 1}");
     }
 
-    /// <summary>Its client goes.</summary>
+    /// <summary>Stops the client.</summary>
     public async Task EndAsync()
     {
         _isEnding = true;

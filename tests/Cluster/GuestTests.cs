@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What runs on a volume has no errors, and loses nothing that it has committed.</summary>
+/// <summary>Applications on a volume see no errors and lose no commits.</summary>
 public sealed class GuestTests
 {
     private const int Transactions = 50;
@@ -26,7 +26,7 @@ public sealed class GuestTests
             await guest.StartAsync();
             await guest.GoOnAsync(Transactions);
 
-            // Each daemon is started anew, also that which serves the volume.
+            // Each daemon is restarted, including the one that serves the volume.
             foreach (TestNode node in cluster.Nodes)
             {
                 await node.TerminateAsync();
@@ -60,7 +60,7 @@ public sealed class GuestTests
         return next;
     }
 
-    // It does not know that it has lost the volume before it hears of the others, and has its clients wait.
+    // The node learns that it lost the volume only when it reaches the others; its clients wait until then.
     private static async Task<TestNode> BeCutOffAsync(TestCluster cluster, TestNode host, Guest guest)
     {
         int cable = cluster.Nodes.ToList().IndexOf(host);

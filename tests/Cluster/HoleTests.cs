@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>NBD clients are told where a volume holds nothing, and never by a stale replica.</summary>
+/// <summary>NBD clients are told a volume's holes, but never from a stale replica.</summary>
 public sealed class HoleTests
 {
     private const int Mebibyte = 1 << 20, Regions = 600;
@@ -38,7 +38,7 @@ public sealed class HoleTests
         async () => await CoveringAsync(node, places) <= places.Length * Mebibyte / 8,
         () => $"{node.Name} does not tell the holes of the volume");
 
-    // Bytes of data, among which all places must be.
+    // Returns the bytes reported as data, which must cover all the offsets.
     private static async Task<long> CoveringAsync(TestNode node, long[] places)
     {
         (long Offset, long Length)[] data = await DataAsync(node);

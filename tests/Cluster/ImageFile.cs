@@ -4,8 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// The image of a replica, as somebody sees it who does not know of the daemon that has it: the runtime's own
-/// files would heed its locks. Holes are not read, so that a large volume with little in it is compared soon.
+/// Reads a replica's image while its daemon holds it; the runtime's file classes would respect the locks.
+/// Holes are skipped, so that large sparse volumes are compared quickly.
 /// </summary>
 internal sealed class ImageFile : IDisposable
 {
@@ -25,7 +25,7 @@ internal sealed class ImageFile : IDisposable
     /// <summary>Looks for a difference between two images.</summary>
     /// <param name="first">Path of one.</param>
     /// <param name="second">Path of the other one.</param>
-    /// <returns>What differs and where; null where they are the same.</returns>
+    /// <returns>What differs and where; null if they are identical.</returns>
     public static string? DifferenceOf(string first, string second)
     {
         using var one = new ImageFile(first);
@@ -53,7 +53,7 @@ internal sealed class ImageFile : IDisposable
 
     public void Dispose() => _file.Dispose();
 
-    // Where the next byte is that may not be 0; the largest number there is where only a hole is left.
+    // Offset of the next byte that may be nonzero; the maximum value if only a hole remains.
     private long DataFrom(long at) => Seek(_file, at, SeekData) is >= 0 and long data ? data : long.MaxValue;
 
     private int Read(long at, Span<byte> into)

@@ -10,7 +10,7 @@ internal sealed class ImageServer : IAsyncDisposable
 
     private ImageServer(Process process, string socket) => (_process, Socket) = (process, socket);
 
-    /// <summary>Where clients find the first of them, by an empty name.</summary>
+    /// <summary>The server's socket. An empty export name selects the first image.</summary>
     public string Socket { get; }
 
     /// <summary>Serves images, and waits until it does.</summary>
@@ -27,13 +27,13 @@ internal sealed class ImageServer : IAsyncDisposable
         start.Environment["QUBLK_RUN_DIR"] = Path.Combine(directory, "run");
         var server = new ImageServer(Process.Start(start)!, socket);
 
-        // It says where it serves once it does.
+        // The server prints its address when it is ready.
         string? said = await server._process.StandardOutput.ReadLineAsync();
         Assert.True(said is not null, $"no images are served: {string.Join(' ', command)}");
         return server;
     }
 
-    /// <summary>Ends it in order.</summary>
+    /// <summary>Stops the server cleanly.</summary>
     public async ValueTask DisposeAsync()
     {
         Signals.Send(_process.Id, Signals.Terminate);

@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Who becomes a node of a cluster, and who does not.</summary>
+/// <summary>Which nodes may join a cluster, and which are refused.</summary>
 [Collection(nameof(Alone))]
 public sealed class JoinTests
 {
@@ -42,7 +42,7 @@ public sealed class JoinTests
             await RefuseForeignCertificateAsync(cluster.Beta, other.Alpha);
             await RefusePlaintextAsync(cluster.Beta);
 
-            // After all that, it is let in.
+            // After all these refusals, a valid join succeeds.
             TestNode late = cluster.Nodes[3];
             await late.DoAsync(
                 "node", "join", await cluster.TokenAsync(), "--address", late.Address, "--name", late.Name);
@@ -50,7 +50,7 @@ public sealed class JoinTests
         });
     }
 
-    // Its command is killed, as by Ctrl-C, before it asks, while it does, or after it was admitted.
+    // The join command is killed, as by Ctrl-C: before its request, during it, or after admission.
     [Fact]
     public async Task WhoWasCutOffJoinsAgain()
     {
@@ -87,7 +87,7 @@ public sealed class JoinTests
         string good = await cluster.TokenAsync();
         byte[] bytes = Bytes(good);
 
-        // Behind the version and the cluster: the token's name (8) and its secret (32).
+        // After the version and the cluster: the token's name (8) and its secret (32).
         byte[] forged = [.. bytes];
         forged[1 + 16 + 8] ^= 1;
         byte[] unknown = [.. bytes];
@@ -104,7 +104,7 @@ public sealed class JoinTests
         await Task.Delay(s_expiry);
         await RefusedAsync(late, expiring, NoPermission, "expired");
 
-        // Admits one; who is refused because of its name does not use it up.
+        // The token admits one node. A join that is refused for its name does not use it up.
         (await JoinAsync(late, good, "alpha")).Refused(Busy, "alpha");
         AssertNobodys(late);
         await using TestCluster one = await TestCluster.PrepareAsync(1);
@@ -129,7 +129,7 @@ public sealed class JoinTests
 
     private static byte[] Bytes(string token) => Base64Url.DecodeFromChars(token.AsSpan(Prefix.Length));
 
-    // With the sum of a token that was not damaged on its way.
+    // Gives the token a valid checksum.
     private static byte[] Sealed(byte[] bytes)
     {
         SHA256.HashData(bytes.AsSpan(..^4)).AsSpan(..4).CopyTo(bytes.AsSpan(^4..));
@@ -143,7 +143,7 @@ public sealed class JoinTests
         return Sealed([.. bytes[..HeadBytes], 0, (byte)text.Length, .. text, 0, 0, 0, 0]);
     }
 
-    // Nothing but TLS is answered, with no more than its alert.
+    // Anything other than TLS gets at most a TLS alert.
     private static async Task RefusePlaintextAsync(TestNode node)
     {
         const byte Alert = 21;
@@ -164,7 +164,7 @@ public sealed class JoinTests
                 }
                 catch (IOException)
                 {
-                    // Closed at once, which is as good.
+                    // Closing the connection at once is also correct.
                 }
 
                 Assert.True(

@@ -2,10 +2,10 @@ using System.Text.Json;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Members of an answer that may be missing: what is null is not said.</summary>
+/// <summary>Optional members of a JSON reply: null values are omitted.</summary>
 internal static class JsonMembers
 {
-    /// <summary>A member; null where it is missing, or null.</summary>
+    /// <summary>A member; null if it is missing or null.</summary>
     /// <param name="json">An object.</param>
     /// <param name="name">Name of the member.</param>
     public static JsonElement? Member(this JsonElement json, string name) =>

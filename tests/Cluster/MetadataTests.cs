@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>The cluster's metadata are away, because two of the three nodes that keep them are.</summary>
+/// <summary>The cluster's metadata is unavailable, because two of its three nodes are down.</summary>
 public sealed class MetadataTests
 {
     private static readonly TimeSpan s_refusalLimit = TimeSpan.FromSeconds(15);
@@ -106,7 +106,7 @@ public sealed class MetadataTests
         }
     }
 
-    // Its quorum is away, so nothing is acknowledged, and nothing fails.
+    // The volume has no quorum, so requests neither complete nor fail.
     private static async Task AssertStandsStillAsync(BlockLoad load)
     {
         long before = -1;

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Nodes with today's program and with that of a release are one cluster.</summary>
+/// <summary>Nodes that run the current program and a released one form one cluster.</summary>
 public sealed class MixedReleaseTests
 {
     private const int Busy = 6;
@@ -63,7 +63,7 @@ public sealed class MixedReleaseTests
         });
     }
 
-    // Starts whoever leads the metadata anew, until it is one that is wanted.
+    // Restarts the metadata leader until one of the wanted nodes leads.
     private static async Task<TestNode> LeaderAsync(TestCluster cluster, Func<TestNode, bool> isWanted)
     {
         while (true)
@@ -83,7 +83,7 @@ public sealed class MixedReleaseTests
         }
     }
 
-    // What each node asks of the leader.
+    // Each node sends changes to the leader.
     private static async Task ChangeAsync(TestCluster cluster, string volume)
     {
         await cluster.Alpha.DoAsync("volume", "create", volume, "--size", "16M", "--replicas", "2");

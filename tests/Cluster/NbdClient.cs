@@ -7,9 +7,9 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// One connection of a client of the NBD protocol (fixed newstyle, simple replies), many requests under way.
-/// A connection that is lost is an <see cref="IOException"/> for each of them; what the server answers is an
-/// error number, 0 for none.
+/// One NBD client connection (fixed newstyle, simple replies) with many requests in flight. If the connection
+/// is lost, each throws an <see cref="IOException"/>; otherwise it returns the server's error number, 0 for
+/// success.
 /// </summary>
 internal sealed class NbdClient : IDisposable
 {
@@ -43,8 +43,8 @@ internal sealed class NbdClient : IDisposable
     /// <summary>Connects.</summary>
     /// <param name="socket">Path of the server's socket.</param>
     /// <param name="export">Name of the export.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="IOException">Nobody answers there, or not with that export.</exception>
+    /// <param name="cancellationToken">Cancels the attempt.</param>
+    /// <exception cref="IOException">No server answers, or it lacks that export.</exception>
     public static async Task<NbdClient> ConnectAsync(
         string socket, string export, CancellationToken cancellationToken)
     {
@@ -68,7 +68,7 @@ internal sealed class NbdClient : IDisposable
     public Task<uint> WriteAsync(long offset, ReadOnlyMemory<byte> data, bool isFua) =>
         SendAsync(Command.Write, isFua ? Fua : (ushort)0, offset, data.Length, data, default);
 
-    /// <summary>Makes a range zeros, which then need no room on a disk.</summary>
+    /// <summary>Zeroes a range, which then needs no disk space.</summary>
     public Task<uint> ZeroAsync(long offset, int length) =>
         SendAsync(Command.WriteZeroes, 0, offset, length, default, default);
 
@@ -79,7 +79,7 @@ internal sealed class NbdClient : IDisposable
     /// <summary>Has the server make durable what it has acknowledged.</summary>
     public Task<uint> FlushAsync() => SendAsync(Command.Flush, 0, 0, 0, default, default);
 
-    /// <summary>A request must end badly: with an error, or with the connection.</summary>
+    /// <summary>Asserts that a request fails, with an error or a lost connection.</summary>
     /// <param name="request">The request.</param>
     public static async Task FailsAsync(Task<uint> request)
     {
@@ -89,7 +89,7 @@ internal sealed class NbdClient : IDisposable
         }
         catch (IOException)
         {
-            // As said.
+            // Expected.
         }
     }
 

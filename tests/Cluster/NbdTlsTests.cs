@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>A volume that was attached with TLS is never served without, wherever it goes.</summary>
+/// <summary>A volume that was attached with TLS is never served without it, on any node.</summary>
 public sealed class NbdTlsTests
 {
     private const int Usage = 2, NotFound = 5, Busy = 6;

@@ -31,7 +31,7 @@ public sealed class NodeChangeTests
             await load.GoOnAsync(100);
             await AssertIsStrangerAsync(alpha, gamma);
 
-            // The node that has the volume, when nobody uses it there.
+            // The writer's node can be drained once no client uses the volume there.
             (await cluster.Beta.AskAsync("node", "drain", "alpha")).Refused(Busy, "NBD clients");
             await load.PauseAsync();
             string token = await cluster.TokenAsync();
@@ -92,7 +92,7 @@ public sealed class NodeChangeTests
                 await load.GoOnAsync(50);
             }
 
-            // With these they find each other again.
+            // The nodes reconnect with the new keys.
             foreach (TestNode node in cluster.Nodes)
             {
                 await node.KillAsync();
@@ -106,7 +106,7 @@ public sealed class NodeChangeTests
         });
     }
 
-    // Its daemon runs, and nobody listens to it; that stays so when it is started anew.
+    // The node's daemon runs, but its peers refuse it, even after a restart.
     private static async Task AssertIsStrangerAsync(TestNode asked, TestNode removed)
     {
         JsonElement status = await asked.StatusAsync();

@@ -2,13 +2,13 @@ using System.Globalization;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What daemons have taken of their host so far.</summary>
-/// <param name="Processor">Time of processors.</param>
+/// <summary>The host resources that daemons have used so far.</summary>
+/// <param name="Processor">CPU time.</param>
 /// <param name="ReadBytes">Bytes that disks have read for them.</param>
 /// <param name="WrittenBytes">Bytes that disks have written for them.</param>
 internal readonly record struct NodeCost(TimeSpan Processor, long ReadBytes, long WrittenBytes)
 {
-    /// <summary>Of all daemons of a cluster.</summary>
+    /// <summary>The sum over all daemons of a cluster.</summary>
     /// <param name="cluster">The cluster.</param>
     public static NodeCost Of(TestCluster cluster)
     {
@@ -28,9 +28,9 @@ internal readonly record struct NodeCost(TimeSpan Processor, long ReadBytes, lon
         return cost;
     }
 
-    /// <summary>For people: for each byte of a copy, and each MiB.</summary>
-    /// <param name="before">What they had taken when it began.</param>
-    /// <param name="mebibytes">Its length.</param>
+    /// <summary>Describes the cost per byte and per MiB of a copy.</summary>
+    /// <param name="before">The cost when the copy began.</param>
+    /// <param name="mebibytes">Size of the copy.</param>
     public string Describe(NodeCost before, int mebibytes)
     {
         double bytes = (double)mebibytes * (1 << 20);

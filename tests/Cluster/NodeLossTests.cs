@@ -79,7 +79,7 @@ public sealed class NodeLossTests
             await load.GoOnAsync(100);
             await load.FinishAsync();
 
-            // What the old writer had in its hands came through nowhere.
+            // The old writer's pending requests were applied nowhere.
             string now = cluster.Beta.SocketOf("db");
             using (NbdClient client = await NbdClient.ConnectAsync(now, "db", default))
             {
@@ -105,7 +105,7 @@ public sealed class NodeLossTests
         {
             await using BlockLoad load = await BeginAsync(cluster);
 
-            // One that only has a replica.
+            // Cut off a node that only has a replica.
             cluster.Network.Plug(2, isIn: false);
             await load.GoOnAsync(300);
             await TestCluster.UntilAsync(cluster.Alpha, status => status.GetProperty("nodes").EnumerateArray()
@@ -113,14 +113,14 @@ public sealed class NodeLossTests
             cluster.Network.Plug(2, isIn: true);
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
 
-            // The one that has the volume, for a while: nothing goes on, and nothing fails.
+            // Cut off the writer for a while: requests stall, and none fails.
             cluster.Network.Plug(0, isIn: false);
             await Task.Delay(s_frozen);
             cluster.Network.Plug(0, isIn: true);
             await load.GoOnAsync(200);
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
 
-            // The one that has the volume, until another one has it.
+            // Cut off the writer until another node has taken over.
             using NbdClient old = await NbdClient.ConnectAsync(cluster.Alpha.SocketOf("db"), "db", default);
             cluster.Network.Plug(0, isIn: false);
             Task<uint> write = old.WriteAsync(32 << 20, new BlockRecord(1).Fill(77), isFua: false);

@@ -6,26 +6,26 @@ namespace Ublk.Tests.Cluster;
 
 /// <summary>How a run of the program ended.</summary>
 /// <param name="Code">Exit code.</param>
-/// <param name="Output">What it printed.</param>
-/// <param name="Error">What it said beside that.</param>
+/// <param name="Output">Standard output.</param>
+/// <param name="Error">Standard error.</param>
 internal sealed record Outcome(int Code, string Output, string Error)
 {
-    /// <summary>All of it, for people.</summary>
+    /// <summary>The exit code and all output, for display.</summary>
     public string Text => $"exit code {Code}\n{Output}{Error}";
 
     /// <summary>Its answer in JSON.</summary>
     public JsonElement Json => JsonDocument.Parse(Output).RootElement;
 
-    /// <summary>Nothing went wrong.</summary>
+    /// <summary>Asserts success.</summary>
     public Outcome Done()
     {
         Assert.True(Code == 0, Text);
         return this;
     }
 
-    /// <summary>It was refused with a code, and in words.</summary>
+    /// <summary>Asserts a refusal with this exit code and message.</summary>
     /// <param name="code">Exit code.</param>
-    /// <param name="words">What its text has to say.</param>
+    /// <param name="words">Text that the message must contain.</param>
     public Outcome Refused(int code, params string[] words)
     {
         Assert.True(Code == code, $"not refused with {code}: {Text}");
@@ -34,7 +34,7 @@ internal sealed record Outcome(int Code, string Output, string Error)
             Assert.True(Error.Contains(word, StringComparison.OrdinalIgnoreCase), $"no '{word}' in: {Text}");
         }
 
-        // A defect is told in these words, or by a trace of calls.
+        // A defect shows as this text, or as a stack trace.
         Assert.DoesNotContain("a defect of this program", Error);
         Assert.DoesNotContain("   at ", Error);
         return this;
@@ -46,39 +46,39 @@ internal static class Qublk
 {
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(3);
 
-    /// <summary>What starts it.</summary>
+    /// <summary>The command that starts the program.</summary>
     public static string[] Command { get; } =
         Environment.GetEnvironmentVariable("QUBLK_BINARY") is { Length: > 0 } binary ? [binary]
         : ["dotnet", Path.Combine(AppContext.BaseDirectory, "qublk.dll")];
 
     /// <summary>Runs a verb to its end.</summary>
-    /// <param name="run">The run directory of the daemon that it is to ask.</param>
-    /// <param name="arguments">The verb, and what comes behind it.</param>
+    /// <param name="run">The run directory of the daemon to contact.</param>
+    /// <param name="arguments">The verb and its arguments.</param>
     public static Task<Outcome> RunAsync(string run, params string[] arguments) =>
         RunAsync(Command, run, arguments);
 
     /// <summary>Runs a verb of some build of the program to its end.</summary>
-    /// <param name="program">What starts it.</param>
+    /// <param name="program">The command that starts that build.</param>
     /// <param name="run">As above.</param>
     /// <param name="arguments">As above.</param>
     public static Task<Outcome> RunAsync(string[] program, string run, params string[] arguments) =>
         ProgramAsync(new Dictionary<string, string>(StringComparer.Ordinal) { ["QUBLK_RUN_DIR"] = run },
             [.. program, .. arguments]);
 
-    /// <summary>Runs a verb that would go on, and presses Ctrl-C after some seconds.</summary>
+    /// <summary>Runs a long-running verb, and sends Ctrl-C after some seconds.</summary>
     /// <param name="run">As above.</param>
     /// <param name="arguments">As above.</param>
     public static Task<Outcome> InterruptedAsync(string run, params string[] arguments) =>
         RunAsync(
             [
-                // Who runs the tests may ignore Ctrl-C, and so would what they start. One signal, not two.
+                // The test runner may ignore SIGINT, and children inherit that. Send one signal, not two.
                 "env", "--default-signal=INT", "timeout", "--foreground", "--preserve-status",
                 "--signal=INT", "2", .. Command,
             ],
             run, arguments);
 
     /// <summary>Runs a program to its end.</summary>
-    /// <param name="variables">Of its environment, beside those of the tests.</param>
+    /// <param name="variables">Additional environment variables.</param>
     /// <param name="command">The program, and its arguments.</param>
     public static async Task<Outcome> ProgramAsync(
         IReadOnlyDictionary<string, string> variables, params string[] command)

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Operators who want different things at once: one has its way, the other is told.</summary>
+/// <summary>Conflicting concurrent commands: one succeeds, and the other gets an error.</summary>
 public sealed class RaceTests
 {
     private const int Busy = 6;
@@ -33,7 +33,7 @@ public sealed class RaceTests
         });
     }
 
-    // Both sizes may come to be, the smaller one first; then both are told so.
+    // Both resizes may succeed, if the smaller one comes first.
     private static async Task ResizeAsync(TestCluster cluster, string volume)
     {
         Outcome[] both = await Task.WhenAll(
@@ -48,14 +48,14 @@ public sealed class RaceTests
                 !one.GetProperty("isChanging").GetBoolean(), $"has {size} bytes");
     }
 
-    // The two that do not have it take it from the one that does.
+    // The two other nodes both try to take the volume from its writer.
     private static async Task TakeOverAsync(TestCluster cluster, string volume, TestNode holder)
     {
         TestNode[] takers = [.. cluster.Nodes.Where(node => node != holder)];
         Outcome[] both = await Task.WhenAll(takers.Select(
             node => node.AskAsync("volume", "attach", volume, "--nbd", "--takeover", "--yes")));
 
-        // One after the other is a way, too; then the later one has it.
+        // Both may succeed in turn; then the later one has the volume.
         Assert.Contains(both, outcome => outcome.Code == 0);
         Assert.All(
             both.Where(outcome => outcome.Code != 0), outcome => outcome.Refused(outcome.Code, volume));
@@ -78,7 +78,7 @@ public sealed class RaceTests
         return cluster.Nodes.First(node => node.Name == name);
     }
 
-    // It can be used there and nowhere else.
+    // The volume is usable on that node and on no other.
     private static async Task AssertHolderAsync(TestCluster cluster, string volume, TestNode holder)
     {
         await TestCluster.UntilServedAsync(cluster.Gamma, volume, holder);
@@ -112,7 +112,7 @@ public sealed class RaceTests
             one.GetProperty("replicas").EnumerateArray().All(
                 replica => replica.GetProperty("stage").GetString() == "open"), "is ready with all replicas");
 
-    // Answers who won.
+    // Returns the index of the winner.
     private static async Task<int> RaceAsync(Task<Outcome> first, Task<Outcome> second, string volume)
     {
         Outcome[] both = await Task.WhenAll(first, second);

@@ -2,11 +2,11 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Hosts that boot anew while volumes are attached: all returns without an operator.</summary>
+/// <summary>Hosts reboot while volumes are attached: everything recovers without an operator.</summary>
 public sealed class RebootTests
 {
-    // Each host has a volume, one of which the cluster would give to another host by itself. Nothing in
-    // memory is left of them, they come back one after the other, and the first has no quorum until then.
+    // Each host has a volume, one of them with automatic failover. The hosts lose all memory and return one
+    // after the other, so the first has no quorum until the next returns.
     [Fact]
     public async Task AllHostsBootAtOnceAndHaveTheirVolumesAgain()
     {

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What the cluster makes anew when a node does not come back.</summary>
+/// <summary>The cluster rebuilds replicas when a node does not come back.</summary>
 public sealed class RebuildTests
 {
     [Fact]
@@ -25,7 +25,7 @@ public sealed class RebuildTests
                 $"has its replicas on {string.Join(", ", wanted)}");
             await TestCluster.UntilInSyncAsync(host, "db");
 
-            // Back again, it has a file that is of no use any more, and says so.
+            // The returning node reports its obsolete file.
             await gone.StartAsync();
             await Wait.UntilAsync(
                 async () => (await host.DoAsync("node", "show", gone.Name)).Output.Contains("orphan"),

@@ -5,9 +5,9 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// Each command line of a release, carried out by today's program, answers what it has answered then. With
-/// QUBLK_GOLDEN=write and QUBLK_BINARY the answers of that program are written, and the run fails; what
-/// differs between two such runs is written by its kind. What is no promise is to be taken out by hand.
+/// The current program answers each command line of a release as that release did. With QUBLK_GOLDEN=write
+/// and QUBLK_BINARY, that binary's output is recorded and the run fails; for values that differ between two
+/// such runs only the kind is recorded. Remove by hand what is not guaranteed.
 /// </summary>
 public sealed partial class ReleasedCommandTests
 {
@@ -77,11 +77,11 @@ public sealed partial class ReleasedCommandTests
                 .Select(line => $"asked for now, and not then: {line}"));
     }
 
-    // What a request that is new asks for concerns nobody of then.
+    // The required inputs of a new request do not affect old clients.
     private static bool IsKnown(AnswerFact fact, string[] then) => !fact.Name.Contains('.') || then.Any(
         line => line.StartsWith(fact.Name[..(fact.Name.IndexOf('.') + 1)], StringComparison.Ordinal));
 
-    // The first time all that looks like a word or a number stands as it is.
+    // The first run records every value that looks like a word or a number exactly.
     private static string Text(AnswerFact fact, string[] then) => !fact.IsCount &&
         (then.Length == 0 ? Word().IsMatch(fact.Value) : then.Contains(fact.Exact, StringComparer.Ordinal))
         ? fact.Exact : fact.Loose;

@@ -11,7 +11,7 @@ internal static class ReleasedProgram
 {
     private const int NoHistory = 77;
 
-    /// <summary>What starts it; skips the test where it cannot be had.</summary>
+    /// <summary>The command that starts it. Skips the test if the program is unavailable.</summary>
     public static async Task<string[]> CommandAsync()
     {
         if (Environment.GetEnvironmentVariable("QUBLK_RELEASED") is { Length: > 0 } binary)

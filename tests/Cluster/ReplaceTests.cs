@@ -5,7 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// What a replica that is made anew costs the volume's user, and how long it takes: for 'eng/bench replace'.
+/// How long replacing a replica takes, and its cost to the volume's user: for 'eng/bench replace'.
 /// </summary>
 [Collection(nameof(Alone))]
 public sealed class ReplaceTests
@@ -51,7 +51,7 @@ public sealed class ReplaceTests
         });
     }
 
-    // Of the last replica, on the node that has none.
+    // Moves the last replica to the node that has none.
     private static async Task<TimeSpan> ReplaceAsync(TestCluster cluster, TestNode host)
     {
         string[] holders = await HoldersAsync(cluster);
@@ -76,7 +76,7 @@ public sealed class ReplaceTests
         return time;
     }
 
-    // Milliseconds for which each disk has had something to do (io_ticks of the kernel's iostats.rst).
+    // Busy time of each disk in milliseconds (io_ticks of the kernel's iostats.rst).
     private static Dictionary<string, long> BusyTimes() => File.ReadLines("/proc/diskstats")
         .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         .ToDictionary(

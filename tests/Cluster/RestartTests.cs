@@ -2,14 +2,13 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What is measured has the host for itself.</summary>
+/// <summary>Measurements do not run in parallel with other tests.</summary>
 [CollectionDefinition(nameof(Alone), DisableParallelization = true)]
 public sealed class Alone;
 
 /// <summary>
-/// Daemons that die and come back, without an operator. Where QUBLK_MEASURE is set, nothing else runs on the
-/// host, and a volume that is written to everywhere may stand still for no more than a second:
-/// 'eng/bench restart'.
+/// Daemons that die and come back, without an operator. If QUBLK_MEASURE is set, nothing else runs on the
+/// host, and a volume under scattered writes may stall for at most a second: 'eng/bench restart'.
 /// </summary>
 [Collection(nameof(Alone))]
 public sealed class RestartTests
@@ -63,7 +62,7 @@ public sealed class RestartTests
         });
     }
 
-    // What it knows itself is older than that.
+    // The node's own record predates the takeover.
     [Fact]
     public async Task AVolumeThatWasTakenAwayMeanwhileIsNotServedAgain()
     {
@@ -86,7 +85,7 @@ public sealed class RestartTests
         });
     }
 
-    // Nobody answers its writes: it leaves them to the next daemon, and has ended in order before.
+    // No peer answers the daemon's writes: it exits cleanly and leaves them to the next daemon.
     [Fact]
     public async Task ADaemonEndsInOrderThoughItsPeersStandStill()
     {
@@ -107,7 +106,7 @@ public sealed class RestartTests
         });
     }
 
-    // Before it has written down that the volume is its own; and gives it back as soon as it has it again.
+    // The node dies before recording the attachment, and detaches as soon as it has the volume again.
     [Fact]
     public async Task ANodeDiesRightAfterItGotTheVolume()
     {

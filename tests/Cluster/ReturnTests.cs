@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What operators do in their first year: things go, and come back where they were.</summary>
+/// <summary>Routine operations in which something is removed and later returns.</summary>
 public sealed class ReturnTests
 {
     private const int Busy = 6;
@@ -26,7 +26,7 @@ public sealed class ReturnTests
             ];
             (await gamma.AskAsync(join)).Refused(Busy, "was removed", $"move {gamma.Data} away");
 
-            // As it is told.
+            // Follow the advice in the message.
             await gamma.TerminateAsync();
             Directory.Move(gamma.Data, $"{gamma.Data}-old");
             await gamma.StartAsync();
@@ -65,7 +65,7 @@ public sealed class ReturnTests
         });
     }
 
-    // And while what it has missed is copied, the volume is detached.
+    // The volume is detached while the replica is catching up.
     [Fact]
     public async Task AVolumeGrowsWhileAReplicaIsDownAndIsDetachedWhileItReturns()
     {

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Room on disks, each of which is a small filesystem.</summary>
+/// <summary>Free space on disks, each of which is a small filesystem.</summary>
 public sealed partial class RoomTests
 {
     private const int Failure = 1;
@@ -27,7 +27,7 @@ public sealed partial class RoomTests
                     BytesOf(node, "totalBytes"), BytesOf(node, "usedBytes") + BytesOf(node, "freeBytes"));
             });
 
-            // All is free, and half of it is promised: the cluster does not choose it, nor may an operator.
+            // The disk is empty, but half is reserved: neither the cluster nor an operator may choose it.
             string[] tooLarge = ["volume", "create", "second", "--size", "100M"];
             (await alpha.AskAsync(tooLarge)).Refused(Failure, "free", "may still grow by", "100 MiB");
             (await alpha.AskAsync("volume", "resize", "first", "400M"))
@@ -36,7 +36,7 @@ public sealed partial class RoomTests
             refused.Refused(Failure, "node beta has", "free", "may still grow by");
             Assert.Single((await alpha.StatusAsync()).GetProperty("volumes").EnumerateArray());
 
-            // Those that come at once, and at different nodes, do not get it twice either.
+            // Concurrent requests at different nodes cannot reserve the same space twice.
             Outcome[] outcomes = await Task.WhenAll(Enumerable.Range(0, 6).Select(i =>
                 cluster.Nodes[i % 2].AskAsync("volume", "create", $"small-{i}", "--size", "25M")));
             Assert.Contains(outcomes, outcome => outcome.Code == 0);
@@ -49,7 +49,7 @@ public sealed partial class RoomTests
             long left = nodes.Min(node => BytesOf(node, "freeBytes") - BytesOf(node, "promisedBytes"));
             Assert.True(left < 25 * Mebibyte, $"{left} bytes are left, and a volume was refused");
 
-            // What is advised works.
+            // The advice in the message works.
             string advised = Advice().Match((await alpha.AskAsync(tooLarge)).Error).Groups[1].Value;
             await alpha.DoAsync(advised.Split(' '));
             await cluster.Beta.DoAsync(tooLarge);

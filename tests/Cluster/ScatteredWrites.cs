@@ -7,19 +7,17 @@ namespace Ublk.Tests.Cluster;
 /// </summary>
 /// <param name="socket">Path of the server's socket.</param>
 /// <param name="volume">Name of the volume.</param>
-/// <param name="offsets">Where, in bytes.</param>
+/// <param name="offsets">Offsets in bytes.</param>
 /// <param name="value">What is written, together with the number of each block.</param>
 internal sealed class ScatteredWrites(
     string socket, string volume, IReadOnlyList<long> offsets, ulong value = 1)
 {
     private const int Depth = 64;
 
-    /// <summary>
-    /// Places that are equally far apart: first one block in each, then the next one behind it.
-    /// </summary>
+    /// <summary>Evenly spaced offsets: first one block at each, then the following block at each.</summary>
     /// <param name="from">The first one, in bytes.</param>
     /// <param name="count">How many places.</param>
-    /// <param name="apartBytes">From each to the next one.</param>
+    /// <param name="apartBytes">Distance between them.</param>
     /// <param name="blocks">How many blocks in each.</param>
     public static long[] Places(long from, int count, long apartBytes, int blocks) =>
     [

@@ -11,13 +11,13 @@ internal static class Signals
     public const int Continue = 18;
     public const int Stop = 19;
 
-    /// <summary>Sends one.</summary>
-    /// <param name="process">A process that is not waited for yet.</param>
+    /// <summary>Sends a signal.</summary>
+    /// <param name="process">A process that has not been reaped yet.</param>
     /// <param name="signal">The signal.</param>
     public static void Send(int process, int signal) =>
         Assert.True(SendSignal(process, signal) == 0, $"process {process} takes no signal {signal}");
 
-    /// <summary>Whether this process may do everything.</summary>
+    /// <summary>Whether this process runs as root.</summary>
     public static bool IsRoot => UserId() == 0;
 
     [DllImport("libc", EntryPoint = "kill")]

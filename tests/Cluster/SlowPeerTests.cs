@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>One slow replica of three is not felt by who writes: for 'eng/bench slow-peer'.</summary>
+/// <summary>One slow replica of three does not slow writes down: for 'eng/bench slow-peer'.</summary>
 [Collection(nameof(Alone))]
 public sealed class SlowPeerTests
 {

@@ -5,12 +5,12 @@ using Ublk.Testing;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What clients have read last of something that a release has stored.</summary>
+/// <summary>The content that clients last read from a volume or image stored by a release.</summary>
 /// <param name="SizeBytes">Its size.</param>
 /// <param name="Sum">SHA-256 of its bytes.</param>
 internal sealed record StoredContent(long SizeBytes, string Sum)
 {
-    /// <summary>Of what a socket serves.</summary>
+    /// <summary>The content that a socket serves.</summary>
     public static async Task<StoredContent> OfAsync(string socket, string export)
     {
         using NbdClient client = await NbdClient.ConnectAsync(socket, export, CancellationToken.None);
@@ -25,7 +25,7 @@ internal sealed record StoredContent(long SizeBytes, string Sum)
         return new StoredContent(bytes.Length, Convert.ToHexStringLower(SHA256.HashData(bytes)));
     }
 
-    /// <summary>Of a file, by another program: the runtime would heed the locks of who has it.</summary>
+    /// <summary>A file's content, read by another program: the runtime would respect its locks.</summary>
     public static async Task<StoredContent> OfAsync(string path)
     {
         Outcome sum = await Qublk.ProgramAsync(
@@ -35,7 +35,7 @@ internal sealed record StoredContent(long SizeBytes, string Sum)
 }
 
 /// <summary>
-/// What a release of the program has stored, as eng/stored-release has packed it; its usage tells what.
+/// Data stored by a release, as packed by eng/stored-release, whose usage text describes it.
 /// </summary>
 /// <param name="name">The release: a commit.</param>
 internal sealed class StoredRelease(string name)
@@ -45,11 +45,11 @@ internal sealed class StoredRelease(string name)
 
     private static readonly string s_home = Path.Combine(Checkout.Root, "tests", "Cluster", "Stored");
 
-    /// <summary>All that are kept.</summary>
+    /// <summary>The names of all stored releases.</summary>
     public static IEnumerable<string> Names => Directory.EnumerateFiles(s_home, $"*{Ending}")
         .Select(path => Path.GetFileName(path)[..^Ending.Length]).Order(StringComparer.Ordinal);
 
-    /// <summary>Lays it into a directory; what was a hole is one again.</summary>
+    /// <summary>Unpacks into a directory, and restores holes.</summary>
     /// <param name="directory">The directory.</param>
     public async Task UnpackAsync(string directory)
     {
@@ -72,7 +72,7 @@ internal sealed class StoredRelease(string name)
         }
     }
 
-    /// <summary>What is to be read there.</summary>
+    /// <summary>The expected contents.</summary>
     /// <param name="directory">Where it was unpacked.</param>
     public static IReadOnlyDictionary<string, StoredContent> ContentIn(string directory) =>
         File.ReadLines(Path.Combine(directory, "content")).Select(line => line.Split(' ')).ToDictionary(

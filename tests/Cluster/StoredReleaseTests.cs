@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>What a release has stored, today's program finds, and goes on with.</summary>
+/// <summary>The current program opens and keeps using data that a release has stored.</summary>
 public sealed class StoredReleaseTests
 {
     private static readonly string[] s_ofNodes = ["id", "name", "address", "domain", "standing", "isVoter"];

@@ -19,7 +19,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     static TestCluster() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
     {
-        // A test that was cut off has not ended what it had started.
+        // An aborted test has not stopped its daemons.
         lock (s_lock)
         {
             foreach (TestNode node in s_running.SelectMany(cluster => cluster.Nodes)
@@ -61,16 +61,16 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public TestNode Gamma => Nodes[2];
 
-    /// <summary>Their disks, where each has one of its own.</summary>
+    /// <summary>The nodes' disks, if each has its own.</summary>
     public IReadOnlyList<TestDisk> Disks { get; }
 
-    /// <summary>Disks that forget what was not flushed, where each node has one.</summary>
+    /// <summary>Disks that lose unflushed data, if each node has one.</summary>
     public IReadOnlyList<VolatileDisk> VolatileDisks { get; }
 
-    /// <summary>The cables between them; null where they share the host's loopback interface.</summary>
+    /// <summary>The links between the nodes; null if they share the host's loopback interface.</summary>
     public TestNetwork Network => _network!;
 
-    /// <summary>How long each join took, the first node's beginning first.</summary>
+    /// <summary>How long each join took. The first entry is the creation of the cluster.</summary>
     public List<TimeSpan> JoinTimes { get; } = [];
 
     /// <summary>Starts daemons that belong to no cluster.</summary>
@@ -88,7 +88,7 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <param name="isApart">Whether each runs in a network namespace of its own.</param>
     /// <param name="diskMebibytes">Size of a disk for each; 0 for a directory of the host.</param>
     /// <param name="isVolatile">Whether the disks lose what was not flushed, when power is cut.</param>
-    /// <param name="set">Sets what is to be set of each.</param>
+    /// <param name="set">Configures each node.</param>
     public static async Task<TestCluster> StartAsync(
         int nodes = 3, int strangers = 0, bool isApart = false, int diskMebibytes = 0,
         bool isVolatile = false, Action<TestNode>? set = null)
@@ -111,7 +111,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Starts three nodes that were a cluster before.</summary>
     /// <param name="network">The first three numbers of their addresses.</param>
-    /// <param name="layAsync">Lays the directory of each where it is told, in one of the node's name.</param>
+    /// <param name="layAsync">Fills the given directory with a subdirectory named after each node.</param>
     public static async Task<TestCluster> ReopenAsync(string network, Func<string, Task> layAsync)
     {
         var cluster = new TestCluster(3, isApart: false, network);
@@ -140,16 +140,16 @@ internal sealed class TestCluster : IAsyncDisposable
         await UntilVotersAsync(Alpha, count);
     }
 
-    /// <summary>Waits until three nodes keep the metadata, or one where there are fewer.</summary>
-    /// <param name="node">Who is asked.</param>
+    /// <summary>Waits until three nodes keep the metadata, or one in a smaller cluster.</summary>
+    /// <param name="node">The node to query.</param>
     /// <param name="count">How many nodes there are.</param>
     public static Task UntilVotersAsync(TestNode node, int count) => UntilAsync(
         node, status => status.GetProperty("nodes").EnumerateArray().Count(
             one => one.GetProperty("isVoter").GetBoolean()) == (count >= 3 ? 3 : 1), "its voters");
 
     /// <summary>
-    /// A node loses its power: the daemon ends, its disk forgets what was not flushed, and nothing is left of
-    /// what was kept in memory until the next boot.
+    /// Cuts a node's power: the daemon dies, its disk loses unflushed data, and state that is kept in memory
+    /// until the next boot is removed.
     /// </summary>
     /// <param name="node">Its index; it has a volatile disk.</param>
     public async Task CutPowerAsync(int node)
@@ -178,14 +178,14 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>A new join token.</summary>
-    /// <param name="options">Of the verb.</param>
+    /// <param name="options">Options of the command.</param>
     public async Task<string> TokenAsync(params string[] options) =>
         (await Alpha.DoAsync(["token", "create", "--json", .. options])).Json.GetProperty("token")
             .GetString()!;
 
     /// <summary>Waits until a node sees the cluster in a certain way.</summary>
-    /// <param name="node">Who is asked.</param>
-    /// <param name="isSo">Looks at what 'status --json' prints.</param>
+    /// <param name="node">The node to query.</param>
+    /// <param name="isSo">Tests the output of 'status --json'.</param>
     /// <param name="what">What is waited for.</param>
     public static async Task UntilAsync(TestNode node, Func<JsonElement, bool> isSo, string what)
     {
@@ -215,7 +215,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Waits until the cluster has given a volume to another node, which serves it.</summary>
     /// <param name="volume">The volume.</param>
-    /// <param name="former">Who had it.</param>
+    /// <param name="former">The former writer.</param>
     public async Task<TestNode> NextHostAsync(string volume, TestNode former)
     {
         string? name = null;
@@ -229,7 +229,7 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Names of the nodes that have a replica of a volume.</summary>
-    /// <param name="volume">As 'status --json' has it.</param>
+    /// <param name="volume">The volume, from 'status --json'.</param>
     public static string[] HoldersOf(JsonElement volume) =>
     [
         .. volume.GetProperty("replicas").EnumerateArray()
@@ -237,7 +237,7 @@ internal sealed class TestCluster : IAsyncDisposable
     ];
 
     /// <summary>The images of a volume, wherever they are.</summary>
-    /// <param name="volume">As 'status --json' has it.</param>
+    /// <param name="volume">The volume, from 'status --json'.</param>
     public IReadOnlyList<string> ImagesOf(JsonElement volume) =>
     [
         .. volume.GetProperty("replicas").EnumerateArray().Select(replica => Path.Combine(
@@ -246,10 +246,9 @@ internal sealed class TestCluster : IAsyncDisposable
     ];
 
     /// <summary>
-    /// Waits until all replicas of a volume that nobody writes to hold the same bytes, then detaches it and
-    /// looks again.
+    /// Waits until all replicas of an idle volume are identical, then detaches it and compares them again.
     /// </summary>
-    /// <param name="node">Who is asked.</param>
+    /// <param name="node">The node to query.</param>
     /// <param name="volume">The volume, attached.</param>
     public async Task DetachAndCompareAsync(TestNode node, string volume)
     {
@@ -266,7 +265,7 @@ internal sealed class TestCluster : IAsyncDisposable
             TimeSpan.FromSeconds(10));
     }
 
-    /// <summary>Does something; if it fails, the logs are told.</summary>
+    /// <summary>Runs an action, and shows the logs if it fails.</summary>
     public async Task GuardAsync(Func<Task> work)
     {
         try

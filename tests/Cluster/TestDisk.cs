@@ -17,7 +17,7 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         _isMounted = true;
     }
 
-    /// <summary>Takes all room that is left: the kernel finds none for anybody.</summary>
+    /// <summary>Uses up all free space.</summary>
     public void Fill()
     {
         const int Page = 4096;
@@ -36,7 +36,7 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         }
     }
 
-    /// <summary>Gives back what was taken.</summary>
+    /// <summary>Frees that space again.</summary>
     public void MakeRoom() => File.Delete(Filler);
 
     public async ValueTask DisposeAsync()

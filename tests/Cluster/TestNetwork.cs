@@ -3,8 +3,8 @@ using Ublk.Testing.Network;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// A network namespace for each node, and a switch that joins them, in one more. A node's cable can be
-/// pulled, or be a bad one. Needs root.
+/// A network namespace for each node, and one more with a switch that joins them. A node's link can be cut or
+/// degraded. Needs root.
 /// </summary>
 internal sealed class TestNetwork : IDisposable
 {
@@ -15,8 +15,8 @@ internal sealed class TestNetwork : IDisposable
     private readonly BadLine?[] _lines;
     private readonly NetworkNamespace _switch;
 
-    /// <summary>Makes it.</summary>
-    /// <param name="nodes">How many cables.</param>
+    /// <summary>Creates the network.</summary>
+    /// <param name="nodes">Number of nodes.</param>
     public TestNetwork(int nodes)
     {
         _lines = new BadLine?[nodes];
@@ -45,7 +45,7 @@ internal sealed class TestNetwork : IDisposable
     /// <summary>Address of a node there.</summary>
     public string AddressOf(int node) => $"10.98.0.{node + 1}";
 
-    /// <summary>Pulls the cable of a node, or puts it in again, a good one: nobody is told.</summary>
+    /// <summary>Silently cuts a node's link, or restores it without faults.</summary>
     public void Plug(int node, bool isIn)
     {
         if (_lines[node] is { } line)
@@ -65,10 +65,10 @@ internal sealed class TestNetwork : IDisposable
         }
     }
 
-    /// <summary>A node gets a bad cable, until one is plugged in.</summary>
-    /// <param name="node">Which.</param>
-    /// <param name="from">What happens to what the node sends.</param>
-    /// <param name="to">What happens to what it is sent.</param>
+    /// <summary>Degrades a node's link until it is restored.</summary>
+    /// <param name="node">Index of the node.</param>
+    /// <param name="from">Faults of outgoing traffic.</param>
+    /// <param name="to">Faults of incoming traffic.</param>
     public void Spoil(int node, LineFaults from, LineFaults to)
     {
         Plug(node, isIn: false);

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>The cables between nodes are as bad as they are said to be.</summary>
+/// <summary>The links between nodes have the configured faults.</summary>
 public sealed class TestNetworkTests : IDisposable
 {
     private const int Port = 7000;
@@ -74,7 +74,7 @@ public sealed class TestNetworkTests : IDisposable
         return (await TakeAsync(to)).Count > 0;
     }
 
-    // All that comes until nothing has come for a while.
+    // Receives until the socket has been idle for a while.
     private static async Task<List<int>> TakeAsync(Socket socket)
     {
         var came = new List<int>();

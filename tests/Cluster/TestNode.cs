@@ -8,7 +8,7 @@ namespace Ublk.Tests.Cluster;
 /// <summary>
 /// A daemon with a data and a run directory of its own, started and ended as often as a test wants.
 /// </summary>
-/// <param name="name">What people call the node.</param>
+/// <param name="name">The node's name.</param>
 /// <param name="address">Its IP address.</param>
 /// <param name="directory">Where its files are.</param>
 /// <param name="space">The network namespace that it runs in; null for that of the tests.</param>
@@ -59,17 +59,17 @@ internal sealed class TestNode(string name, string address, string directory, st
     /// <summary>Where NBD clients find a volume that is attached here.</summary>
     public string SocketOf(string volume) => Path.Combine(Run, "volumes", $"{volume}.nbd");
 
-    /// <summary>Settings of the daemon beside those that it always has, from its next start on.</summary>
+    /// <summary>Additional settings of the daemon, used from its next start.</summary>
     public Dictionary<string, string> Settings { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>What starts the program of this node, from its next start on.</summary>
+    /// <summary>The command that starts this node's program, used from its next start.</summary>
     public string[] Program { get; set; } = Qublk.Command;
 
     /// <summary>Starts the daemon, and does not wait for it.</summary>
     public void Launch()
     {
         Directory.CreateDirectory(Run);
-        // Not by ip(8), which gives it mounts of its own: it would keep the disks of others mounted.
+        // Not ip(8): its mount namespace would keep the disks of other nodes mounted.
         string[] enter = space is null ? [] : ["nsenter", $"--net=/run/netns/{space}"];
         string[] command =
         [
@@ -92,27 +92,27 @@ internal sealed class TestNode(string name, string address, string directory, st
         _process = Process.Start(start)!;
     }
 
-    /// <summary>Starts the daemon, and waits until it answers, with its node at work if it has one.</summary>
+    /// <summary>Starts the daemon, and waits until it answers and its node, if any, is running.</summary>
     public async Task StartAsync()
     {
         Launch();
         await ReadyAsync();
     }
 
-    /// <summary>Waits until the daemon answers, with its node at work where it has one.</summary>
+    /// <summary>Waits until the daemon answers and its node, if any, is running.</summary>
     public Task ReadyAsync() => Wait.UntilAsync(
         async () => await TryStatusAsync() is { } status &&
             (!IsNodes || status.Member("node") is not null),
         () => $"{name} does not start{(IsRunning ? "" : ", it has ended")}", s_startLimit);
 
-    /// <summary>Ends the daemon without a word.</summary>
+    /// <summary>Kills the daemon.</summary>
     public async Task KillAsync()
     {
         Signals.Send(ProcessId, Signals.Kill);
         await EndedAsync();
     }
 
-    /// <summary>Has the daemon end in order; it must.</summary>
+    /// <summary>Stops the daemon, which must exit cleanly.</summary>
     public async Task TerminateAsync()
     {
         Signals.Send(ProcessId, Signals.Terminate);
@@ -120,7 +120,7 @@ internal sealed class TestNode(string name, string address, string directory, st
         Assert.True(code == 0, $"{name} ended with {code}");
     }
 
-    /// <summary>The daemon stands still when this returns.</summary>
+    /// <summary>Freezes the daemon, and waits until it is frozen.</summary>
     public void Freeze()
     {
         Signals.Send(ProcessId, Signals.Stop);
@@ -129,10 +129,10 @@ internal sealed class TestNode(string name, string address, string directory, st
         Assert.True(SpinWait.SpinUntil(IsFrozen, s_stopLimit), $"{name} does not stand still");
     }
 
-    /// <summary>The daemon goes on.</summary>
+    /// <summary>Resumes the daemon.</summary>
     public void Thaw() => Signals.Send(ProcessId, Signals.Continue);
 
-    /// <summary>Waits for the daemon's end; answers its exit code.</summary>
+    /// <summary>Waits for the daemon to exit, and returns its exit code.</summary>
     public async Task<int> EndedAsync()
     {
         using var limit = new CancellationTokenSource(s_stopLimit);
@@ -150,7 +150,7 @@ internal sealed class TestNode(string name, string address, string directory, st
 
     /// <summary>Starts the daemon, which must end by itself, and say why.</summary>
     /// <param name="code">Its exit code.</param>
-    /// <param name="words">What it has to say.</param>
+    /// <param name="words">Text that its message must contain.</param>
     public async Task RefusesToStartAsync(int code, params string[] words)
     {
         long before = File.Exists(Log) ? new FileInfo(Log).Length : 0;
@@ -164,21 +164,21 @@ internal sealed class TestNode(string name, string address, string directory, st
     /// <summary>Runs a verb against the daemon.</summary>
     public Task<Outcome> AskAsync(params string[] arguments) => Qublk.RunAsync(Run, arguments);
 
-    /// <summary>Runs a verb against the daemon, which must do it.</summary>
+    /// <summary>Runs a verb against the daemon, and asserts success.</summary>
     public async Task<Outcome> DoAsync(params string[] arguments) => (await AskAsync(arguments)).Done();
 
-    /// <summary>What 'qublk status --json' prints, without a process for each look.</summary>
+    /// <summary>The output of 'qublk status --json', without starting a process.</summary>
     public Task<JsonElement> StatusAsync() => GetAsync("status");
 
     /// <summary>What the admin API answers.</summary>
-    /// <param name="path">Below its version.</param>
+    /// <param name="path">The route after the version prefix.</param>
     public async Task<JsonElement> GetAsync(string path)
     {
         using var document = JsonDocument.Parse(await _admin.GetStringAsync(path));
         return document.RootElement.Clone();
     }
 
-    /// <summary>The same; null where nobody answers.</summary>
+    /// <summary>The status; null if the daemon does not answer.</summary>
     public async Task<JsonElement?> TryStatusAsync()
     {
         try
@@ -192,13 +192,13 @@ internal sealed class TestNode(string name, string address, string directory, st
         }
     }
 
-    /// <summary>A volume as the daemon sees it; null where it sees none, or does not answer.</summary>
+    /// <summary>A volume as the daemon sees it; null if it sees none, or does not answer.</summary>
     public async Task<JsonElement?> VolumeAsync(string volume) => await TryStatusAsync() is { } status
         ? status.GetProperty("volumes").EnumerateArray()
             .Where(one => one.GetProperty("name").GetString() == volume).Cast<JsonElement?>().FirstOrDefault()
         : null;
 
-    /// <summary>What 'qublk volume explain --json' prints, without a process for each look.</summary>
+    /// <summary>The output of 'qublk volume explain --json', without starting a process.</summary>
     public async Task<IReadOnlyList<JsonElement>> ExplainAsync(string volume)
     {
         using var document = JsonDocument.Parse(
@@ -206,7 +206,7 @@ internal sealed class TestNode(string name, string address, string directory, st
         return [.. document.RootElement.Clone().GetProperty("findings").EnumerateArray()];
     }
 
-    /// <summary>All that the daemon has said.</summary>
+    /// <summary>The daemon's whole log.</summary>
     public string ReadLog() => File.Exists(Log) ? File.ReadAllText(Log) : "";
 
     // The state follows the program's name, which is in parentheses (proc_pid_stat(5)).

@@ -67,9 +67,7 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         }
     }
 
-    /// <summary>
-    /// The disk forgets what it was not told to flush. Whoever has files open there has to have ended.
-    /// </summary>
+    /// <summary>Drops unflushed data. All processes with files open on the disk must have exited.</summary>
     public async Task CutPowerAsync()
     {
         // Both at once: either one alone would still write something.
@@ -93,7 +91,7 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
 
     public async ValueTask DisposeAsync() => await CutPowerAsync();
 
-    // What was under way of a killed process keeps its files open for a moment.
+    // In-flight I/O of a killed process keeps its files open for a moment.
     private static async Task ReleaseAsync(params string[] command)
     {
         string problem = "";

@@ -67,7 +67,7 @@ public sealed class VolumeTests
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(cluster.Gamma, "db");
 
-            // Detached by force, its clients get errors, and it comes back whole.
+            // After a forced detach the clients get errors, and the volume attaches again intact.
             await cluster.Beta.DoAsync("volume", "attach", "db", "--nbd");
             string socket = cluster.Beta.SocketOf("db");
             using (NbdClient client = await NbdClient.ConnectAsync(socket, "db", default))
@@ -96,7 +96,7 @@ public sealed class VolumeTests
         Assert.Contains("db", (await alpha.DoAsync("volume", "explain", "db")).Output);
     }
 
-    // Each while requests are under way, and with some between.
+    // Each change runs with requests in flight, and some requests complete between changes.
     private static async Task ChangeAsync(TestCluster cluster, BlockLoad load)
     {
         TestNode alpha = cluster.Alpha;
@@ -112,7 +112,7 @@ public sealed class VolumeTests
             ["add-replica", "db", "--node", spare],
             ["remove-replica", "db", "2", "--yes"],
             ["replace-replica", "db", "3"],
-            ["replace-replica", "db", "1"], // The one of the node that has the volume.
+            ["replace-replica", "db", "1"], // The replica on the writer's node.
             ["resize", "db", "128M"],
             ["scrub", "db"],
         ];

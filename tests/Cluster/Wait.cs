@@ -2,15 +2,15 @@ using System.Diagnostics;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Waits for what must come.</summary>
+/// <summary>Waits for conditions.</summary>
 internal static class Wait
 {
     private static readonly TimeSpan s_usualLimit = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Asks until the answer is yes.</summary>
-    /// <param name="ask">The question.</param>
-    /// <param name="problem">What is wrong if that does not come.</param>
+    /// <summary>Polls until a condition holds.</summary>
+    /// <param name="ask">The condition.</param>
+    /// <param name="problem">The failure message on timeout.</param>
     /// <param name="limit">Longest wait; two minutes unless given.</param>
     public static async Task UntilAsync(Func<Task<bool>> ask, Func<string> problem, TimeSpan? limit = null)
     {

@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>How long fio's writes of 4 KiB took, of which 32 were under way at any time.</summary>
+/// <summary>Latency of fio's 4 KiB writes, with 32 in flight.</summary>
 /// <param name="PerSecond">How many a second.</param>
 /// <param name="Median">In microseconds.</param>
 /// <param name="High">99th percentile in microseconds.</param>
@@ -18,7 +18,7 @@ internal sealed record WriteLatency(double PerSecond, double Median, double High
             host, volume, "--rw=randwrite", "--bs=4k", "--iodepth=32", "--time_based",
             $"--runtime={seconds}");
 
-    /// <summary>Writes all over a volume, but for its first 64 MiB: those are for who checks them.</summary>
+    /// <summary>Writes all over a volume, except the first 64 MiB, which the verifying load uses.</summary>
     /// <param name="host">The node that has the volume.</param>
     /// <param name="volume">Its name.</param>
     /// <param name="seconds">For how long.</param>
@@ -36,8 +36,8 @@ internal sealed record WriteLatency(double PerSecond, double Median, double High
         ["--rw=write", "--bs=1M", "--iodepth=8", "--refill_buffers", "--end_fsync=1", .. options]);
 
     /// <summary>A line of a report.</summary>
-    /// <param name="what">What was the case.</param>
-    /// <param name="healthy">What it is held against.</param>
+    /// <param name="what">The measured case.</param>
+    /// <param name="healthy">The baseline.</param>
     public string Describe(string what, WriteLatency healthy) => string.Create(
         CultureInfo.InvariantCulture,
         $"{what}: {PerSecond:F0} writes a second, median {Median:F0} us, p99 {High:F0} us, " +
@@ -50,7 +50,7 @@ internal sealed record WriteLatency(double PerSecond, double Median, double High
             new Dictionary<string, string>(StringComparer.Ordinal),
             ["fio", "--name=load", "--ioengine=nbd", $"--uri={uri}", "--output-format=json", .. options]);
 
-        // Its driver says something before.
+        // The I/O engine of fio prints text before the report.
         string output = outcome.Done().Output;
         using var report = JsonDocument.Parse(output[output.IndexOf('{')..]);
         JsonElement write = report.RootElement.GetProperty("jobs")[0].GetProperty("write");

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What a Guest runs, in mount and process namespaces of its own: a filesystem on an NBD export, and on it
-# PostgreSQL and SQLite. It ends in order at the end of its standard input, and looks for damage then.
+# What a Guest runs, in its own mount and process namespaces: PostgreSQL and SQLite on a filesystem on an NBD
+# export. At the end of standard input it shuts down cleanly and checks for damage.
 #
 # Usage: guest.sh DIRECTORY EXPORT, where DIRECTORY/server is the server's socket.
 set -euo pipefail
@@ -19,7 +19,7 @@ mkdir -p fs run
 touch disk log
 trap 'cat log >&2' ERR
 
-# As a virtual machine has it: requests wait for as long as nobody serves the volume.
+# As in a virtual machine, requests wait while no node serves the volume.
 "${command[@]}" --blockdev "driver=nbd,node-name=volume,server.type=unix,server.path=$directory/server,\
 export=$2,reconnect-delay=600,open-timeout=60" --export "type=fuse,id=disk,node-name=volume,\
 mountpoint=$directory/disk,writable=on,allow-other=off" &

@@ -2,7 +2,8 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Tests.Control;
 
-/// <summary>One history of a simulated cluster: faults for some minutes, then peace. One seed is one history.
+/// <summary>
+/// One history of a simulated cluster, determined by its seed: some minutes with faults, then none.
 /// </summary>
 internal static class ControlHistory
 {
@@ -37,7 +38,7 @@ internal static class ControlHistory
         return (world.Judge.Moves, world.Judge.Rebuilds, world.Truth.Revision);
     }
 
-    // Whoever has the first volume dies, again and again, for more than an hour.
+    // The writer of the first volume dies repeatedly, for more than an hour.
     private static void Flap(ControlWorld world)
     {
         long nextMs = 5000;

@@ -4,24 +4,24 @@ using Xunit;
 namespace Ublk.Tests.Control;
 
 /// <summary>
-/// Controllers in simulated clusters: none of them does harm, each volume ends up where it can be used, and
-/// mistakes that are made on purpose are seen. QUBLK_CONTROL_SEED runs one seed, QUBLK_CONTROL_SEEDS so many
-/// from there on.
+/// Controllers in simulated clusters: none does harm, each volume ends up on a node that can serve it, and
+/// planted mistakes are detected. QUBLK_CONTROL_SEED runs one seed, QUBLK_CONTROL_SEEDS that many seeds
+/// starting from it.
 /// </summary>
 public sealed class ControlHistoryTests
 {
     private const int Seeds = 60;
     private const int MostSeeds = 400;
 
-    // Where those were met that took many histories; they are looked for from there on.
+    // Seeds that expose mistakes that took many histories to find. The search starts there.
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
         [ControlMistake.MinorityDecides] = 47, [ControlMistake.UnfinishedLeft] = 141,
         [ControlMistake.EpochNotCompared] = 435,
     };
 
-    // Those that hundreds of histories may not show: the cases of ClusterControllerTests are there for them.
-    // Looked for where QUBLK_CONTROL_MISTAKES is set.
+    // Mistakes that hundreds of histories may miss; ClusterControllerTests covers them. They are searched for
+    // only if QUBLK_CONTROL_MISTAKES is set.
     private static readonly ControlMistake[] s_rare =
         [ControlMistake.StandstillIgnored, ControlMistake.SilentNodeChosen, ControlMistake.NeverTriedAgain];
 
@@ -44,7 +44,7 @@ public sealed class ControlHistoryTests
             }
         }
 
-        // Where nothing happens nothing is shown.
+        // Histories without failovers and rebuilds would prove nothing.
         Assert.True(count < Seeds || (moves > Seeds && rebuilds > Seeds / 10), $"{moves}, {rebuilds}");
     }
 

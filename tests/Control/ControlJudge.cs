@@ -4,13 +4,13 @@ using Xunit.Sdk;
 
 namespace Ublk.Tests.Control;
 
-/// <summary>Knows what really is so, and fails the history when a controller does harm.</summary>
+/// <summary>Knows the true state, and fails the history when a controller does harm.</summary>
 internal sealed class ControlJudge(ControlWorld world)
 {
     private const long HourMs = 3_600_000;
     private const long WindowMs = 4000;
 
-    // What is shorter than this costs one heartbeat, or is a daemon that was started anew.
+    // A shorter outage is one lost heartbeat, or a daemon restart.
     private const long RestartMs = 500;
 
     private readonly Dictionary<uint, Queue<(long AtMs, bool IsWell)>> _seen = [];
@@ -23,10 +23,10 @@ internal sealed class ControlJudge(ControlWorld world)
     /// <summary>How often volumes were attached elsewhere.</summary>
     public int Moves => _moves.Values.Sum(times => times.Count);
 
-    /// <summary>How often replicas were begun to be made anew.</summary>
+    /// <summary>How many replica rebuilds were started.</summary>
     public int Rebuilds { get; private set; }
 
-    /// <summary>Notes how everybody is.</summary>
+    /// <summary>Records the state of each node.</summary>
     public void Look()
     {
         long stepMs = world.NowMs - _lookedMs;
@@ -88,7 +88,7 @@ internal sealed class ControlJudge(ControlWorld world)
         Require(often <= 9, $"{volume.Name} was attached elsewhere {often} times within an hour");
     }
 
-    /// <summary>A replica is to be made anew, or a change to be ended.</summary>
+    /// <summary>A controller starts a rebuild, or finishes a change.</summary>
     public void Rebuilt(ControlNode by, ControlAction action)
     {
         if (action is not RebuildAction { Replica: var replica })
@@ -141,7 +141,7 @@ internal sealed class ControlJudge(ControlWorld world)
     private static int Needed(GroupRecord group) =>
         Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
 
-    // As long as news may take, and what was decided by them.
+    // Within the time that information, and a decision based on it, may take to arrive.
     private bool IsRecent(long atMs) => world.NowMs - atMs <= 2 * world.Options.SilenceMs + 3000;
 
     private void Require(bool isSo, string problem)

@@ -19,7 +19,7 @@ internal sealed class ControlNode(uint id, ControlOptions options, long skewMs)
     /// <summary>Whether its daemon runs, frozen or not.</summary>
     public bool IsUp { get; private set; }
 
-    /// <summary>Until when it stands still.</summary>
+    /// <summary>When its freeze ends.</summary>
     public long FrozenUntilMs { get; private set; }
 
     /// <summary>When its daemon comes back by itself; never for the highest value.</summary>
@@ -27,18 +27,18 @@ internal sealed class ControlNode(uint id, ControlOptions options, long skewMs)
 
     public ulong Nonce { get; private set; }
 
-    /// <summary>What it has heard of the metadata; kept on its disk.</summary>
+    /// <summary>Its copy of the metadata, kept on its disk.</summary>
     public ClusterState View { get; set; } = ClusterState.Empty;
 
     public ClusterController Controller { get; private set; } = new(id, options);
 
-    /// <summary>When it last said that it is there.</summary>
+    /// <summary>When it last sent a heartbeat.</summary>
     public long BeatMs { get; set; }
 
     /// <summary>When its daemon began.</summary>
     public long BeganMs { get; private set; }
 
-    /// <summary>Heartbeats that have come and were not looked at.</summary>
+    /// <summary>Heartbeats received but not yet processed.</summary>
     public int Waiting => _inbox.Count;
 
     public bool IsAwake(long nowMs) => IsUp && nowMs >= FrozenUntilMs;
@@ -54,7 +54,7 @@ internal sealed class ControlNode(uint id, ControlOptions options, long skewMs)
 
     public void Freeze(long untilMs) => FrozenUntilMs = untilMs;
 
-    /// <summary>A heartbeat has come to its host, which keeps some for a daemon that stands still.</summary>
+    /// <summary>A heartbeat arrives. The host buffers some while the daemon is frozen.</summary>
     public void Receive(Heartbeat beat)
     {
         if (IsUp && _inbox.Count < 20)
@@ -63,10 +63,10 @@ internal sealed class ControlNode(uint id, ControlOptions options, long skewMs)
         }
     }
 
-    /// <summary>Its daemon looks at some of what has come.</summary>
+    /// <summary>The daemon processes some of the buffered heartbeats.</summary>
     public void Read(long nowMs, Random random)
     {
-        // After a pause not all that has come is looked at before it decides.
+        // After a pause, it decides before it has processed all of them.
         for (int count = _inbox.Count > 6 ? random.Next(1, _inbox.Count) : _inbox.Count; count > 0; count--)
         {
             int next = random.Next(_inbox.Count);

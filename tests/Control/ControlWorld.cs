@@ -6,10 +6,9 @@ using Ublk.Tests.Unit.Metadata;
 namespace Ublk.Tests.Control;
 
 /// <summary>
-/// A cluster for controllers, in steps of time: nodes that die, stand still and come back, links that are
-/// cut, and the real metadata machine behind a log whose leader changes. Who led before goes on to believe
-/// that for a while, and what it proposed may be carried out all the same, late. Everything follows from the
-/// seed.
+/// A cluster for controllers, simulated in time steps: nodes die, freeze and return, links are cut, and the
+/// real metadata machine runs behind a log whose leader changes. A former leader believes for a while that it
+/// still leads, and its proposals may still be applied late. The seed determines everything.
 /// </summary>
 internal sealed class ControlWorld
 {
@@ -56,7 +55,7 @@ internal sealed class ControlWorld
     /// <summary>What is committed.</summary>
     public ClusterState Truth { get; private set; }
 
-    /// <summary>Who leads; null while nobody does.</summary>
+    /// <summary>The leader; null if there is none.</summary>
     public ControlNode? Leader { get; private set; }
 
     public static uint[] Voters { get; } = [.. Enumerable.Range(1, VoterCount).Select(id => (uint)id)];
@@ -67,12 +66,12 @@ internal sealed class ControlWorld
 
     public void HealLinks() => _cuts.Clear();
 
-    /// <summary>Whether two nodes hear each other now.</summary>
+    /// <summary>Whether two nodes can reach each other now.</summary>
     public bool AreJoined(ControlNode one, ControlNode other) => one == other ||
         (one.IsAwake(NowMs) && other.IsAwake(NowMs) &&
         !_cuts.Contains((Math.Min(one.Id, other.Id), Math.Max(one.Id, other.Id))));
 
-    /// <summary>Whether a node hears most of those who keep the metadata.</summary>
+    /// <summary>Whether a node reaches a majority of the metadata nodes.</summary>
     public bool HearsMajority(ControlNode node) => node.IsAwake(NowMs) &&
         Voters.Count(voter => Node(voter).IsAwake(NowMs) && AreJoined(node, Node(voter))) > VoterCount / 2;
 
@@ -80,7 +79,7 @@ internal sealed class ControlWorld
     public bool IsInSync(VolumeRecord volume, ReplicaRecord replica) =>
         NowMs >= _inSyncAtMs.GetValueOrDefault((volume.Name, replica.Id), long.MaxValue);
 
-    /// <summary>Time goes on by a step, and everybody does what is due.</summary>
+    /// <summary>Advances time by a step, and runs everything that is due.</summary>
     public void Step(int ms)
     {
         NowMs += ms;
@@ -112,11 +111,11 @@ internal sealed class ControlWorld
         _jobs.RemoveAll(job => !job.By.IsUp || job.Go());
     }
 
-    /// <summary>A node asks the metadata for something, which they do when they can.</summary>
+    /// <summary>A node proposes a metadata command, which is applied when possible.</summary>
     public void Propose(ControlNode by, ClusterCommand command, ControlAction? action = null) =>
         _log.Add((NowMs + Random.Next(5, Random.Next(20) == 0 ? 2500 : 150), by, action, command));
 
-    /// <summary>Something is carried out at once: what an operator does, or a job.</summary>
+    /// <summary>Applies a command at once, for an operator or a job.</summary>
     public CommandAnswer Apply(ClusterCommand command)
     {
         ClusterState before = Truth;
@@ -129,7 +128,7 @@ internal sealed class ControlWorld
         return answer;
     }
 
-    /// <summary>The metadata forget the last command, as if they were restored from a copy.</summary>
+    /// <summary>The metadata loses the last command, as if restored from a backup.</summary>
     public void Forget(ClusterState before) => (Truth, _) = ClusterMachine.Apply(
         before, new SkipRevisions(Truth.Revision + 1));
 
@@ -151,7 +150,7 @@ internal sealed class ControlWorld
         Apply(new AttachVolume(name, host.Id, host.Nonce, 0, 0) { IsDevice = host.HasDevices, Nbd = "" });
     }
 
-    // A daemon that comes back goes on with its volumes, and has that recorded.
+    // A returning daemon resumes its volumes, and records that in the metadata.
     private void Return(ControlNode node)
     {
         node.Start(NowMs);
@@ -194,7 +193,7 @@ internal sealed class ControlWorld
         {
             _log.Remove(entry);
 
-            // What somebody proposed who leads no more is carried out, or not; it never hears.
+            // A former leader's proposal may or may not be applied; it never gets a reply.
             bool isHeard = entry.action is null || entry.by == Leader;
             CommandAnswer? answer = isHeard || Random.Next(2) == 0 ? Apply(entry.command) : null;
             if (entry.action is { } action && entry.by.IsUp)
@@ -254,7 +253,7 @@ internal sealed class ControlWorld
         }
     }
 
-    // A replica that is away misses what is written; back again it has it after a while.
+    // An absent replica misses writes, and catches up some time after it returns.
     private void Resync()
     {
         foreach (VolumeRecord volume in Truth.Volumes.Where(volume => volume.Attachment is not null))

@@ -5,8 +5,8 @@ using Ublk.Tests.Unit.Metadata;
 namespace Ublk.Tests.Control;
 
 /// <summary>
-/// What operations do for a controller, step by step as they do it: a replica learns, both groups decide, the
-/// new one alone, and the old replica is forgotten. It ends with the daemon that does it.
+/// Models the steps of a rebuild: a learner is added, both groups decide, then only the new one, and the old
+/// replica is removed. The job dies with its daemon.
 /// </summary>
 internal sealed class RebuildJob(ControlWorld world, ControlNode by, ControlAction action)
 {

@@ -6,12 +6,12 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Fuzz;
 
 /// <summary>
-/// The parser of messages: answers the same however the bytes are cut, asks for no more than its limits,
-/// allocates nothing, and what it calls complete can be read, written and shown.
+/// The message parser gives the same result however the bytes are split, asks for no more than its limits,
+/// and allocates nothing. A message that it reports as complete can be read, written and printed.
 /// </summary>
 internal sealed class MessageTarget : IFuzzTarget
 {
-    // Parsing allocates nothing; this is for what the runtime does once.
+    // Parsing allocates nothing; this allows for one-time allocations of the runtime.
     private const long MaxAllocatedBytes = 16 << 10;
 
     private readonly MessageParser _parser = new();
@@ -74,7 +74,7 @@ internal sealed class MessageTarget : IFuzzTarget
             $"{head.Outcome} {head.Kind} in one piece, {cut.Outcome} {cut.Kind} in several");
     }
 
-    // Written anew it may be shorter, and nothing else changes.
+    // Encoding the message again may shorten it, but changes nothing else.
     private void CheckWhole(in MessageHead head)
     {
         int length = Rewriting.Rewrite(head, _once);
@@ -89,7 +89,7 @@ internal sealed class MessageTarget : IFuzzTarget
         FuzzFailure.Unless(Shown(head) == Shown(again), $"a {head.Kind} has other fields");
     }
 
-    // One byte less is not enough, and says so.
+    // With one byte less, the parser reports an incomplete message.
     private static void CheckPrefix(ReadOnlySpan<byte> whole, in MessageHead head)
     {
         MessageHead less = MessageParser.Parse(whole[..^1]);

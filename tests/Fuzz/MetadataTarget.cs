@@ -7,9 +7,9 @@ using Ublk.Wire.Ids;
 namespace Ublk.Tests.Fuzz;
 
 /// <summary>
-/// Recovery of a replica's metadata: whatever the records say, it ends with a state or with the damage named,
-/// the same one every time. Checksums are made right, or no input would ever be looked into; what the fuzzer
-/// chooses is <see cref="HostileRing"/>.
+/// Recovery of a replica's metadata: for any records, it deterministically returns a state or names the
+/// damage. Checksums are fixed up, or every input would be rejected early. The fuzzer's input becomes a
+/// <see cref="HostileRing"/>.
 /// </summary>
 internal sealed class MetadataTarget : IFuzzTarget
 {
@@ -96,9 +96,9 @@ internal sealed class MetadataTarget : IFuzzTarget
 }
 
 /// <summary>
-/// A short ring and its vault, made of an input: records one after the other, each with eight bytes (what it
-/// is, number, begin of the checkpoint, flags, two of length, the record that the live page names, none) and
-/// its entries.
+/// A short ring and its vault, built from an input: a sequence of records, each with eight bytes (kind,
+/// number, start of the checkpoint, flags, two for the length, the record that the live page names, unused)
+/// and its entries.
 /// </summary>
 internal sealed class HostileRing : IMetadataReader
 {
@@ -106,7 +106,7 @@ internal sealed class HostileRing : IMetadataReader
 
     private const int HeadBytes = 8;
 
-    // A volume may grow to 64 TiB, which takes 512 MiB of versions: right, and nothing to find there.
+    // A volume may grow to 64 TiB, which takes 512 MiB of versions. That is valid, but not worth fuzzing.
     private const ulong LargestSize = 1ul << 30;
 
     private readonly Dictionary<long, byte[]> _records = [];
@@ -117,7 +117,7 @@ internal sealed class HostileRing : IMetadataReader
     /// <summary>The record that the live page names.</summary>
     public ulong LiveRecord { get; private set; }
 
-    /// <summary>Makes it; null where it is not worth trying.</summary>
+    /// <summary>Builds the ring; null if the input is not worth trying.</summary>
     public static HostileRing? Read(ReadOnlySpan<byte> input)
     {
         var ring = new HostileRing();

@@ -10,9 +10,9 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Fuzz;
 
 /// <summary>
-/// What NBD clients say, in the handshake and then as requests: it ends, is understood the same however it is
-/// cut, each request is answered at most once and in a way that a client can read, and no memory is lost. The
-/// first byte chooses between the handshake and the three ways of asking.
+/// NBD client input, in the handshake and as requests: parsing terminates and does not depend on how the
+/// bytes are split, each request gets at most one reply, which is well-formed, and no memory leaks. The first
+/// byte selects the handshake or one of the three reply styles.
 /// </summary>
 internal sealed class NbdTarget : IFuzzTarget, IDisposable
 {
@@ -108,7 +108,7 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
         byte[] again = Transmit(said, style, 7);
         FuzzFailure.Unless(once.AsSpan().SequenceEqual(again), "cuts change the answers");
         FuzzFailure.Unless(_pool.FreeBytes == free, "memory was lost");
-        if (style != NbdReplyStyle.Simple) // Those tell how long they are.
+        if (style != NbdReplyStyle.Simple) // These replies carry their length.
         {
             var replies = new NbdReplyReader(style);
             _ = replies.Take(once);

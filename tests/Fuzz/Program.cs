@@ -4,13 +4,13 @@ using SharpFuzz;
 namespace Ublk.Tests.Fuzz;
 
 /// <summary>
-/// What eng/fuzz runs. PARSER alone takes inputs from afl-fuzz; PARSER FILE... takes each file once, which
-/// replays what was found; --list names the parsers, --corpus DIRECTORY writes what to begin with, and
-/// --instrument FILE... makes assemblies report which ways they go.
+/// What eng/fuzz runs. PARSER alone takes inputs from afl-fuzz; PARSER FILE... runs each file once, to replay
+/// a find; --list names the parsers, --corpus DIRECTORY writes the initial inputs, and --instrument FILE...
+/// adds coverage instrumentation to assemblies.
 /// </summary>
 internal static class Program
 {
-    // Made late: code that reports its ways has nowhere to put them before the fuzzer runs.
+    // Lazy: instrumented code has no coverage map until the fuzzer runs.
     private static readonly Dictionary<string, Lazy<IFuzzTarget>> s_targets = new(StringComparer.Ordinal)
     {
         ["message"] = new(() => new MessageTarget()),
@@ -90,7 +90,7 @@ internal static class Program
         return name.ToString();
     }
 
-    // Of the program only what reads captures: the rest would never be reached.
+    // In the program, instrument only the capture decoder: the rest is never reached.
     private static int Instrument(string[] files)
     {
         foreach (string file in files)

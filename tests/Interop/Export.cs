@@ -7,7 +7,7 @@ namespace Ublk.Tests.Interop;
 /// <summary>An image of our own that 'qublk local export' serves while the test runs.</summary>
 internal sealed class Export : IAsyncDisposable
 {
-    // Twice what the server gives its clients.
+    // Twice the time that the server gives its clients to finish.
     private static readonly TimeSpan s_stopLimit = TimeSpan.FromSeconds(60);
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-nbd-");
@@ -21,7 +21,7 @@ internal sealed class Export : IAsyncDisposable
     /// <summary>The image.</summary>
     public string Image => File("disk.img");
 
-    /// <summary>How clients name it.</summary>
+    /// <summary>The export's URI.</summary>
     public string Uri { get; private set; } = "";
 
     /// <summary>The server.</summary>
@@ -55,10 +55,10 @@ internal sealed class Export : IAsyncDisposable
         Uri = uris[0];
     }
 
-    /// <summary>Runs 'qublk local export', and answers the URIs once it serves.</summary>
+    /// <summary>Runs 'qublk local export', and returns the URIs once it serves.</summary>
     public async Task<IReadOnlyList<string>> ServeAsync(string[] arguments)
     {
-        // Who runs the tests may ignore Ctrl-C, and so would what they start.
+        // The test runner may ignore SIGINT, and children inherit that.
         _process = Tool.Start("env",
         [
             "--default-signal=INT", $"QUBLK_RUN_DIR={File("run")}", "dotnet", Tool.Qublk, "local", "export",
@@ -107,10 +107,10 @@ internal sealed class Export : IAsyncDisposable
         return path;
     }
 
-    /// <summary>Presses Ctrl-C once and answers the exit code.</summary>
+    /// <summary>Sends Ctrl-C once, and returns the exit code.</summary>
     public Task<int> StopAsync() => InterruptAsync(1);
 
-    /// <summary>Presses Ctrl-C so often, and answers the exit code.</summary>
+    /// <summary>Sends Ctrl-C this many times, and returns the exit code.</summary>
     public async Task<int> InterruptAsync(int times)
     {
         Process process = _process!;
@@ -129,7 +129,7 @@ internal sealed class Export : IAsyncDisposable
         return code;
     }
 
-    /// <summary>Ends the server without a word.</summary>
+    /// <summary>Kills the server.</summary>
     public async Task KillAsync()
     {
         _process!.Kill();

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Interop;
 
-/// <summary>What operators name as the place of a socket or a link.</summary>
+/// <summary>Wrong paths that an operator may give for a socket or a link.</summary>
 public sealed class MistakenPathTests
 {
     // As when the option's value was forgotten, and the first of two images is taken for it.

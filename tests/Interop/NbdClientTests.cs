@@ -32,7 +32,7 @@ public sealed class NbdClientTests
         Assert.Equal(0, await export.StopAsync());
     }
 
-    // There and back: the same bytes, and what is a hole stays one.
+    // A round trip preserves the bytes and the holes.
     [Theory]
     [MemberData(nameof(Shapes))]
     public async Task NbdcopyCopiesBothWays(int blockBytes, bool isUnix)

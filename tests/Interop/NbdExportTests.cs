@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Interop;
 
-/// <summary>What one server can have behind it: several images, or a mirror.</summary>
+/// <summary>One server can export several images, or a mirror.</summary>
 public sealed class NbdExportTests
 {
     private const int SizeBytes = 32 << 20;
@@ -25,7 +25,7 @@ public sealed class NbdExportTests
         Assert.Contains("export=\"one\"", list);
         Assert.Contains("export=\"two\"", list);
 
-        // Who asks for none gets the first; who asks for another one, nothing.
+        // An empty name selects the first export; an unknown name is refused.
         await Tool.Run("nbdcopy", uris[0].Replace("/one?", "/?"), export.File("default.img"));
         await Tool.Run("cmp", images[0], export.File("default.img"));
         Assert.NotEqual(0, (await Tool.Try("nbdinfo", uris[0].Replace("/one?", "/three?"))).Code);
@@ -41,7 +41,7 @@ public sealed class NbdExportTests
         Assert.True(await IsSameAsync(images[0], images[1]));
         Assert.True(await IsSameAsync(images[0], images[2]));
 
-        // One disk is away, and has no idea of what is written then.
+        // One disk is absent and misses the writes.
         File.Move(images[2], export.File("away"));
         await WriteAsync(export, images, seed: 2);
         File.Move(export.File("away"), images[2]);
@@ -51,7 +51,7 @@ public sealed class NbdExportTests
         await UntilSameAsync(export, images);
     }
 
-    // Zeros that are to be fast or not at all: what a replica may have to write is refused.
+    // Fast zeroing is refused if a replica might have to write the zeros.
     [Fact]
     public async Task AMirrorTellsItsHoles()
     {
@@ -134,7 +134,7 @@ public sealed class NbdExportTests
         Assert.Equal(0, await export.StopAsync());
     }
 
-    // By another program: ours would heed the locks of who serves them.
+    // Use another program: the runtime would respect the server's locks.
     private static async Task<bool> IsSameAsync(string first, string second) =>
         (await Tool.Try("cmp", "--silent", first, second)).Code == 0;
 

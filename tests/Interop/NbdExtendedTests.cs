@@ -15,7 +15,7 @@ public sealed class NbdExtendedTests
 
     private static readonly string s_libnbd = Path.Combine(Checkout.Root, "eng", "libnbd");
 
-    // The first call may fetch it, and say so among what the program says.
+    // The first call may download libnbd, and mix messages about that into the output.
     private static readonly Task s_fetched = Tool.Try(s_libnbd, "nbdinfo", "--version");
 
     [Theory]

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Interop;
 
-/// <summary>Strangers that say anything, hang up anywhere, or say nothing.</summary>
+/// <summary>Clients that send garbage, disconnect at any point, or send nothing.</summary>
 public sealed partial class NbdHostileTests
 {
     private const int BadConnections = 10_000;
@@ -26,13 +26,13 @@ public sealed partial class NbdHostileTests
     [Fact]
     public async Task TenThousandBadConnectionsLeaveNothing()
     {
-        // What is lost 10,000 times does not fit into the heap; and only so the resident size says something.
+        // Limit the heap: a leak repeated 10,000 times overflows it, and the resident size is meaningful.
         Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", "0x4000000");
         await using Export export = await Export.StartAsync();
         Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", null);
         var random = new Random(1);
 
-        // As many at once as there can be, so that all memory that is kept for them is there before.
+        // Open the maximum number of connections first, so that all pooled memory is already allocated.
         List<Socket> many = [.. Enumerable.Range(0, 300).Select(_ => Connect(export))];
         many.ForEach(socket => socket.Dispose());
         await Attack(export, random, WarmUp);
@@ -47,7 +47,7 @@ public sealed partial class NbdHostileTests
         Assert.Equal(0, await export.StopAsync());
     }
 
-    // They get the places that are left; who is served does not notice, and with them the places are free.
+    // Silent clients take the remaining slots and free them on leaving. Served clients are not affected.
     [Fact]
     public async Task WhoSaysNothingKeepsNobodyFromBeingServed()
     {
@@ -78,7 +78,7 @@ public sealed partial class NbdHostileTests
         Assert.Equal(1, await export.InterruptAsync(2));
     }
 
-    // TCP has a limit of its own for those who take nothing.
+    // TCP has its own timeout for peers that do not read.
     [Fact]
     public async Task WhoTakesNothingForAWhileGetsAllOfItThen()
     {
@@ -130,12 +130,12 @@ public sealed partial class NbdHostileTests
             }
             catch (SocketException)
             {
-                // Hung up on, as it should be.
+                // The server closed the connection, as expected.
             }
         }
     }
 
-    // It waits where the server has many to accept; connecting asynchronously would fail then.
+    // Blocks if the server's backlog is full; an asynchronous connect would fail then.
     private static Socket Connect(Export export)
     {
         var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -143,7 +143,7 @@ public sealed partial class NbdHostileTests
         return socket;
     }
 
-    // When the last of them is gone: the server hears of each end a moment later.
+    // Measures after the last connection is gone: the server notices each close a moment later.
     private static async Task<Use> UseOf(Export export)
     {
         _ = await Tool.Run("nbdinfo", "--size", export.Uri);

@@ -51,7 +51,7 @@ public sealed class NbdTlsTests : IDisposable
         Assert.Equal(0, await export.StopAsync());
     }
 
-    // Nobody gets anything who does not use TLS, or shows what somebody else has issued, or nothing.
+    // A client is refused without TLS, without a certificate, or with one from another authority.
     [Fact]
     public async Task OthersAreRefused()
     {
@@ -67,8 +67,8 @@ public sealed class NbdTlsTests : IDisposable
         Assert.Equal(0, await export.StopAsync());
     }
 
-    // The file of --tls-ca need not have the root: whom the intermediate authority has certified may connect,
-    // and nobody else of that root, nor whom somebody of the same name has.
+    // The --tls-ca file need not contain the root. Clients certified by the intermediate authority may
+    // connect; other clients of that root may not, nor those of another authority with the same name.
     [Fact]
     public async Task AnIntermediateAuthorityIsEnough()
     {
@@ -87,7 +87,7 @@ public sealed class NbdTlsTests : IDisposable
         Assert.NotEqual(0, (await Tool.Try("nbdinfo", With(export.Uri, ofRoot))).Code);
         Assert.NotEqual(0, (await Tool.Try("nbdinfo", With(export.Uri, _others))).Code);
 
-        // Who says whence it comes is the same.
+        // The result is the same if the client sends its certificate chain.
         string own = _ours.PathOf("client-cert.pem"), others = _others.PathOf("client-cert.pem");
         await Append(own, _ours.PathOf("intermediate-cert.pem"));
         await Append(own, _ours.PathOf("ca-cert.pem"));

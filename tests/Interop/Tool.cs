@@ -3,14 +3,12 @@ using Xunit;
 
 namespace Ublk.Tests.Interop;
 
-/// <summary>Runs programs of others.</summary>
+/// <summary>Runs external programs.</summary>
 internal static class Tool
 {
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(5);
 
-    /// <summary>
-    /// Runs one to its end; anything but exit code 0 fails the test. Answers what it printed.
-    /// </summary>
+    /// <summary>Runs a program and returns its output. A nonzero exit code fails the test.</summary>
     public static async Task<string> Run(string program, params string[] arguments)
     {
         (int code, string output) = await Try(program, arguments);
@@ -18,7 +16,7 @@ internal static class Tool
         return output;
     }
 
-    /// <summary>Runs one to its end; answers its exit code and what it printed.</summary>
+    /// <summary>Runs a program, and returns its exit code and output.</summary>
     public static async Task<(int Code, string Output)> Try(string program, params string[] arguments)
     {
         if (Find(program) is not { } path)

@@ -6,7 +6,7 @@ uri, block, image = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 MIB = 1 << 20
 h = nbd.NBD()
 h.add_meta_context(nbd.CONTEXT_BASE_ALLOCATION)
-# What is wrong is to be refused by the server, not by the library; but what the protocol asks for is set.
+# The server, not the library, must refuse bad requests. Flags that the protocol requires are still set.
 LAX = getattr(nbd, "STRICT_AUTO_FLAG", 0)
 h.set_strict_mode(LAX)
 h.connect_uri(uri)
@@ -33,7 +33,7 @@ assert h.can_meta_context(nbd.CONTEXT_BASE_ALLOCATION)
 assert h.get_block_size(nbd.SIZE_MINIMUM) == block
 longest = h.get_block_size(nbd.SIZE_MAXIMUM)
 
-# What is written is read, of every length, and lies in the image.
+# Writes of every length can be read back, and are in the image.
 for length in (block, 4096, 65536, MIB, MIB + block, 3 * MIB, longest):
     data = bytes((i * 7 + length) & 255 for i in range(4096)) * (length // 4096 + 1)
     data = data[:length]
@@ -110,7 +110,7 @@ wait_for([h.aio_pread(buffer, i * 65536) for i, buffer in enumerate(buffers)])
 for i, buffer in enumerate(buffers):
     assert buffer.to_bytearray() == bytearray([i & 255]) * 65536
 
-# A flush on one connection covers what another was told.
+# A flush on one connection covers writes acknowledged on another.
 other = nbd.NBD()
 other.connect_uri(uri)
 assert other.can_multi_conn()

@@ -1,4 +1,4 @@
-# Zeros that may not be slow, on a mirror. Argument: URI.
+# Fast zeroing on a mirror. Argument: URI.
 import sys
 import nbd
 

@@ -4,14 +4,14 @@ using Ublk.Tests.Simulation.World;
 namespace Ublk.Tests.Simulation;
 
 /// <summary>
-/// Runs one history after the other, each from its own seed, until there are enough, time is up, or many
-/// have broken a promise. Started by eng/sim, which has checked the options.
+/// Runs histories, each from its own seed, until enough have run, time is up, or many have violated a
+/// guarantee. Started by eng/sim, which has checked the options.
 /// </summary>
 internal sealed class HistoryRunner
 {
     private const int SeedsAtOnce = 16;
 
-    // A run of hours goes on after a failure; after so many the next ones tell nothing new.
+    // A long run continues after a failure; beyond this many, further failures add nothing.
     private const int MaxFailures = 20;
 
     private readonly Lock _lock = new();
@@ -38,9 +38,9 @@ internal sealed class HistoryRunner
     }
 
     /// <summary>Runs histories.</summary>
-    /// <param name="kind">Which.</param>
+    /// <param name="kind">The kind of history.</param>
     /// <param name="args">First seed, seeds (0: no limit), minutes (0: no limit), jobs.</param>
-    /// <returns>0, or 1 when a promise was broken.</returns>
+    /// <returns>0, or 1 if a guarantee was violated.</returns>
     public static async Task<int> RunAsync(HistoryKind kind, string[] args)
     {
         var runner = new HistoryRunner(

@@ -7,15 +7,14 @@ using Ublk.Tests.Simulation.World;
 namespace Ublk.Tests.Simulation;
 
 /// <summary>
-/// Looks for mistakes that the machines make on purpose: how many histories it takes until one of them fails
-/// that does not fail without the mistake. One that does not come to an end proves nothing. Started by
-/// eng/sim, which has checked the options.
+/// Searches for planted mistakes: counts histories until one fails that passes without the mistake. A history
+/// that does not converge proves nothing. Started by eng/sim, which has checked the options.
 /// </summary>
-/// <param name="kind">In which histories.</param>
+/// <param name="kind">The kind of history.</param>
 internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
 {
-    // What no history from seed 1 to 200 shows: schedules see it, or later histories (docs/TESTING.md).
-    // Looked for only where it is named.
+    // Mistakes that seeds 1 to 200 miss; schedules or later seeds detect them (docs/TESTING.md). They are
+    // searched for only if named.
     private static readonly Mistake[] s_unseen =
     [
         Mistake.FollowerForgets,
@@ -45,7 +44,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     public void Dispose() => _pools.Dispose();
 
     /// <summary>Looks for mistakes and prints a table of what was found.</summary>
-    /// <param name="kind">In which histories.</param>
+    /// <param name="kind">The kind of history.</param>
     /// <param name="args">Most seeds for each; then the mistakes, or nothing for all of them.</param>
     /// <returns>0, or 1 when one was not found.</returns>
     public static int Run(HistoryKind kind, string[] args)
@@ -69,7 +68,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     }
 
     /// <summary>Looks for a mistake.</summary>
-    /// <param name="mistake">Which.</param>
+    /// <param name="mistake">The mistake.</param>
     /// <param name="seeds">Most seeds.</param>
     /// <param name="first">The first of them.</param>
     /// <returns>The seed that found it, 0 for none, and what it found.</returns>

@@ -12,16 +12,16 @@ internal enum HistoryKind
     SecondLoss,
 }
 
-/// <summary>A history that has kept all promises.</summary>
+/// <summary>A history that has kept all guarantees.</summary>
 /// <param name="Fingerprint">Equal for two runs of one seed.</param>
-/// <param name="HasSecondLoss">Whether a whole replica was lost while another one was copied to.</param>
+/// <param name="HasSecondLoss">Whether an in-sync replica was lost during the resync of another.</param>
 internal readonly record struct SimulatedHistory(ulong Fingerprint, bool HasSecondLoss)
 {
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="kind">Which of its histories.</param>
     /// <param name="seed">The seed.</param>
     /// <param name="pools">Memory; may be used by one history at a time.</param>
-    /// <exception cref="Judge.HistoryException">A promise was broken.</exception>
+    /// <exception cref="Judge.HistoryException">A guarantee was violated.</exception>
     public static SimulatedHistory Run(HistoryKind kind, ulong seed, WorldPools pools) =>
         ClusterHistory.Run(SimulationOptions.Draw(kind, seed), pools);
 }

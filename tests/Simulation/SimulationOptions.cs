@@ -16,7 +16,7 @@ internal enum FaultKind
     KillEverywhere,
     /// <summary>A process is frozen for a while.</summary>
     Freeze,
-    /// <summary>The way from one host to another is cut, in one direction, for a while.</summary>
+    /// <summary>The link from one host to another is cut, in one direction, for a while.</summary>
     Cut,
     /// <summary>A host is cut off from all others for a while.</summary>
     Isolate,
@@ -34,23 +34,23 @@ internal enum FaultKind
     ChangeMembers,
     /// <summary>The volume is made larger.</summary>
     Grow,
-    /// <summary>The replicas are compared; no fault, but what is found would be one.</summary>
+    /// <summary>The replicas are compared. Not a fault, but any difference would be a bug.</summary>
     Scrub,
     /// <summary>
-    /// A host misses the last writes; then one that has them loses its memory, another one is out of reach,
-    /// and somebody wants the volume with what is left.
+    /// A host misses the last writes. Then one that has them loses its memory, another is unreachable, and a
+    /// node tries to attach the volume with the remaining replicas.
     /// </summary>
     Corner,
     /// <summary>
-    /// Bits of one replica's disk turn, or one of its next writes is dropped or goes elsewhere; only where
-    /// replicas keep checksums. Drawn apart from the others.
+    /// Bits flip on one replica's disk, or one of its next writes is dropped or misdirected. Only if replicas
+    /// keep checksums. Drawn separately from the other faults.
     /// </summary>
     Rot,
 }
 
 /// <summary>
-/// What world a history happens in, all drawn from its seed. Every fault is there or not, and more or less
-/// often (swarm testing: what would hide another one is absent in half of the histories).
+/// The world of a history, drawn entirely from its seed. Each fault is on or off, with a random frequency
+/// (swarm testing: a fault that would hide another is absent in half of the histories).
 /// </summary>
 internal sealed record SimulationOptions
 {
@@ -100,7 +100,7 @@ internal sealed record SimulationOptions
     /// <summary>Bytes of the write window.</summary>
     public long WindowBytes { get; init; } = 4 << 20;
 
-    /// <summary>Whether a replica often has no memory for a long answer, and at times for none.</summary>
+    /// <summary>Whether a replica often lacks memory for a long reply, and sometimes for any.</summary>
     public bool IsMemoryScarce { get; init; }
 
     /// <summary>Records of the metadata ring.</summary>
@@ -145,10 +145,10 @@ internal sealed record SimulationOptions
     /// <summary>Longest time between two faults in nanoseconds.</summary>
     public long MaxFaultPauseNs { get; init; } = LatencyModel.Second;
 
-    /// <summary>What fails is back, and a lost writer is replaced, within five times this.</summary>
+    /// <summary>Failed parts return, and a lost writer is replaced, within five times this.</summary>
     public long OutageNs { get; init; } = LatencyModel.Second;
 
-    /// <summary>Time between two copies that nobody waits for; 0 leaves it to each writer.</summary>
+    /// <summary>Time between two background copies; 0 leaves it to each writer.</summary>
     public long CopyIntervalNs { get; init; }
 
     /// <summary>Rewritten regions in a row after which few are compared; 0: few ever are.</summary>
@@ -166,7 +166,7 @@ internal sealed record SimulationOptions
     public int WeightOf(FaultKind kind) => _weights[(int)kind];
 
     /// <summary>The same with some faults only.</summary>
-    /// <param name="kinds">Which; those that are off stay off.</param>
+    /// <param name="kinds">The faults to keep; those that are off stay off.</param>
     public SimulationOptions WithOnly(params FaultKind[] kinds)
     {
         int[] weights = new int[s_kinds];
@@ -179,7 +179,7 @@ internal sealed record SimulationOptions
     }
 
     /// <summary>The fault that happens next.</summary>
-    /// <param name="random">Where chance comes from.</param>
+    /// <param name="random">The random generator.</param>
     public FaultKind NextFault(SimulationRandom random)
     {
         int sum = 0;
@@ -218,7 +218,7 @@ internal sealed record SimulationOptions
             weights[kind] = random.Chance(400) ? 1 << random.Below(5) : 0;
         }
 
-        // What else is drawn of a seed is the same with and without.
+        // A separate generator, so that the seed's other draws are the same with and without checksums.
         var checksums = new SimulationRandom(~seed);
         bool hasChecksums = checksums.Chance(400);
         weights[(int)FaultKind.Rot] =

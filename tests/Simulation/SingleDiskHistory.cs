@@ -6,23 +6,23 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Tests.Simulation;
 
-/// <summary>What may be wrong with who drives a disk, to see that it is found.</summary>
+/// <summary>Defects planted in the disk's driver, to check that they are detected.</summary>
 internal enum DiskDefect
 {
     /// <summary>Nothing.</summary>
     None,
     /// <summary>A flush is answered without a sync.</summary>
     IgnoresFlush,
-    /// <summary>What was under way when the process was killed counts as done.</summary>
+    /// <summary>I/O that was in flight when the process was killed counts as done.</summary>
     AnswersAfterKill,
     /// <summary>A failed sync is tried again, and then believed.</summary>
     SyncsAgain,
 }
 
 /// <summary>
-/// A history of one disk without replication, which has to keep the same promises: shows that the parts of
-/// the world fit together, and what a history costs. Overlapping requests go one after the other; requests
-/// of a killed process are asked again.
+/// A history of one disk without replication, which must keep the same guarantees. Shows that the parts of
+/// the world fit together, and what a history costs. Overlapping requests run one after the other; requests
+/// of a killed process are reissued.
 /// </summary>
 internal sealed class SingleDiskHistory
 {
@@ -62,11 +62,11 @@ internal sealed class SingleDiskHistory
     public HistoryChecker Checker { get; }
 
     /// <summary>Runs a history.</summary>
-    /// <param name="options">Which.</param>
+    /// <param name="options">The world.</param>
     /// <param name="pools">Memory.</param>
-    /// <param name="defect">What is wrong with who drives the disk.</param>
+    /// <param name="defect">The defect of the disk's driver.</param>
     /// <returns>Equal for two runs with the same options.</returns>
-    /// <exception cref="HistoryException">A promise was broken.</exception>
+    /// <exception cref="HistoryException">A guarantee was violated.</exception>
     public static ulong Run(
         SimulationOptions options, WorldPools pools, DiskDefect defect = DiskDefect.None)
     {

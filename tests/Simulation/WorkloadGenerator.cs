@@ -3,38 +3,38 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Tests.Simulation;
 
-/// <summary>Something the host wants.</summary>
-/// <param name="Operation">What.</param>
+/// <summary>A request that the host will submit.</summary>
+/// <param name="Operation">The operation.</param>
 /// <param name="IsDurable">A change that is to be on stable media when it is answered (FUA).</param>
 /// <param name="Block">First block; 0 for flush.</param>
 /// <param name="Count">Blocks; 0 for flush.</param>
-/// <param name="PauseNs">The host thinks for so long before it asks.</param>
+/// <param name="PauseNs">The pause before the request.</param>
 internal readonly record struct HostWish(
     BlockOperation Operation, bool IsDurable, int Block, int Count, long PauseNs);
 
 /// <summary>
-/// What the host asks for, one after the other. Ranges overlap, lie side by side and come back to a hot
-/// spot, because that is where an order of operations can be wrong.
+/// Generates the host's requests. Ranges overlap, are adjacent and return to a hot spot, because ordering
+/// bugs show there.
 /// </summary>
 /// <param name="options">What kind of host it is.</param>
 /// <param name="blockBytes">Bytes of a logical block.</param>
-/// <param name="random">Where chance comes from.</param>
+/// <param name="random">The random generator.</param>
 internal sealed class WorkloadGenerator(WorkloadOptions options, int blockBytes, SimulationRandom random)
 {
     private int _hotSpot = -1;
     private int _lastBlock;
     private int _lastCount = 1;
 
-    /// <summary>Wishes so far.</summary>
+    /// <summary>Requests so far.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Whether the host wants no more.</summary>
+    /// <summary>Whether all requests have been generated.</summary>
     public bool IsDone => Count >= options.Operations;
 
-    /// <summary>The host has all of its wishes before it again.</summary>
+    /// <summary>Starts the workload again.</summary>
     public void Restart() => Count = 0;
 
-    /// <summary>The next wish.</summary>
+    /// <summary>The next request.</summary>
     /// <param name="blocks">Blocks of the volume now.</param>
     public HostWish Next(int blocks)
     {
@@ -83,7 +83,7 @@ internal sealed class WorkloadGenerator(WorkloadOptions options, int blockBytes,
             return 1;
         }
 
-        // Evenly over the orders of magnitude: long ones cost much and find little.
+        // Log-uniform lengths: long requests cost much and find little.
         while (longest > 2 && random.Chance(600))
         {
             longest /= 2;

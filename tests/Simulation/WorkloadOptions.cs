@@ -47,8 +47,8 @@ internal sealed record WorkloadOptions
     /// <summary>Longest pause before an operation in nanoseconds.</summary>
     public long MaxPauseNs { get; init; } = LatencyModel.Millisecond;
 
-    /// <summary>Another kind of host for every seed: each habit is there or not.</summary>
-    /// <param name="random">Where chance comes from.</param>
+    /// <summary>Draws a different workload for every seed: each pattern is on or off.</summary>
+    /// <param name="random">The random generator.</param>
     public static WorkloadOptions Draw(SimulationRandom random)
     {
         int Maybe(int most) => random.Chance(500) ? random.Between(1, most) : 0;

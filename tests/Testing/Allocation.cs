@@ -2,7 +2,7 @@ namespace Ublk.Testing;
 
 /// <summary>
 /// Measures what a piece of code allocates on its own thread once it is warm. The runtime itself allocates
-/// now and then on whatever thread triggers it (a method compiled anew, a type met first, a pooled state
+/// now and then on whatever thread triggers it (a method recompiled, a type met first, a pooled state
 /// machine that another thread has just taken), so the measure is the smallest of several runs: what the code
 /// allocates by itself shows in all of them.
 /// </summary>

@@ -14,7 +14,7 @@ public sealed class Certificates : IDisposable
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-tls-");
     private readonly X509Certificate2 _authority;
 
-    /// <summary>Makes them, in a new directory.</summary>
+    /// <summary>Creates the files in a new directory.</summary>
     public Certificates()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -28,10 +28,10 @@ public sealed class Certificates : IDisposable
     /// <summary>Where the client's files are.</summary>
     public string Folder => _directory.FullName;
 
-    /// <summary>How qublk is told of the server's.</summary>
+    /// <summary>The qublk options that name the server's files.</summary>
     public string[] Options => OptionsWith("ca-cert.pem");
 
-    /// <summary>The same, with another file of those whose clients may connect.</summary>
+    /// <summary>The same, with another file of trusted client authorities.</summary>
     public string[] OptionsWith(string authority) =>
     [
         "--tls-cert", PathOf("server-cert.pem"), "--tls-key", PathOf("server-key.pem"),

@@ -3,9 +3,9 @@ using Ublk.Frontend.Ublk;
 namespace Ublk.Testing;
 
 /// <summary>
-/// A client's request to a fake block device: what was asked, the request's own pages, and, once
-/// <see cref="IsDone"/>, the result. A read's pages are filled with a pattern first, so that bytes
-/// nobody supplied show.
+/// A client's request to a fake block device: its parameters, its pages and, once <see cref="IsDone"/>, the
+/// result. A read's pages are filled with a pattern first, so that bytes that were never supplied are
+/// visible.
 /// </summary>
 public sealed class FakeBlockRequest
 {

@@ -52,9 +52,8 @@ internal sealed class FakeCharDevice(FakeUblkDriver driver, FakeUblkDevice devic
 }
 
 /// <summary>
-/// A mapped queue of the fake. Completions wait in a line until somebody pumps; the sink is never
-/// called from inside a command. Commands and completions allocate nothing once the line has its
-/// length.
+/// A mapped queue of the fake. Completions are queued until they are pumped; the sink is never called from
+/// inside a command. Commands and completions allocate nothing once the queue has grown to its size.
 /// </summary>
 internal sealed class FakeQueueDriver : IUblkQueueDriver
 {
@@ -90,7 +89,7 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
 
     public IUblkCommandSink? Sink { get; set; }
 
-    /// <summary>Completions nobody has taken, one being handled included.</summary>
+    /// <summary>Undelivered completions, including one that is being handled.</summary>
     public int UndeliveredCount => _line.Count + (IsPumping ? 1 : 0);
 
     public bool IsPumping { get; private set; }

@@ -1,6 +1,6 @@
 namespace Ublk.Testing;
 
-/// <summary>Where a tag is.</summary>
+/// <summary>The state of a tag.</summary>
 internal enum FakeTagState
 {
     Free,

@@ -41,7 +41,7 @@ internal sealed class FakeUblkDevice
     /// <summary>Queues whose descriptors are mapped.</summary>
     public int MappedCount { get; set; }
 
-    /// <summary>Commands whose completion nobody has taken yet; each holds the file.</summary>
+    /// <summary>Commands whose completion is not delivered yet; each holds the file.</summary>
     public int CommandCount { get; set; }
     public bool IsStopping { get; private set; }
     public bool IsQuiescing { get; private set; }
@@ -164,7 +164,7 @@ internal sealed class FakeUblkDevice
     public void BeginQuiesce()
     {
         IsQuiescing = true;
-        // With every tag busy there is nothing to abort, and nobody is told.
+        // With every tag busy there is nothing to abort, and the server is not notified.
         Abort();
     }
 
@@ -178,7 +178,7 @@ internal sealed class FakeUblkDevice
         Dispatch();
     }
 
-    /// <summary>The server let go of something; when it was the last, it is gone.</summary>
+    /// <summary>The server dropped a reference; after the last one it counts as gone.</summary>
     public void ReleaseIfUnreferenced()
     {
         if (HasReferences || Opener is null)

@@ -64,11 +64,11 @@ public sealed partial class FakeUblkDriver
     /// <summary>Control commands and opens so far, in order.</summary>
     public IReadOnlyList<FakeCommand> Log => Locked(() => _log.ToArray());
 
-    /// <summary>What the server did that no server may do.</summary>
+    /// <summary>The rules that the server has violated.</summary>
     public IReadOnlyList<string> Violations => Locked(() => _violations.ToArray());
 
     /// <summary>Makes a command answer a result without being carried out.</summary>
-    /// <param name="command">Which.</param>
+    /// <param name="command">The command.</param>
     /// <param name="result">−errno; −ETIME is a command that never answered.</param>
     /// <param name="skip">Commands of this kind that pass first.</param>
     /// <param name="count">How many fail.</param>
@@ -138,7 +138,7 @@ public sealed partial class FakeUblkDriver
     }
 
     /// <summary>
-    /// Hands completions to the queues of the calling thread. Answers how many; never nested.
+    /// Hands completions to the queues of the calling thread, and returns how many. Never nested.
     /// </summary>
     /// <param name="budget">Most completions per queue.</param>
     public int Pump(int budget = int.MaxValue)
@@ -163,7 +163,7 @@ public sealed partial class FakeUblkDriver
         Locked(() => _devices[deviceId].ClientOpens = count);
 
     /// <summary>
-    /// STOP_DEV by somebody else, without waiting: it ends when the last request is answered.
+    /// STOP_DEV from another process, without waiting: it ends when the last request is answered.
     /// </summary>
     /// <param name="deviceId">Device.</param>
     public void BeginStop(int deviceId) => Locked(() =>
@@ -210,12 +210,12 @@ public sealed partial class FakeUblkDriver
     /// <param name="deviceId">Device.</param>
     public UblkParameters ParametersOf(int deviceId) => Locked(() => _devices[deviceId].Parameters);
 
-    /// <summary>Requests that servers have and have not answered.</summary>
+    /// <summary>Requests that were delivered to servers and are not answered yet.</summary>
     /// <param name="deviceId">Device.</param>
     public int InHandCount(int deviceId) => Locked(() => _devices[deviceId].InHandCount);
 
     /// <summary>Waits until something holds.</summary>
-    /// <param name="condition">What; looked at after every change.</param>
+    /// <param name="condition">The condition; checked after every change.</param>
     public bool WaitUntil(Func<bool> condition) => Locked(() => WaitFor(condition));
 
     /// <summary>Makes every place of a loop's table look occupied, or free again.</summary>

@@ -6,11 +6,10 @@ using Ublk.Uring.Native;
 namespace Ublk.Testing;
 
 /// <summary>
-/// The ublk driver in memory, behaving as the kernel of a profile is known to: negotiation, states,
-/// tags and their owners, buffer places, stop, death and recovery. Control commands may be called
-/// from any thread and wait for others up to <see cref="WaitLimit"/>. Requests reach the server
-/// when somebody calls <see cref="Pump"/> on its thread, or by themselves with <see
-/// cref="PostsToLoops"/>.
+/// The ublk driver in memory, behaving as the kernel of a profile is known to: negotiation, states, tags and
+/// their owners, buffer slots, stop, death and recovery. Control commands may be called from any thread and
+/// wait for others up to <see cref="WaitLimit"/>. Requests reach the server when <see cref="Pump"/> is called
+/// on its thread, or automatically with <see cref="PostsToLoops"/>.
 /// </summary>
 public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
 {
@@ -19,7 +18,7 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
     private readonly List<FakeCharDevice> _handles = [];
     private readonly List<string> _violations = [];
 
-    /// <summary>The kernel this is.</summary>
+    /// <summary>The kernel that it imitates.</summary>
     public KernelProfile Profile { get; } = profile;
 
     /// <summary>Processors: the most queues a device gets.</summary>
@@ -351,7 +350,7 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
             return 0;
         }
 
-        // Given up long after the server has heard of everything that was refused.
+        // The command times out long after the server has seen all refusals.
         _ = WaitFor(() => device.Opener is null ||
             device.Opener.Queues.TrueForAll(static queue => queue.UndeliveredCount == 0),
             TimeSpan.FromSeconds(5));

@@ -25,8 +25,8 @@ public sealed class ManualScheduler : PipeScheduler
         return true;
     }
 
-    /// <summary>Runs until nothing waits. Answers how many actions ran.</summary>
-    /// <param name="limit">More than these are taken for a circle.</param>
+    /// <summary>Runs until the queue is empty, and returns how many actions ran.</summary>
+    /// <param name="limit">More actions than this count as an endless loop.</param>
     public int TurnAll(int limit = 1_000_000)
     {
         int count = 0;

@@ -8,8 +8,8 @@ using Ublk.Wire.Transport;
 namespace Ublk.Testing;
 
 /// <summary>
-/// One end of a connection in memory, for sessions without sockets and threads: all continuations run when
-/// the test turns the scheduler. Payload is copied, and its owner hears with a later turn, as from a socket.
+/// One end of an in-memory connection, for sessions without sockets and threads: continuations run when the
+/// test turns the scheduler. Payload is copied, and its owner is notified in a later turn, as with a socket.
 /// </summary>
 public sealed class MemoryConnection : ConnectionContext, IDuplexPipe
 {
@@ -53,7 +53,7 @@ public sealed class MemoryConnection : ConnectionContext, IDuplexPipe
 
     /// <summary>Two ends of one connection.</summary>
     /// <param name="scheduler">Turned by the test.</param>
-    /// <param name="pauseBytes">Bytes on the way in one direction from which on a flush waits.</param>
+    /// <param name="pauseBytes">Bytes in flight in one direction at which a flush starts to wait.</param>
     public static (MemoryConnection Near, MemoryConnection Far) Pair(
         ManualScheduler scheduler, int pauseBytes = 1 << 20)
     {
@@ -70,7 +70,7 @@ public sealed class MemoryConnection : ConnectionContext, IDuplexPipe
     }
 
     /// <summary>Ends both ends: this one with the reason, the other as after a reset.</summary>
-    /// <param name="abortReason">Why.</param>
+    /// <param name="abortReason">The reason.</param>
     public override void Abort(ConnectionAbortedException abortReason)
     {
         if (CloseReason is null)

@@ -4,10 +4,9 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Testing;
 
 /// <summary>
-/// A disk in a byte array that does what the ring would do with a fake device's requests:
-/// registered places are looked up when an operation starts and hold the request until it ends.
-/// Completes at once, or when the test says so; meanwhile it watches that nobody touches the memory
-/// it was lent. Used on one thread.
+/// A disk in a byte array that treats a fake device's requests as the ring would: registered slots are looked
+/// up when an operation starts, and hold the request until it ends. Completes at once or when the test says
+/// so, and checks that borrowed memory is not touched meanwhile. Used on one thread.
 /// </summary>
 public sealed class ModelTarget : IBlockTarget
 {
@@ -17,9 +16,8 @@ public sealed class ModelTarget : IBlockTarget
 
     /// <summary>Makes a disk of zeros.</summary>
     /// <param name="sizeBytes">Size.</param>
-    /// <param name="limits">What it claims to be.</param>
-    /// <param name="driver">Whose requests registered places hold; null when there are
-    /// none.</param>
+    /// <param name="limits">The limits that it reports.</param>
+    /// <param name="driver">The driver whose requests are in registered slots; null for none.</param>
     /// <param name="loop">The loop whose table it is.</param>
     public ModelTarget(
         long sizeBytes, BlockLimits? limits = null, FakeUblkDriver? driver = null,

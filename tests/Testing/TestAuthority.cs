@@ -9,8 +9,8 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Testing;
 
 /// <summary>
-/// Who gives nodes their certificates, and says whose one is: by the name in it, from its root only, in its
-/// time, unless it was revoked. Made anew in each test; any thread.
+/// Issues node certificates and identifies a node by the name in one, if it comes from this root, is within
+/// its validity period and is not revoked. Each test creates its own. Thread-safe.
 /// </summary>
 public sealed class TestAuthority : IPeerTrust, IDisposable
 {
@@ -25,7 +25,7 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
     private byte _lastSerial;
 
     /// <summary>Makes a root.</summary>
-    /// <param name="time">When certificates are made and looked at.</param>
+    /// <param name="time">The clock for issuing and checking certificates.</param>
     public TestAuthority(TimeProvider time)
     {
         _time = time;
@@ -38,7 +38,7 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
         _root = request.CreateSelfSigned(now.AddYears(-2), now.AddYears(2));
     }
 
-    /// <summary>Serial numbers of the certificates that were looked at, in order.</summary>
+    /// <summary>Serial numbers of the certificates that were checked, in order.</summary>
     public IReadOnlyList<string> Seen
     {
         get
@@ -52,8 +52,8 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
 
     /// <summary>Gives a node a certificate, with its key.</summary>
     /// <param name="node">The node.</param>
-    /// <param name="fromDays">When its time begins, in days from now.</param>
-    /// <param name="untilDays">When it ends.</param>
+    /// <param name="fromDays">Start of validity, in days from now.</param>
+    /// <param name="untilDays">End of validity, in days from now.</param>
     public SslStreamCertificateContext Issue(NodeId node, double fromDays = -1, double untilDays = 1)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -76,8 +76,8 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
         }
     }
 
-    /// <summary>Takes a certificate back.</summary>
-    /// <param name="certificate">As it was given.</param>
+    /// <summary>Revokes a certificate.</summary>
+    /// <param name="certificate">The certificate as issued.</param>
     public void Revoke(SslStreamCertificateContext certificate)
     {
         lock (_lock)

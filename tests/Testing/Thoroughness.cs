@@ -1,16 +1,16 @@
 namespace Ublk.Testing;
 
 /// <summary>
-/// How much of the same is done: 'eng/test --full' sets QUBLK_FULL=1 and takes hours, every other run should
-/// take minutes.
+/// How many repetitions tests run: 'eng/test --full' sets QUBLK_FULL=1 and takes hours; every other run
+/// should take minutes.
 /// </summary>
 public static class Thoroughness
 {
-    /// <summary>Whether everything is wanted.</summary>
+    /// <summary>Whether this is a full run.</summary>
     public static bool IsFull { get; } = Environment.GetEnvironmentVariable("QUBLK_FULL") == "1";
 
     /// <summary>The count for this run.</summary>
-    /// <param name="few">How many show that it works.</param>
-    /// <param name="all">How many look for what is rare.</param>
+    /// <param name="few">The count for a normal run.</param>
+    /// <param name="all">The count for a full run, which looks for rare failures.</param>
     public static int Of(int few, int all) => IsFull ? all : few;
 }

@@ -153,7 +153,7 @@ public sealed class ClusterPowerCutTests : IDisposable
                 "until [[ -b /dev/ublkb0 ]]; do sleep 0.1; done; " +
                 $"qublk-guest volume-check /dev/ublkb0 {Journal} {owed}"));
 
-    // So many more flushes of the load are answered.
+    // Waits until this many more flushes of the load have completed.
     private async Task FlushesAsync(int count)
     {
         int Answered() => File.ReadLines(Journal).Count(

@@ -5,9 +5,9 @@ using System.Threading.Channels;
 namespace Ublk.Tests.Vm;
 
 /// <summary>
-/// An Ethernet switch for the machines of a test. Each has a cable to its unix socket: a stream of frames,
-/// every one behind its length in four bytes, as QEMU's "-netdev stream" has it. A machine that takes no
-/// frames loses those that find its queue full, and holds up nobody.
+/// An Ethernet switch for the VMs of a test. Each connects to its unix socket and sends frames with a
+/// four-byte length prefix, as in QEMU's "-netdev stream". A VM that does not read loses frames once its
+/// queue is full, and delays no other.
 /// </summary>
 internal sealed class FrameSwitch : IDisposable
 {
@@ -22,7 +22,7 @@ internal sealed class FrameSwitch : IDisposable
     private readonly List<Channel<byte[]>> _cables = [];
     private readonly Dictionary<ulong, Channel<byte[]>> _places = [];
 
-    /// <summary>Begins.</summary>
+    /// <summary>Starts the switch.</summary>
     /// <param name="path">Where its socket is to be.</param>
     public FrameSwitch(string path)
     {
@@ -97,7 +97,7 @@ internal sealed class FrameSwitch : IDisposable
         }
         catch (IOException)
         {
-            // The machine is off, which is noticed by who reads from it.
+            // The VM is off, which its reader will notice.
         }
     }
 

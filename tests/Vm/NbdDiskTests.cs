@@ -79,7 +79,7 @@ public sealed class NbdDiskTests : IDisposable
 
     private async Task ServeAsync(int blockBytes)
     {
-        // Who runs the tests may ignore Ctrl-C, and so would what they start.
+        // The test runner may ignore SIGINT, and children inherit that.
         _export = HostProgram.Start("env", "--default-signal=INT",
             Path.Combine(Checkout.Root, "artifacts", "qublk", "qublk"), "local", "export", Image,
             "--nbd", PathOf("nbd"), "--block-size", $"{blockBytes}", "--direct", "off", "--json");

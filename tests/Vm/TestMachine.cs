@@ -10,9 +10,9 @@ namespace Ublk.Tests.Vm;
 /// An emulated machine with a daemon of qublk and a disk of its own, whose power can be cut. The disk has a
 /// volatile cache: what the machine has not flushed is gone with its power.
 /// </summary>
-/// <param name="name">What people call it.</param>
+/// <param name="name">The machine's name.</param>
 /// <param name="address">Its IPv4 address.</param>
-/// <param name="directory">Where its files and its orders are; the machine sees it, too.</param>
+/// <param name="directory">Holds its files and scripts; shared with the machine.</param>
 /// <param name="cable">Socket of the switch.</param>
 internal sealed class TestMachine(string name, string address, string directory, string cable) : IDisposable
 {
@@ -76,7 +76,7 @@ internal sealed class TestMachine(string name, string address, string directory,
         _machine.Kill();
     }
 
-    /// <summary>Has its daemon end in order, and then the machine; both must be well.</summary>
+    /// <summary>Stops its daemon and then the machine; both must exit cleanly.</summary>
     public async Task EndAsync()
     {
         await DoAsync("kill $daemon");
@@ -93,7 +93,7 @@ internal sealed class TestMachine(string name, string address, string directory,
         Assert.True(_machine.ExitCode == 0, $"{name} ended with {_machine.ExitCode}");
     }
 
-    /// <summary>Runs a script in it, which must do well; answers what it printed.</summary>
+    /// <summary>Runs a script in it, which must succeed, and returns the output.</summary>
     /// <param name="script">For bash; $store is where the disk is mounted, $daemon the daemon.</param>
     /// <param name="limit">Longest wait; three minutes unless given.</param>
     public async Task<string> DoAsync(string script, TimeSpan? limit = null)
@@ -108,7 +108,7 @@ internal sealed class TestMachine(string name, string address, string directory,
         return output;
     }
 
-    /// <summary>What it has said since it was first switched on, its daemon since the last time.</summary>
+    /// <summary>The machine's output since its first boot, and its daemon's since the last.</summary>
     public string Describe()
     {
         string log = Path.Combine(_orders, "log");
@@ -118,7 +118,7 @@ internal sealed class TestMachine(string name, string address, string directory,
         }
     }
 
-    /// <summary>Waits until nothing is left of it; pulls its plug where it is on.</summary>
+    /// <summary>Cuts its power if it is on, and waits until its processes are gone.</summary>
     public void Dispose()
     {
         if (_machine is { } machine)

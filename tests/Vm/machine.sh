@@ -16,7 +16,7 @@ mount /dev/vda "$store"
 daemon=$!
 
 PATH=$PATH:$(dirname "$qublk"):$root/artifacts/guest
-# Waiting is reading what nobody writes, which takes no process.
+# Sleep by reading a FIFO that is never written, which needs no extra process.
 mkfifo /tmp/nobody
 exec {nobody}<>/tmp/nobody
 number=1

@@ -62,7 +62,7 @@ internal sealed class Bench : IAsyncDisposable
         UblkDevice device = await UblkDevice.CreateAsync(
             Driver, Loop, target, Pool, options, Counters, TimeProvider.System);
 
-        // The first number there counts reads; and nobody opens a device while it is scanned.
+        // The first field counts reads. A device cannot be opened while it is scanned.
         while ((await File.ReadAllTextAsync($"/sys/block/ublkb{device.Id}/stat")).TrimStart()[0] == '0')
         {
             await Task.Delay(10);

@@ -3,7 +3,7 @@ using Ublk.Testing.Replicas;
 
 namespace Ublk.Tests.Guest;
 
-/// <summary>What the journal of a load tells of some blocks.</summary>
+/// <summary>The kinds of entry in a load's journal.</summary>
 internal enum JournalEntry
 {
     /// <summary>They are about to be written.</summary>
@@ -19,9 +19,8 @@ internal enum JournalEntry
 }
 
 /// <summary>
-/// What may stand in the blocks of a volume after a loss of power, by the journal of the load that wrote
-/// them. A value is the number of a write. One write at a time is under way to a block, so that its values
-/// rise.
+/// The allowed contents of a volume's blocks after a power loss, from the journal of the load that wrote
+/// them. A value is the number of a write. A block has one write in flight at a time, so its values rise.
 /// </summary>
 internal sealed class BlockHistory
 {
@@ -43,7 +42,7 @@ internal sealed class BlockHistory
     public ulong LastValue { get; private set; }
 
     /// <summary>Reads a journal; one that is not there is that of a new volume.</summary>
-    /// <param name="path">Its path. A last line that was cut off was told to nobody.</param>
+    /// <param name="path">Its path. A truncated last line was never acted on.</param>
     public static BlockHistory Read(string path)
     {
         var history = new BlockHistory();
@@ -60,7 +59,7 @@ internal sealed class BlockHistory
     }
 
     /// <summary>A line of a journal.</summary>
-    /// <param name="entry">What it tells.</param>
+    /// <param name="entry">The kind of entry.</param>
     /// <param name="value">The number of the write; 0 for a flush.</param>
     /// <param name="first">The first block.</param>
     /// <param name="count">How many blocks.</param>
@@ -74,11 +73,11 @@ internal sealed class BlockHistory
     /// <summary>The last value of a block that was acknowledged.</summary>
     public ulong Acknowledged(int block) => _acknowledged[block];
 
-    /// <summary>Looks at a block; null if it may be so, else what is wrong.</summary>
+    /// <summary>Checks a block. Returns null if its content is allowed, otherwise the problem.</summary>
     /// <param name="block">Its number.</param>
     /// <param name="bytes">What was read.</param>
     /// <param name="isFlushedOnly">Whether what was not flushed may be gone.</param>
-    /// <param name="value">What stands there.</param>
+    /// <param name="value">The value found.</param>
     public string? Check(int block, ReadOnlySpan<byte> bytes, bool isFlushedOnly, out ulong value)
     {
         ulong stamp = SectorStamps.Read(bytes);

@@ -147,7 +147,7 @@ internal static class LifeCycleCases
         await again.StopAsync(force: false);
     }
 
-    // Before the tags are fetched, for want of room; and after that, where the driver checks who asks.
+    // Fails before the tags are fetched, for lack of room; and after, if the driver checks the caller.
     private static async Task FailToTakeOverAsync(Bench bench, int id, MemoryTarget target)
     {
         Task<UblkDevice> RecoverAsync(UblkDeviceOptions options) => UblkDevice.RecoverAsync(

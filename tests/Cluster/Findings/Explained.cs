@@ -3,7 +3,7 @@ namespace Ublk.Tests.Cluster.Findings;
 /// <summary>Waits for findings of 'volume explain'.</summary>
 internal static class Explained
 {
-    /// <summary>Until a node has told each of some findings of a volume, at once or in turn.</summary>
+    /// <summary>Waits until a node has reported each of the findings, together or in turn.</summary>
     /// <returns>The findings of its last answer.</returns>
     public static async Task<string[]> TellsAsync(this TestNode node, string volume, params string[] codes)
     {
@@ -21,7 +21,7 @@ internal static class Explained
         return told;
     }
 
-    /// <summary>For findings that pass by themselves: brings them about until they were seen.</summary>
+    /// <summary>For transient findings: provokes them repeatedly until they are reported.</summary>
     public static async Task WhileRepeatingAsync(this Task told, Func<Task> cause)
     {
         while (!told.IsCompleted)

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>What an operator is told of a volume is so.</summary>
+/// <summary>What 'volume explain' reports is true.</summary>
 public sealed class ExplanationTests
 {
     [Fact]
@@ -36,7 +36,7 @@ public sealed class ExplanationTests
             cluster.Gamma.Freeze();
             Assert.Equal("node gamma has not answered within 0.35 s", await ProblemAsync());
 
-            // What follows a change does not wait for it either, nor does who looks again.
+            // Neither the output after a change nor a repeated query waits for it.
             await cluster.Alpha.DoAsync("volume", "set", "db", "--failover", "auto");
             Assert.Equal("node gamma has not answered within 0.1 s", await ProblemAsync());
             cluster.Gamma.Thaw();
@@ -56,7 +56,7 @@ public sealed class ExplanationTests
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
         {
-            // Two of two must have a write: such a volume goes nowhere without one of them.
+            // The write quorum is two of two, so this volume cannot fail over if one replica is down.
             string[] create = ["volume", "create", "pair", "--size", "64M", "--failover", "auto"];
             await cluster.Alpha.DoAsync([.. create, "--node", "alpha", "--node", "beta"]);
             await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "64M", "--failover", "auto");
@@ -101,7 +101,7 @@ public sealed class ExplanationTests
                     cluster.Alpha.SocketOf(volume), volume, default);
                 Assert.Equal(0u, await client.WriteAsync(0, new BlockRecord(0).Fill(1), isFua: true));
 
-                // The host reads its own replica, where it has one.
+                // The host reads its own replica, if it has one.
                 IReadOnlyList<string> images = cluster.ImagesOf(
                     (await cluster.Alpha.VolumeAsync(volume))!.Value);
                 await RotAsync(images.FirstOrDefault(
@@ -134,7 +134,7 @@ public sealed class ExplanationTests
         });
     }
 
-    // A disk changes a block by itself.
+    // Silently corrupts a block on disk.
     private static async Task RotAsync(string image) => _ = (await Qublk.ProgramAsync(
         new Dictionary<string, string>(StringComparer.Ordinal),
         "dd", "if=/dev/urandom", $"of={image}", "bs=4096", "count=1", "conv=notrunc")).Done();

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>Findings that come of what happens to a node's files.</summary>
+/// <summary>Findings caused by problems with a node's files.</summary>
 public sealed class FileFindingTests
 {
     [Fact]
@@ -76,7 +76,7 @@ public sealed class FileFindingTests
             await cluster.Alpha.TellsAsync("db", "replica-disk-failed");
             await load.FinishAsync();
 
-            // It stays so when the replica is opened anew, on a filesystem that has become read-only.
+            // This persists when the replica is reopened on a filesystem that has become read-only.
             await TestCluster.UntilVolumeAsync(
                 cluster.Alpha, "db", view => view.ToString().Contains("cannot ", StringComparison.Ordinal),
                 "has tried to open the replica");

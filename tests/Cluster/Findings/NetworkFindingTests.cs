@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>Findings that come of slow lines, and of firewalls that let only some ports through.</summary>
+/// <summary>Findings caused by slow links, and by firewalls that block some ports.</summary>
 public sealed class NetworkFindingTests
 {
     private static readonly string[] s_voters = ["--node", "alpha", "--node", "beta", "--node", "gamma"];
@@ -83,7 +83,7 @@ public sealed class NetworkFindingTests
             await delta.StartAsync();
             await delta.TellsAsync("db", "writer-failed");
 
-            // Each life of the daemon uses up one of the epochs that the node was given.
+            // Each start of the daemon uses up one of the epochs that the node was given.
             while (await BeginsToServeAsync(delta, "kept"))
             {
                 await delta.KillAsync();
@@ -106,7 +106,7 @@ public sealed class NetworkFindingTests
         return isServed;
     }
 
-    // It still answers, and reaches replicas. One change answers the question that it has asked already.
+    // Delta still replies, and reaches replicas. One change completes the query that it has in flight.
     private static async Task BlockDeltasQuestionsAsync(TestCluster cluster)
     {
         cluster.Network.SpaceOf(3).Configure(

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>Findings that come of what operators choose, and of nodes that die.</summary>
+/// <summary>Findings caused by operators' choices, and by nodes that die.</summary>
 public sealed class NodeFindingTests
 {
     private static readonly string[] s_pair = ["--node", "alpha", "--node", "gamma"];

@@ -1,42 +1,41 @@
 namespace Ublk.Node;
 
 /// <summary>
-/// Mistakes that the controller makes on purpose where a test asks for one, so that it is known that the
-/// simulation of it sees them.
+/// Mistakes that a test can plant in the controller, to prove that the simulation detects them.
 /// </summary>
 internal enum ControlMistake
 {
     /// <summary>None: everything is done as it should be.</summary>
     None,
-    /// <summary>After it stood still itself, it takes everybody else for silent.</summary>
+    /// <summary>After its own freeze, the controller considers all other nodes silent.</summary>
     StandstillIgnored,
-    /// <summary>It decides although it hears no majority of those that keep the metadata.</summary>
+    /// <summary>The controller decides without reaching a majority of the metadata nodes.</summary>
     MinorityDecides,
-    /// <summary>A node that only others hear is silent to it.</summary>
+    /// <summary>A node counts as silent although other nodes still reach it.</summary>
     OthersNotAsked,
-    /// <summary>A daemon that is started anew has lost its volumes before it can speak.</summary>
+    /// <summary>A restarting daemon loses its volumes before it can send a heartbeat.</summary>
     RestartIsDeath,
-    /// <summary>A volume that operators attach is attached elsewhere.</summary>
+    /// <summary>A volume with manual failover is moved automatically.</summary>
     ManualIsMoved,
     /// <summary>A volume may be attached elsewhere as often as its nodes come and go.</summary>
     PauseIgnored,
-    /// <summary>A node that is to take nothing new gets a volume.</summary>
+    /// <summary>A node that must not take new volumes gets one.</summary>
     StandingIgnored,
     /// <summary>A node without a ublk driver gets a volume that was a device.</summary>
     DeviceIgnored,
     /// <summary>A silent node gets a volume.</summary>
     SilentNodeChosen,
-    /// <summary>A volume is attached where too few of its replicas are there.</summary>
+    /// <summary>A volume is attached although too few of its replicas are reachable.</summary>
     QuorumIgnored,
-    /// <summary>What was decided counts, whatever has become of the volume since.</summary>
+    /// <summary>A decision is applied even if the volume has changed since.</summary>
     EpochNotCompared,
-    /// <summary>What has failed once is never tried again.</summary>
+    /// <summary>A failed action is never retried.</summary>
     NeverTriedAgain,
     /// <summary>Replicas are given up as soon as their node is silent.</summary>
     RebuiltAtOnce,
     /// <summary>A replica is given up although too few others are in sync.</summary>
     InSyncIgnored,
-    /// <summary>What was begun by somebody who is gone stays as it is.</summary>
+    /// <summary>A change that a dead node began is never finished.</summary>
     UnfinishedLeft,
 }
 

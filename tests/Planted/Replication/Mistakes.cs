@@ -1,18 +1,18 @@
 namespace Ublk.Replication;
 
 /// <summary>
-/// Mistakes that the machines make on purpose where a test asks for one, so that it is known that the
-/// simulator sees it. Each breaks the rule or section of docs/REPLICATION.md that it names.
+/// Mistakes that a test can plant in the state machines, to prove that the simulator detects them. Each
+/// breaks the rule or section of docs/REPLICATION.md that it names.
 /// </summary>
 internal enum Mistake
 {
     /// <summary>None: everything is done as it should be.</summary>
     None,
     /// <summary>
-    /// Checksums of what was hot when the process died are taken for known. Breaks section 3.
+    /// Checksums of areas that were hot when the process died are trusted. Breaks section 3.
     /// </summary>
     HotChecksumsTrusted,
-    /// <summary>What is read is not held against its checksum. Breaks section 7.</summary>
+    /// <summary>Reads are not verified against their checksums. Breaks section 7.</summary>
     ChecksumsNotCompared,
     /// <summary>D is appended although checksums are not on stable media. Breaks section 3.</summary>
     ChecksumsNotSynced,
@@ -20,9 +20,9 @@ internal enum Mistake
     /// In place of a corrupt block any other copy is taken, whatever was written there. Breaks section 7.
     /// </summary>
     CorruptReplacedByAny,
-    /// <summary>What nobody has any more stays readable as it is. Breaks section 7.</summary>
+    /// <summary>A block with no intact copy stays readable. Breaks section 7.</summary>
     LostBlockShown,
-    /// <summary>That a block is lost is not to be seen in the block itself. Breaks section 7.</summary>
+    /// <summary>A lost block is not marked in the block itself. Breaks section 7.</summary>
     LostBlockNotMarked,
     /// <summary>A write is answered when the local replica has it. Breaks section 4.4.</summary>
     AcknowledgeBeforeQuorum,
@@ -32,15 +32,15 @@ internal enum Mistake
     /// </summary>
     LocalReadTooEarly,
     /// <summary>
-    /// An operation for which a disk has no room makes its region missing. Breaks section 4.9.
+    /// An operation that fails on a full disk makes its region missing. Breaks section 4.9.
     /// </summary>
     FullDiskFails,
-    /// <summary>A flush is answered before anybody has synced. Breaks section 4.6.</summary>
+    /// <summary>A flush is answered before any replica has synced. Breaks section 4.6.</summary>
     FlushAnsweredAtOnce,
     /// <summary>A FUA write is answered without a flush. Breaks section 4.6.</summary>
     ForceUnitAccessIgnored,
     /// <summary>
-    /// What a replica had answered in a session before counts, whatever it says it has now. Breaks rule 20.
+    /// A replica's replies from an earlier session count, whatever state it reports now. Breaks rule 20.
     /// </summary>
     FormerAnswersCount,
     /// <summary>A write is issued to a range that is being read. Breaks rule 12.</summary>
@@ -49,14 +49,14 @@ internal enum Mistake
     ReadBeforeQuorum,
     /// <summary>Reads are served without a lease. Breaks section 5.</summary>
     LeaseIgnored,
-    /// <summary>The lease is not looked at again when a read ends. Breaks section 4.5.</summary>
+    /// <summary>The lease is not checked again when a read ends. Breaks section 4.5.</summary>
     LeaseNotChecked,
     /// <summary>
     /// The lease counts from the grant's arrival, not from the heartbeat's sending. Breaks section 5.
     /// </summary>
     LeaseFromReceipt,
     /// <summary>
-    /// A read does not wait for an operation of which its host was told that it failed. Breaks rule 16.
+    /// A read does not wait for an operation that was reported to the host as failed. Breaks rule 16.
     /// </summary>
     FailedWriteNotWaitedFor,
     /// <summary>
@@ -64,22 +64,20 @@ internal enum Mistake
     /// </summary>
     HeldRequestsNumbered,
     /// <summary>
-    /// A replica that joins gets what has no quorum yet only from the copy of another. Breaks rule 15.
+    /// A joining replica gets operations without a quorum only by a copy from another. Breaks rule 15.
     /// </summary>
     UnacknowledgedNotSent,
     /// <summary>
-    /// What a replica applied before it joined anew counts, although it may miss the range now. Breaks
+    /// What a replica applied before it rejoined counts, although it may miss the range now. Breaks
     /// rule 5.
     /// </summary>
     AnswersBeforeStartCount,
     /// <summary>
-    /// What a replica that has failed answers counts before it is whole again: a restart of its process takes
-    /// it. Breaks rule 14.
+    /// Replies of a failed replica count before it is in sync again, although a restart of its process loses
+    /// those writes. Breaks rule 14.
     /// </summary>
     FailedReplicaCounts,
-    /// <summary>
-    /// What a replica that lags has answered counts although it misses the region. Breaks rule 23.
-    /// </summary>
+    /// <summary>Replies of a lagging replica count although it misses the region. Breaks rule 23.</summary>
     AnswersMakeWhole,
     /// <summary>
     /// A flush is answered although a replica that it needs misses what was written before it. Breaks rule
@@ -87,8 +85,8 @@ internal enum Mistake
     /// </summary>
     FlushWithoutWhatIsTouched,
     /// <summary>
-    /// A replica that lags tells the versions for one that joins, and knows none of what it misses. Breaks
-    /// rule 23.
+    /// A lagging replica supplies the versions for a joining one, although it has none for its own missing
+    /// regions. Breaks rule 23.
     /// </summary>
     SourceKnowsAll,
     /// <summary>A replica that joins counts before it has what it misses. Breaks rule 5.</summary>
@@ -97,12 +95,12 @@ internal enum Mistake
     StaleAnswerCounts,
     /// <summary>D is appended although nothing was synced. Breaks section 3.</summary>
     DurableBeforeSync,
-    /// <summary>D is A of when the sync ended, not of when it began. Breaks section 4.6.</summary>
+    /// <summary>D is set to A at the end of the sync, not at its start. Breaks section 4.6.</summary>
     DurableOfTheEnd,
-    /// <summary>A failed sync is taken for a good one. Breaks rule 14.</summary>
+    /// <summary>A failed sync is treated as successful. Breaks rule 14.</summary>
     SyncErrorIgnored,
     /// <summary>
-    /// A replica that could not read a block is told that it is lost, and maybe had it. Breaks section 7.
+    /// A block that a replica failed to read is marked lost there, though it may be intact. Breaks section 7.
     /// </summary>
     UnreadBlockLost,
     /// <summary>
@@ -116,7 +114,7 @@ internal enum Mistake
     /// <summary>A reconcile writes before the target's intents are durable. Breaks rule 4.</summary>
     CopyIntentsNotDurable,
     /// <summary>
-    /// A region that a reconcile was cut off in passes for what its version says. Breaks rule 4.
+    /// The version of a region is trusted although its reconcile was interrupted. Breaks rule 4.
     /// </summary>
     CopiedRegionTrusted,
     /// <summary>Intents are cleared at D, although C is lower. Breaks I-rule.</summary>
@@ -149,33 +147,33 @@ internal enum Mistake
     /// A promise is given to a writer that knows an older configuration. Breaks rule 18.
     /// </summary>
     OldConfigurationPromised,
-    /// <summary>A claim is told while a grant to another writer runs. Breaks section 5.</summary>
+    /// <summary>A claim is sent while a grant to another writer is valid. Breaks section 5.</summary>
     GrantsNotWaitedFor,
     /// <summary>A restarted replica does not wait for the grants that it forgot. Breaks section 5.</summary>
     GrantsForgotten,
     /// <summary>
-    /// A restarted replica takes what it has granted for its dead promised writer's, who may never have
-    /// started. Breaks section 5.
+    /// A restarted replica assumes that its grants went to the dead writer that it promised, although that
+    /// writer may never have started. Breaks section 5.
     /// </summary>
     GrantsOfOthersVoid,
     /// <summary>
-    /// A writer that knows of a dead one ends whatever was granted, to whomever. Breaks section 5.
+    /// A writer that knows of a dead writer ends all grants, also those to others. Breaks section 5.
     /// </summary>
     FormerNotCompared,
     /// <summary>
-    /// A writer that asks again after it has lost a session ends what it was granted, and still counts on.
-    /// Breaks section 5.
+    /// A writer that asks again after losing a session ends its own grant, but still relies on it. Breaks
+    /// section 5.
     /// </summary>
     GrantEndsWhenAskedAgain,
     /// <summary>
-    /// A lease is granted that a restart would not know how long to wait for. Breaks rule 8.
+    /// A lease is granted without recording its length, which a restart must wait for. Breaks rule 8.
     /// </summary>
     LeaseNotRecorded,
     /// <summary>
     /// A replica waits for a grant without the margin for drifting clocks. Breaks section 5.
     /// </summary>
     DriftIgnored,
-    /// <summary>A claim is told while accepted operations are under way. Breaks section 6.2.</summary>
+    /// <summary>A claim is sent while accepted operations are in flight. Breaks section 6.2.</summary>
     ClaimBeforeDrained,
     /// <summary>A replica claims A for its missing regions too. Breaks section 6.3.</summary>
     ClaimPerReplica,
@@ -208,20 +206,22 @@ internal enum Mistake
     /// <summary>A joint configuration counts although too few have recorded it. Breaks rule 18.</summary>
     JointNotDurable,
     /// <summary>
-    /// What only the replica that leads has is shown, although another one may have more. Breaks section 6.5.
+    /// Reads return data that only the leading replica has, although another may have more. Breaks section
+    /// 6.5.
     /// </summary>
     UnsettledShown,
     /// <summary>
-    /// What the replica that leads may alone have on stable media counts as if W had it. Breaks section 6.5.
+    /// Data that may be durable only on the leading replica counts as durable on W. Breaks section 6.5.
     /// </summary>
     LedNotTouched,
     /// <summary>
-    /// The version of an operation that was dropped passes for the content at the replica that leads. Breaks
-    /// section 6.5.
+    /// The leading replica keeps the version of a dropped operation as that of its content. Breaks section
+    /// 6.5.
     /// </summary>
     LeaderNotStamped,
     /// <summary>
-    /// Who leads keeps its versions, although its history has parted from the volume's. Breaks section 6.
+    /// The leading replica keeps its versions, although its history has diverged from the volume's. Breaks
+    /// section 6.
     /// </summary>
     PartedLeaderTrusted,
     /// <summary>
@@ -252,7 +252,7 @@ internal enum Mistake
     StartAnsweredBeforeDurable,
     /// <summary>An epoch starts without the copies being on stable media. Breaks section 6.5.</summary>
     StartWithoutSync,
-    /// <summary>What a joining replica has intents for is not missing to it. Breaks rule 2.</summary>
+    /// <summary>Regions with intents are not marked missing on a joining replica. Breaks rule 2.</summary>
     JoinWithoutIntents,
     /// <summary>
     /// What a joining replica misses is computed from its A, not from the common point. Breaks rule 2.
@@ -263,7 +263,7 @@ internal enum Mistake
     /// </summary>
     JoinWithoutOperations,
     /// <summary>
-    /// What was on its way to a replica when it left counts as applied there. Breaks section 7.
+    /// Operations in flight to a replica when it left count as applied there. Breaks section 7.
     /// </summary>
     AbsenceWithoutWindow,
     /// <summary>
@@ -281,7 +281,7 @@ internal enum Mistake
     FollowerForgets,
     /// <summary>A flush is answered beyond what the region of a failed write claims.</summary>
     FlushedBeyondBrokenClaim,
-    /// <summary>A piece is written while an earlier operation on its range still is.</summary>
+    /// <summary>A piece is written while an earlier operation on its range is in flight.</summary>
     PieceBesideFormerWrite,
     /// <summary>A replica that joins is taken to have applied what it had before it left.</summary>
     FormerAppliedKept,
@@ -302,7 +302,7 @@ internal enum Mistake
     /// </summary>
     DigestsOutOfOrder,
     /// <summary>
-    /// What differs is repaired from a replica that no other agrees with. Breaks section 7.
+    /// A difference is repaired from a replica that no other agrees with. Breaks section 7.
     /// </summary>
     RepairedFromAnybody,
     /// <summary>A repair is written over what the host has written since. Breaks section 7.</summary>

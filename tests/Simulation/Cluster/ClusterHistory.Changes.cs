@@ -7,8 +7,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// Changes of who keeps the volume and how large it is: what an operator begins, and the controller of a
-/// cluster brings to its end, over the metadata and whoever writes at the moment.
+/// Changes of the volume's members and size. An operator starts them, and the cluster's controller finishes
+/// them through the metadata and the current writer.
 /// </content>
 internal sealed partial class ClusterHistory
 {
@@ -41,7 +41,7 @@ internal sealed partial class ClusterHistory
             $"{configuration.Group.Rule.WriteQuorum}, next {configuration.Next?.Members}, {sizeBytes} bytes");
     }
 
-    // Mostly the newest; who reads the metadata from a stale copy must do no harm.
+    // Usually the newest record. A node that reads stale metadata must do no harm.
     private VolumeRecord RecordForAttachment()
     {
         bool mayBeStale = _records.Count > 1 && !_isCalm && !_isScripted;
@@ -95,7 +95,7 @@ internal sealed partial class ClusterHistory
         BeginChange(members, isAdded ? spare : NoPlace);
     }
 
-    // Another disk is in the place of a member's, with nothing on it.
+    // Replaces a member's disk with an empty one.
     private void ReplaceDisk(int node)
     {
         ReplicaGroup group = Newest.Configuration.Group;
@@ -187,7 +187,7 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    // Who takes the place of one that is gone decides from the start; of one that is there, once it is whole.
+    // The replacement of a dead replica counts from the start; that of a live one, once it is in sync.
     private static bool IsGone(ReplicaMask leaving, VolumeMachine volume) =>
         !leaving.IsEmpty && (leaving & volume.Replicas.InStream).IsEmpty;
 
@@ -197,7 +197,7 @@ internal sealed partial class ClusterHistory
         var incarnation = new Incarnation((UInt128)(100 + place));
         var member = new ReplicaMember(new ReplicaId((uint)place + 1), incarnation);
         var host = new ReplicaHost(_world, _nodes[node], place, member);
-        _hostOn[node]?.Remove(); // One that is no member any more.
+        _hostOn[node]?.Remove(); // A former member.
         _hosts.Add(host);
         _hostOn[node] = host;
     }

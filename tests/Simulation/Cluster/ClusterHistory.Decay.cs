@@ -7,8 +7,8 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// Scrubs: while everything happens they must not find anything; and once all is well and one disk has
-/// decayed, they must find all of it, and repair it from the others.
+/// Scrubs must find nothing during the faults. After the faults one disk is corrupted; they must then find
+/// all the corruption, and repair it from the other replicas.
 /// </content>
 internal sealed partial class ClusterHistory
 {
@@ -18,8 +18,8 @@ internal sealed partial class ClusterHistory
 
     private int FewWrites => Math.Min(10, _options.WindowOperations / 4);
 
-    // Some bits turn, and maybe one write is dropped or goes elsewhere: on one replica, which nobody reads
-    // unless it compares what it reads with checksums.
+    // Flips some bits on one replica, and may drop or misdirect one write. That replica is read only if reads
+    // are verified against checksums.
     private void Decay()
     {
         Settle();
@@ -65,7 +65,7 @@ internal sealed partial class ClusterHistory
             return;
         }
 
-        // Who was absent, also for a moment, may have been brought up to date from the decayed one.
+        // A replica that was absent, even briefly, may have been resynced from the corrupt one.
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
         writer.Scrub();
         RunUntil(() => writer.Scrubbed is not null, EndLimitNs, mustCome: true);
@@ -75,7 +75,7 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    // Nobody takes over any more whom the faults had called.
+    // Cancels the takeovers that the faults triggered.
     private void Settle()
     {
         _wanted++;
@@ -135,7 +135,7 @@ internal sealed partial class ClusterHistory
         victim.Image.Overwrite(start, sector, isDecay: true);
     }
 
-    // What an operator does who knows which one is right.
+    // What an operator does after identifying the correct replica.
     private void RestoreFrom(ReplicaHost sound, ReplicaMask members)
     {
         byte[] bytes = new byte[Newest.SizeBytes];

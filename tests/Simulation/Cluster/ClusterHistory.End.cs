@@ -4,7 +4,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
-/// <content>What is looked at when all faults have ended.</content>
+/// <content>The checks after all faults have ended.</content>
 internal sealed partial class ClusterHistory
 {
     private void Finish()

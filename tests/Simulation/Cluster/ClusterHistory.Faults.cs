@@ -6,7 +6,7 @@ using Ublk.Tests.Simulation.World;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
-/// <content>What goes wrong, and what is done about it from outside.</content>
+/// <content>Faults, and the external reactions to them.</content>
 internal sealed partial class ClusterHistory
 {
     private void PlanFault() => _world.Clock.After(_random.Below(_options.MaxFaultPauseNs), () =>
@@ -30,7 +30,7 @@ internal sealed partial class ClusterHistory
         int other = _random.Below(_nodes.Length);
         if (_random.Chance(200))
         {
-            Want(_random.Below(2 * _options.OutageNs)); // Somebody takes it for the end of the writer.
+            Want(_random.Below(2 * _options.OutageNs)); // A node assumes that the writer is dead.
         }
 
         Disturb(kind, node, other);
@@ -228,7 +228,7 @@ internal sealed partial class ClusterHistory
         _world.Note("calm");
         _world.Network.Faults = NetworkFaults.None with { TimeoutNs = LatencyModel.Second };
         _world.Network.HealAll();
-        SetLatencies(LatencyModel.Network, variants: 1); // A lease shorter than a round trip is none.
+        SetLatencies(LatencyModel.Network, variants: 1); // A lease shorter than a round trip is void.
         _world.Network.ApplyLatencies();
         for (int i = 0; i < _nodes.Length; i++)
         {
@@ -245,8 +245,8 @@ internal sealed partial class ClusterHistory
         Watch(wasServing: true);
     }
 
-    // There is always a next attempt while nobody serves, or with too few replicas. Those that lag are copied
-    // to, which may take long: an attempt in between would begin that anew, for ever.
+    // Keep trying to attach while the volume is not served, or has too few replicas. A resync of lagging
+    // replicas may take long, and attempts during it would restart it forever.
     private void Watch(bool wasServing) => _world.Clock.After(5 * LatencyModel.Second, () =>
     {
         _world.Network.HealAll();
@@ -261,11 +261,11 @@ internal sealed partial class ClusterHistory
         Watch(isServing);
     });
 
-    // The operator's word that a replica is lost for good holds from the next attachment on.
+    // The operator's declaration that a replica is lost takes effect at the next attachment.
     private bool WaitsForWhoIsGivenUp(VolumeMachine volume) => volume.Replicas.Counting.IsEmpty &&
         !_writer!.Options.GivenUp.HasAll(_destroyed & volume.Replicas.Configuration.Members);
 
-    // Nobody interrupts that when all is well: with a slow disk no attempt would ever come to its end.
+    // After the faults a reconcile is not interrupted: with a slow disk, no attempt would ever finish.
     private bool IsReconciling => _isCalm && _primaries.Exists(
         one => one.Machine.Stage is > PrimaryStage.Claiming and < PrimaryStage.Serving);
 }

@@ -6,9 +6,9 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// One disk at a time changes by itself, in the middle of everything, under replicas that keep checksums:
-/// what has changed is never shown and never copied. At the end a scrub repairs it; what no replica had any
-/// more the host writes again.
+/// One disk at a time is silently corrupted during the history, under replicas with checksums. Corrupt data
+/// is never returned or copied. At the end a scrub repairs it, and the host rewrites blocks that have no
+/// intact copy.
 /// </content>
 internal sealed partial class ClusterHistory
 {
@@ -102,7 +102,7 @@ internal sealed partial class ClusterHistory
         _client.MustRead = true;
     }
 
-    // The last one has nobody to compare with.
+    // The last replica has no other to compare with.
     private void WriteLostAgain()
     {
         ReplicaHost last = _hosts[Newest.Configuration.Members.FirstOutside(default, -1)];

@@ -6,8 +6,8 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// Histories that are told step by step: the schedule of one rule, with the same world, watchers and judge as
-/// any other. Nothing happens by chance but small differences in time.
+/// Scripted histories: the schedule for one rule, with the same world, watchers and judge as any other
+/// history. Only small timing differences are random.
 /// </content>
 internal sealed partial class ClusterHistory
 {
@@ -17,7 +17,7 @@ internal sealed partial class ClusterHistory
     /// <param name="options">The world; without faults of its own.</param>
     /// <param name="pools">Memory.</param>
     /// <param name="script">The schedule.</param>
-    /// <exception cref="HistoryException">A promise was broken, or a step has no end.</exception>
+    /// <exception cref="HistoryException">A guarantee was violated, or a step never ends.</exception>
     public static void Play(SimulationOptions options, WorldPools pools, Action<ClusterHistory> script)
     {
         pools.Reset();
@@ -45,19 +45,21 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    /// <summary>With more uncertain regions than this, who lags is left when a volume is attached.</summary>
+    /// <summary>
+    /// With more uncertain regions than this, attaching leaves lagging replicas to a resync.
+    /// </summary>
     public int RegionsBeforeServing { get; set; } = 8;
 
-    /// <summary>Time between two copies that nobody waits for, for who attaches the volume.</summary>
+    /// <summary>Time between two background copies, for writers that attach the volume.</summary>
     public int CopyIntervalMs { get; set; }
 
     /// <summary>The replica in a place.</summary>
     public ReplicaHost this[int place] => _hosts[place];
 
-    /// <summary>What serves the volume now; null for nothing.</summary>
+    /// <summary>The machine that serves the volume now; null if none does.</summary>
     public VolumeMachine? Volume => _writer?.Machine.Volume;
 
-    /// <summary>A bit of a block turns on one replica.</summary>
+    /// <summary>Flips a bit of a block on one replica.</summary>
     /// <param name="place">Which replica.</param>
     /// <param name="block">Which block.</param>
     public void TurnBit(int place, int block)
@@ -66,7 +68,7 @@ internal sealed partial class ClusterHistory
         TurnBit(_hosts[place], (block + 1L) * _options.BlockBytes - 1, 0);
     }
 
-    /// <summary>Who serves the volume now.</summary>
+    /// <summary>The current writer.</summary>
     public PrimaryHost Writer => _writer!;
 
     /// <summary>Lets time pass.</summary>
@@ -74,27 +76,27 @@ internal sealed partial class ClusterHistory
     public void Pass(int milliseconds) =>
         RunUntil(() => false, milliseconds * LatencyModel.Millisecond, mustCome: false);
 
-    /// <summary>Lets time pass until something is so.</summary>
-    /// <param name="isSo">What.</param>
+    /// <summary>Lets time pass until a condition holds.</summary>
+    /// <param name="isSo">The condition.</param>
     public void Until(Func<bool> isSo) => RunUntil(isSo, StepLimitNs, mustCome: true);
 
     /// <summary>A node asks for the volume, in a new epoch.</summary>
-    /// <param name="node">Which.</param>
+    /// <param name="node">The node.</param>
     public void Attach(int node) => StartWriter(node, ++_epoch);
 
     /// <summary>A node asks for the volume in an epoch that the metadata gave out before.</summary>
-    /// <param name="node">Which.</param>
+    /// <param name="node">The node.</param>
     /// <param name="epoch">The epoch.</param>
     public void AttachIn(int node, ulong epoch) => StartWriter(node, epoch);
 
     /// <summary>A node that knows an old configuration asks for the volume, in a new epoch.</summary>
-    /// <param name="node">Which.</param>
+    /// <param name="node">The node.</param>
     /// <param name="configuration">The number of the configuration.</param>
     public void AttachAsOf(int node, ulong configuration) => StartWriter(
         node, ++_epoch, _records.FindLast(record => record.Configuration.Number == configuration));
 
     /// <summary>A node gets the volume, in a new epoch.</summary>
-    /// <param name="node">Which.</param>
+    /// <param name="node">The node.</param>
     public void Serve(int node)
     {
         Attach(node);
@@ -102,12 +104,12 @@ internal sealed partial class ClusterHistory
     }
 
     /// <summary>The host writes a block; the answer is not waited for.</summary>
-    /// <param name="block">Which.</param>
+    /// <param name="block">The first block.</param>
     /// <param name="count">How many.</param>
     public void Write(int block, int count = 1) => _client.Submit(BlockOperation.Write, block, count);
 
-    /// <summary>The host writes a block, and has its answer.</summary>
-    /// <param name="block">Which.</param>
+    /// <summary>The host writes a block, and waits for the reply.</summary>
+    /// <param name="block">The block.</param>
     public void WriteDone(int block)
     {
         Write(block);
@@ -115,20 +117,20 @@ internal sealed partial class ClusterHistory
     }
 
     /// <summary>The host reads a block; the answer is not waited for.</summary>
-    /// <param name="block">Which.</param>
+    /// <param name="block">The first block.</param>
     /// <param name="count">How many.</param>
     public void Read(int block, int count = 1) => _client.Submit(BlockOperation.Read, block, count);
 
-    /// <summary>The host reads a block, and has its answer.</summary>
-    /// <param name="block">Which.</param>
+    /// <summary>The host reads a block, and waits for the reply.</summary>
+    /// <param name="block">The block.</param>
     public void ReadDone(int block)
     {
         Read(block);
         Done();
     }
 
-    /// <summary>The host reads a block, and is told that this cannot be.</summary>
-    /// <param name="block">Which.</param>
+    /// <summary>The host reads a block, and the read must fail.</summary>
+    /// <param name="block">The block.</param>
     public void ReadFails(int block)
     {
         int before = _client.OkCount;
@@ -136,8 +138,8 @@ internal sealed partial class ClusterHistory
         Expect(_client.OkCount == before, $"block {block} cannot be read");
     }
 
-    /// <summary>The host reads a block, and is not told that this cannot be.</summary>
-    /// <param name="block">Which.</param>
+    /// <summary>The host reads a block, and the read must not fail.</summary>
+    /// <param name="block">The block.</param>
     public void ReadSucceeds(int block)
     {
         int before = _client.OkCount;
@@ -168,18 +170,18 @@ internal sealed partial class ClusterHistory
     /// <summary>The host flushes; the answer is not waited for.</summary>
     public void Flush() => _client.Submit(BlockOperation.Flush, 0, 0);
 
-    /// <summary>The host flushes, and has its answer.</summary>
+    /// <summary>The host flushes, and waits for the reply.</summary>
     public void FlushDone()
     {
         Flush();
         Done();
     }
 
-    /// <summary>The host has all its answers.</summary>
+    /// <summary>Waits until all requests of the host are answered.</summary>
     public void Done() => Until(() => _client.OpenCount == 0);
 
-    /// <summary>The host writes a block, and has its answer before those to what it asked earlier.</summary>
-    /// <param name="block">Which.</param>
+    /// <summary>The host writes a block, and gets the reply before those of earlier requests.</summary>
+    /// <param name="block">The block.</param>
     public void WriteDoneFirst(int block)
     {
         int before = OpenCount;
@@ -192,8 +194,8 @@ internal sealed partial class ClusterHistory
     /// <summary>Requests without an answer.</summary>
     public int OpenCount => _client.OpenCount;
 
-    /// <summary>A node hears nobody, and nobody it.</summary>
-    /// <param name="node">Which.</param>
+    /// <summary>Cuts all links of a node.</summary>
+    /// <param name="node">The node.</param>
     public void CutOff(int node)
     {
         for (int other = 0; other < _nodes.Length; other++)
@@ -202,23 +204,23 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    /// <summary>A node hears nobody, and the volume has gone on without it.</summary>
-    /// <param name="node">Which.</param>
+    /// <summary>Cuts off a node, and waits until the volume continues without it.</summary>
+    /// <param name="node">The node.</param>
     public void LeaveOut(int node)
     {
         CutOff(node);
         Until(() => !Volume!.Replicas.Connected.Has(_hostOn[node]!.Place));
     }
 
-    /// <summary>Two nodes do not hear each other.</summary>
+    /// <summary>Cuts the link between two nodes.</summary>
     public void CutBetween(int one, int other)
     {
         _world.Network.Cut(one, other);
         _world.Network.Cut(other, one);
     }
 
-    /// <summary>A node hears everybody again.</summary>
-    /// <param name="node">Which.</param>
+    /// <summary>Restores all links of a node.</summary>
+    /// <param name="node">The node.</param>
     public void Heal(int node) => Join(node);
 
     /// <summary>The process of a node is killed.</summary>
@@ -234,34 +236,34 @@ internal sealed partial class ClusterHistory
         Until(() => _hostOn[node] is null or { Machine: not null });
     }
 
-    /// <summary>A node does nothing.</summary>
+    /// <summary>Freezes a node.</summary>
     public void Freeze(int node) => _nodes[node].Freeze();
 
-    /// <summary>A node goes on.</summary>
+    /// <summary>Resumes a frozen node.</summary>
     public void Thaw(int node) => _nodes[node].Thaw();
 
-    /// <summary>An operation of the disk of a replica takes so long from now on.</summary>
+    /// <summary>Sets the latency of operations on a replica's disk.</summary>
     public void SlowDisk(int place, int milliseconds) =>
         _hosts[place].Image.Latency = Exactly(milliseconds);
 
-    /// <summary>A sync of the disk of a replica takes so long from now on.</summary>
+    /// <summary>Sets the latency of syncs on a replica's disk.</summary>
     public void SlowSync(int place, int milliseconds) =>
         _hosts[place].Image.SyncLatency = Exactly(milliseconds);
 
-    /// <summary>A record of the ring of a replica takes so long from now on.</summary>
+    /// <summary>Sets the latency of writes to a replica's ring.</summary>
     public void SlowRing(int place, int milliseconds) => _hosts[place].Ring.Latency = Exactly(milliseconds);
 
-    /// <summary>No record comes to the ring of a replica from now on.</summary>
+    /// <summary>Writes to a replica's ring fail from now on.</summary>
     public void FailRing(int place) => _hosts[place].Ring.WriteErrorPermille = 1000;
 
-    /// <summary>The disk of a replica has no room any more.</summary>
+    /// <summary>The disk of a replica is full from now on.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="block">From this block of the volume on; below it everything was written before.</param>
     public void FillDisk(int place, int block = 0) => _hosts[place].Image.Faults =
         ImageFaults.None with { FullFrom = (long)block * _options.BlockBytes };
 
     /// <summary>
-    /// Writes to the disk of a replica fail from now on: some of it may show all the same, and be in memory
+    /// Writes to a replica's disk fail from now on. Reads may still show part of their data, from memory
     /// only.
     /// </summary>
     public void FailWrites(int place) =>
@@ -274,10 +276,10 @@ internal sealed partial class ClusterHistory
     public void FailSyncs(int place) =>
         _hosts[place].Image.Faults = ImageFaults.None with { SyncErrorPermille = 1000 };
 
-    /// <summary>The disk of a replica is well again.</summary>
+    /// <summary>Ends the faults of a replica's disk.</summary>
     public void Mend(int place) => _hosts[place].HasNoFaults();
 
-    /// <summary>Messages from a node take so long, in sessions opened from now on.</summary>
+    /// <summary>Sets the latency of messages from a node, for new sessions.</summary>
     public void SlowWays(int node, int milliseconds)
     {
         for (int other = 0; other < _nodes.Length; other++)
@@ -286,23 +288,23 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    /// <summary>Messages from one node to another take so long, in sessions opened from now on.</summary>
+    /// <summary>Sets the latency of messages from one node to another, for new sessions.</summary>
     public void SlowWay(int from, int to, int milliseconds) =>
         _world.Network.SetLatency(from, to, Exactly(milliseconds));
 
     /// <summary>The session between two nodes is reset.</summary>
     public void Reset(int one, int other) => _world.Network.ResetBetween(one, other);
 
-    /// <summary>The disk of a node is lost: an empty one is in its place, and takes the lost one's.</summary>
-    /// <param name="node">Which.</param>
+    /// <summary>A node's disk is lost, and a replica on an empty disk takes its place.</summary>
+    /// <param name="node">The node.</param>
     public void LoseDisk(int node)
     {
         DestroyDisk(node);
         Until(() => !IsChanging);
     }
 
-    /// <summary>The same; the empty one waits for somebody who serves the volume.</summary>
-    /// <param name="node">Which.</param>
+    /// <summary>The same; the empty replica waits until a writer serves the volume.</summary>
+    /// <param name="node">The node.</param>
     public void DestroyDisk(int node)
     {
         ReplaceDisk(node);
@@ -316,7 +318,7 @@ internal sealed partial class ClusterHistory
     public void Exchange(int place, int node) =>
         BeginChange(Newest.Configuration.Group.Members.Without(place), node);
 
-    /// <summary>Whether a change of membership is under way.</summary>
+    /// <summary>Whether a change of membership is in progress.</summary>
     public bool IsExchanging => IsChanging;
 
     /// <summary>The volume is to become larger; that is not waited for.</summary>
@@ -332,16 +334,16 @@ internal sealed partial class ClusterHistory
         return block;
     }
 
-    /// <summary>Whether the node with the volume is one.</summary>
+    /// <summary>Whether this node is the writer.</summary>
     public bool IsServedBy(int node) => _writer?.Node == _nodes[node];
 
-    /// <summary>Whether anybody has the volume.</summary>
+    /// <summary>Whether the volume has a writer.</summary>
     public bool IsServed => _writer is not null;
 
     /// <summary>Whether a node has the volume, or asks for it.</summary>
     public bool IsAsking(int node) => _primaries.Exists(primary => primary.Node == _nodes[node]);
 
-    /// <summary>Fails the schedule unless something is so.</summary>
+    /// <summary>Fails the schedule unless a condition holds.</summary>
     public static void Expect(bool isSo, string what)
     {
         if (!isSo)

@@ -6,8 +6,8 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// Histories that aim at one moment: a replica is being copied to, slowly, and another one is lost. Faults at
-/// random times spend most of a history elsewhere.
+/// Histories that target one situation: a replica is lost during the slow resync of another. Faults at random
+/// times rarely reach it.
 /// </content>
 internal sealed partial class ClusterHistory
 {
@@ -40,7 +40,7 @@ internal sealed partial class ClusterHistory
             RestartDead();
         }
 
-        // What is read before the lost ones are back is what could be wrong.
+        // The reads that could be wrong are those before the lost replicas return.
         RunUntil(() => !_client.IsHeldUp, 8 * _options.OutageNs, mustCome: false);
         _client.ReadWritten();
         PassUpTo(4 * _options.OutageNs);
@@ -75,7 +75,7 @@ internal sealed partial class ClusterHistory
         return !Lagging.IsEmpty;
     }
 
-    // Evenly over the orders of magnitude: within the copy of one region, or between two of them.
+    // Log-uniform timing: during the copy of one region, or between two copies.
     private void LoseAnother()
     {
         _client.GoOn();

@@ -8,13 +8,13 @@ using Ublk.Wire.Ids;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <summary>
-/// A history of a replicated volume: its host works while hosts, disks and the network fail; then the faults
-/// stop, and everything has to come to an end: every request answered, every replica in sync, all images the
-/// same, and nothing shown that the promises forbid.
+/// A history of a replicated volume: its host works while hosts, disks and the network fail. Then the faults
+/// stop and it must converge: every request answered, every replica in sync, all images identical, and no
+/// read that violates a guarantee.
 /// </summary>
 internal sealed partial class ClusterHistory
 {
-    /// <summary>How the message of a history begins that does not come to an end.</summary>
+    /// <summary>The message prefix for a history that does not converge.</summary>
     public const string Endless = "it does not come to an end";
 
     private const long FaultsLimitNs = 60 * LatencyModel.Second;
@@ -77,7 +77,7 @@ internal sealed partial class ClusterHistory
     /// <summary>Runs a history in a given world.</summary>
     /// <param name="options">The world.</param>
     /// <param name="pools">Memory.</param>
-    /// <exception cref="HistoryException">A promise was broken.</exception>
+    /// <exception cref="HistoryException">A guarantee was violated.</exception>
     public static SimulatedHistory Run(SimulationOptions options, WorldPools pools)
     {
         pools.Reset();
@@ -120,12 +120,12 @@ internal sealed partial class ClusterHistory
 
     private bool IsQuiet => IsWhole && _writer!.Machine.Volume!.Window.Count == 0 && IsAsItSeems;
 
-    // One that lost its power a moment ago counts until its writer hears of it.
+    // A replica that just lost power counts until its writer notices.
     private bool IsAsItSeems => _hosts.TrueForAll(
         host => !_writer!.Machine.Configuration.Members.Has(host.Place) ||
             host.Machine?.Applied >= _writer.Machine.Volume!.Acknowledged);
 
-    // Ways differ, so that replicas are not all at the same point.
+    // Links differ in latency, so that replicas are not all at the same point.
     private void SetLatencies(LatencyModel link, int variants)
     {
         for (int from = 0; from < _nodes.Length; from++)
@@ -143,7 +143,7 @@ internal sealed partial class ClusterHistory
         long end = _world.Clock.Now + limitNs;
         while (!isOver())
         {
-            // Attempts in vain change nothing but the time, and only a script may look at that.
+            // Futile retries change only the time, which only a script may observe.
             if (!_isScripted && _client.IsHeldUp)
             {
                 _world.Clock.PassRetries(end);
@@ -161,12 +161,12 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    // An epoch from the metadata of the cluster, which may have forgotten that it gave it out.
+    // Takes an epoch from the cluster's metadata, which may have forgotten that it issued it.
     private void Want(long delay)
     {
         if (_isScripted && !_isCalm)
         {
-            return; // Only who is told to.
+            return; // Only the script starts writers.
         }
 
         int wish = ++_wanted;
@@ -194,7 +194,7 @@ internal sealed partial class ClusterHistory
             Retire(other);
         }
 
-        // Some know of the one before, which has ended, or its process has.
+        // Some writers know that their predecessor, or its process, has ended.
         ulong former = epoch % 2 == 0 ? _lastNonces.GetValueOrDefault(index) : 0;
         _lastNonces[index] = ++_nonce;
         _world.Note($"node {index} wants epoch {epoch}");
@@ -239,7 +239,7 @@ internal sealed partial class ClusterHistory
         _options.CopyIntervalNs > 0 ? _options.CopyIntervalNs : LatencyModel.Millisecond *
             (_isScripted ? CopyIntervalMs : epoch % 4 == 0 ? (int)(epoch * 991 % 4000) : 0);
 
-    // Whoever does not get the volume in time is not waited for.
+    // Stops waiting for a candidate that does not get the volume in time.
     private void Hurry(int wish) => _world.Clock.After(20 * LatencyModel.Second, () =>
     {
         if (wish == _wanted && _writer is null && !IsReconciling)

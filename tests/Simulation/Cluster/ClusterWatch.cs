@@ -7,13 +7,13 @@ using Ublk.Wire.Ids;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <summary>
-/// Watches writers and replicas together: that no two may read at once (S7), that nobody serves an epoch that
-/// too few have recorded, and that after every recovery replicas agree wherever they say that they do.
+/// Checks writers and replicas together: no two writers may read at once (S7), none serves an epoch that too
+/// few replicas have recorded, and after every recovery replicas are identical wherever they claim to be.
 /// </summary>
 /// <param name="world">The world.</param>
 /// <param name="replicas">Its replicas, by place.</param>
-/// <param name="records">What the metadata ever said.</param>
-/// <param name="primaries">Its writers, and those that want to be.</param>
+/// <param name="records">All records that the metadata has held.</param>
+/// <param name="primaries">Its writers and candidates.</param>
 internal sealed class ClusterWatch(
     ClusterWorld world, List<ReplicaHost> replicas, List<VolumeRecord> records, List<PrimaryHost> primaries)
 {
@@ -21,7 +21,7 @@ internal sealed class ClusterWatch(
     private ulong _highest;
 
     /// <summary>
-    /// Whether everything up to a sequence of an epoch ever was durable on W, of whoever decided at any time.
+    /// Whether everything up to a sequence of an epoch was ever durable on W replicas of any configuration.
     /// </summary>
     public bool IsSynced(ulong epoch, ulong sequence)
     {
@@ -30,7 +30,7 @@ internal sealed class ClusterWatch(
     }
 
     /// <summary>A writer begins to serve.</summary>
-    /// <param name="primary">It.</param>
+    /// <param name="primary">The writer.</param>
     public void Serves(PrimaryHost primary)
     {
         ulong epoch = primary.Options.Epoch.Value;
@@ -52,7 +52,7 @@ internal sealed class ClusterWatch(
     }
 
     /// <summary>A write is answered, and nothing was lost since it began: W replicas hold it.</summary>
-    /// <param name="primary">Who answers.</param>
+    /// <param name="primary">The writer.</param>
     /// <param name="number">Its number.</param>
     /// <param name="block">First block.</param>
     /// <param name="count">Blocks.</param>
@@ -78,7 +78,7 @@ internal sealed class ClusterWatch(
         return who;
     }
 
-    // Of a block that no replica had right any more, what was written to a part is lost with the rest.
+    // If no replica had an intact copy of a block, a partial write to it is lost with the rest.
     private bool IsLostWithTheRest(long offset, long firstByte, long endByte)
     {
         const int Block = 4096;
@@ -86,8 +86,8 @@ internal sealed class ClusterWatch(
         return world.LostBlocks.Contains(start) && (start < firstByte || start + Block > endByte);
     }
 
-    // Where a write has failed meanwhile, what was applied before is missing too; that was answered in time.
-    // So is what a replica has started a newer epoch with: it claims it as before.
+    // If a write has failed meanwhile, earlier writes there are missing too, but were answered correctly. The
+    // same holds for data with which a replica started a newer epoch: it claims that as before.
     private bool Holds(ReplicaHost replica, ulong epoch, int number, int first, int count)
     {
         int length = world.Options.BlockBytes;
@@ -118,7 +118,7 @@ internal sealed class ClusterWatch(
     }
 
     /// <summary>Something has happened to a writer.</summary>
-    /// <param name="primary">It.</param>
+    /// <param name="primary">The writer.</param>
     public void Happens(PrimaryHost primary)
     {
         bool mayRead = primary.Options.Epoch.Value < _highest && primary.Node.IsRunning &&
@@ -138,7 +138,7 @@ internal sealed class ClusterWatch(
         }
     }
 
-    // Outside of M, those that the epoch has started on are the same: nothing was written in it yet.
+    // Outside M, the replicas on which the epoch started are identical: it has no writes yet.
     private void Compare(ulong epoch)
     {
         for (int one = 0; one < replicas.Count; one++)

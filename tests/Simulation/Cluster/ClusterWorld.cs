@@ -15,7 +15,7 @@ internal sealed class ClusterWorld
 {
     private const int NotesKept = 400;
 
-    // Why a history has no end is told at its beginning.
+    // The first notes usually explain why a history does not converge.
     private readonly List<(long Time, string Text)> _firstNotes = [];
     private readonly Queue<(long Time, string Text)> _notes = new();
     private readonly SimulationRandom _scarcity;
@@ -55,13 +55,13 @@ internal sealed class ClusterWorld
 
     public ClusterWatch Watch { get; set; } = null!;
 
-    /// <summary>A disk changes by itself: that replicas differ is what is to be found.</summary>
+    /// <summary>A disk is being silently corrupted, so replicas are expected to differ.</summary>
     public bool IsDecaying { get; set; }
 
-    /// <summary>Whether a disk may have changed by itself.</summary>
+    /// <summary>Whether a disk may have been silently corrupted.</summary>
     public bool HasRot => IsDecaying || Options.WeightOf(FaultKind.Rot) > 0;
 
-    /// <summary>Offsets of blocks of 4 KiB that nobody had any more, at some time.</summary>
+    /// <summary>Offsets of 4 KiB blocks that at some time had no intact copy.</summary>
     public HashSet<long> LostBlocks { get; } = [];
 
     public VolumeId Volume { get; } = new(7);
@@ -72,16 +72,16 @@ internal sealed class ClusterWorld
 
     public long RetryNs { get; }
 
-    /// <summary>Whether a writer serves nobody any more: it has ended, or its process has.</summary>
+    /// <summary>Whether a writer, or its process, has ended.</summary>
     public Func<Writer, bool> IsDead { get; set; } = _ => false;
 
-    /// <summary>Hears that a primary has come to another stage.</summary>
+    /// <summary>Called when a primary changes its stage.</summary>
     public Action<PrimaryHost> OnStageChanged { get; set; } = _ => { };
 
-    /// <summary>Hears of everything that happens to a primary.</summary>
+    /// <summary>Called for every event of a primary.</summary>
     public Action<PrimaryHost> OnPrimaryEvent { get; set; } = _ => { };
 
-    /// <summary>Hears that a configuration has come into force.</summary>
+    /// <summary>Called when a configuration takes effect.</summary>
     public Action<PrimaryHost> OnConfigurationChanged { get; set; } = _ => { };
 
     /// <summary>4096 bytes for records.</summary>
@@ -105,7 +105,7 @@ internal sealed class ClusterWorld
         Checker.Lost(place);
     }
 
-    /// <summary>Keeps a line for who looks at a failure.</summary>
+    /// <summary>Keeps a line for the failure report.</summary>
     public void Note(string text)
     {
         if (_firstNotes.Count < NotesKept)

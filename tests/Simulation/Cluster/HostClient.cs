@@ -6,8 +6,8 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <summary>
-/// The host that uses the volume: several requests in flight, every one of them put before the judge. Who
-/// loses its writer gets no answers any more; the next ones go to the next writer.
+/// The host that uses the volume. It has several requests in flight and reports each to the judge. Requests
+/// to a lost writer get no reply; later ones go to the next writer.
 /// </summary>
 internal sealed class HostClient : IBlockCompletion
 {
@@ -20,7 +20,7 @@ internal sealed class HostClient : IBlockCompletion
     private PrimaryHost? _writer;
     private int _asking;
 
-    /// <summary>Has asked for nothing yet.</summary>
+    /// <summary>Creates an idle client.</summary>
     /// <param name="world">The world.</param>
     public HostClient(ClusterWorld world)
     {
@@ -30,22 +30,22 @@ internal sealed class HostClient : IBlockCompletion
         _random = world.Random.Fork();
     }
 
-    /// <summary>Whether everything was asked for and answered.</summary>
+    /// <summary>Whether all requests were sent and answered.</summary>
     public bool IsDone => _workload.IsDone && _asking == 0 && _calls.Count == 0;
 
     /// <summary>Requests without an answer.</summary>
     public int OpenCount => _calls.Count;
 
-    /// <summary>Whether nothing can be asked for at the moment.</summary>
+    /// <summary>Whether no request can be sent at the moment.</summary>
     public bool IsHeldUp => _writer is null || _writer.Node.IsFrozen || !_writer.Node.IsRunning;
 
-    /// <summary>Whether all is well, so that nothing may fail any more.</summary>
+    /// <summary>Whether the faults are over, so that no request may fail.</summary>
     public bool MustRead { get; set; }
 
     /// <summary>Answers by status.</summary>
     public int OkCount { get; private set; }
 
-    /// <summary>A writer serves from now on; null: none does, and nobody will be answered.</summary>
+    /// <summary>Sets the writer; with null, no request will be answered.</summary>
     /// <param name="writer">The writer.</param>
     public void Use(PrimaryHost? writer)
     {
@@ -77,7 +77,7 @@ internal sealed class HostClient : IBlockCompletion
         Ask();
     }
 
-    /// <summary>A writer is gone, and whoever still read from it.</summary>
+    /// <summary>Forgets a dead writer and the reads still pending on it.</summary>
     /// <param name="writer">The writer.</param>
     public void Forget(PrimaryHost writer)
     {
@@ -91,7 +91,7 @@ internal sealed class HostClient : IBlockCompletion
         }
     }
 
-    /// <summary>Asks for something of its own: the last look at everything.</summary>
+    /// <summary>Submits a request outside the workload, as for the final check.</summary>
     public void Submit(BlockOperation operation, int block, int count, bool isDurable = false)
     {
         bool hasBytes = operation is BlockOperation.Read or BlockOperation.Write;
@@ -155,7 +155,7 @@ internal sealed class HostClient : IBlockCompletion
         Ask();
     }
 
-    // No read is answered after the lease has ended, by the clock of who answers.
+    // No read is answered after the lease has expired by the writer's clock.
     private static void ThrowUnlessLeased(PrimaryHost writer, BlockStatus status)
     {
         bool isLate = status == BlockStatus.Ok &&
@@ -262,7 +262,7 @@ internal sealed class HostClient : IBlockCompletion
 
         public int LostBefore { get; init; }
 
-        /// <summary>Another change of the same blocks is, or was, under way too.</summary>
+        /// <summary>Another change of the same blocks is, or was, in flight too.</summary>
         public bool IsCrossed { get; set; }
 
         public bool Crosses(HostCall other) => Operation != BlockOperation.Read &&

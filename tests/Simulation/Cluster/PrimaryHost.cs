@@ -28,7 +28,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     /// <param name="world">The world.</param>
     /// <param name="node">Its host.</param>
     /// <param name="options">The attachment.</param>
-    /// <param name="hosts">Who is in which place.</param>
+    /// <param name="hosts">The replicas by place.</param>
     /// <param name="local">The replica of the same process.</param>
     public PrimaryHost(
         ClusterWorld world, SimulatedNode node, PrimaryOptions options, IReadOnlyList<ReplicaHost> hosts,
@@ -64,13 +64,13 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     /// <summary>How often replicas were asked for blocks, to copy them.</summary>
     public int CopiesAsked { get; private set; }
 
-    /// <summary>Questions for the digests of a region so far.</summary>
+    /// <summary>Requests for the digests of a region so far.</summary>
     public int DigestsAsked { get; private set; }
 
     /// <summary>Copies that were pushed to replicas.</summary>
     public int CopiesPushed { get; private set; }
 
-    /// <summary>Their bytes, where they have any.</summary>
+    /// <summary>The payload bytes of those copies.</summary>
     public long PushedBytes { get; private set; }
 
     /// <summary>What scrubs have found.</summary>
@@ -79,16 +79,16 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     /// <summary>The last scrub that has come to an end.</summary>
     public ScrubReport? Scrubbed { get; private set; }
 
-    /// <summary>Nothing is done any more.</summary>
+    /// <summary>Whether the writer has ended.</summary>
     public bool IsOver { get; private set; }
 
     private long Now => _node.Clock.Now;
 
-    /// <summary>The host asks for something.</summary>
+    /// <summary>Submits a request of the host.</summary>
     public void Submit(in BlockRequest request, IBlockCompletion completion) =>
         Machine.Submit(request, completion, Now);
 
-    /// <summary>A replica learns what the volume holds; the second time nothing happens.</summary>
+    /// <summary>Adds a replica as a learner; a second call does nothing.</summary>
     public void Add(int place, ReplicaHost host)
     {
         if (_hosts[place] is null)
@@ -302,7 +302,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         Scrubbed = report;
     }
 
-    // One that is still being opened is closed when it is there.
+    // A session that is still opening is closed once it is open.
     private static void CloseOpen(SessionEnd? session)
     {
         if (session?.Peer is not null)

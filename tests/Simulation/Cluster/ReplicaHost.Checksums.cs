@@ -5,14 +5,13 @@ using Ublk.Uring;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
-/// <content>The file of checksums, and what is known of a disk that changes by itself.</content>
+/// <content>The checksum file, and the tracking of silent corruption.</content>
 internal sealed partial class ReplicaHost
 {
     private const int Block = 4096;
 
     /// <summary>
-    /// Whether what changes by itself in a range can be noticed: the bytes are on stable media, and their
-    /// checksums known.
+    /// Whether corruption in a range is detectable: the bytes are on stable media, and their checksums known.
     /// </summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
@@ -50,8 +49,8 @@ internal sealed partial class ReplicaHost
         }
     }
 
-    // Without a page of checksums nothing is known of what was written under it, nor of a block that may have
-    // a part of a write that failed: what has decayed there cannot be noticed.
+    // Corruption is undetectable in blocks that were written without their checksum page, and in a block that
+    // may hold part of a failed write.
     private void DoubtAfter(ReplicaIo failed)
     {
         if (failed is ReplicaIo.ChecksumRead or ReplicaIo.Operation or ReplicaIo.Copy or ReplicaIo.Piece)

@@ -5,10 +5,10 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
-/// <content>What the replica says.</content>
+/// <content>The messages that the replica sends.</content>
 internal sealed partial class ReplicaHost
 {
-    // In some worlds the first node is one of the first release.
+    // In some worlds the first node runs the first release.
     SessionFeatures IReplicaEffects.FeaturesOf(int session) =>
         Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : SessionFeatures.All;
 

@@ -36,7 +36,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <param name="world">The world.</param>
     /// <param name="node">Its host.</param>
     /// <param name="place">Its place.</param>
-    /// <param name="member">Who it is.</param>
+    /// <param name="member">Its identity.</param>
     public ReplicaHost(ClusterWorld world, SimulatedNode node, int place, ReplicaMember member)
     {
         _world = world;
@@ -108,7 +108,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <summary>Its place in the volume.</summary>
     public int Place { get; }
 
-    /// <summary>Who it is.</summary>
+    /// <summary>Its identity.</summary>
     public ReplicaMember Member { get; }
 
     /// <summary>The image.</summary>
@@ -123,7 +123,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <summary>The machine of the process that runs; null while none does.</summary>
     public ReplicaMachine? Machine { get; private set; }
 
-    /// <summary>Looks at what it does.</summary>
+    /// <summary>Checks the replica's invariants.</summary>
     public ReplicaWatch Watch { get; }
 
     /// <summary>Why the replica could not be opened; null when it could.</summary>
@@ -162,7 +162,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             HasFailed = claim.HasFailed,
             Findings = found.Findings,
         };
-        // What has decayed where checksums are not known any more cannot be noticed.
+        // Corruption is undetectable in blocks whose checksums are no longer known.
         _state = state;
         Image.Mend(at => IsHot(at) || IsUnknownOnDisk(at));
         IoBuffer checksums = default;
@@ -185,9 +185,9 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     }
 
     /// <summary>
-    /// Calls back as soon as nothing of a killed process is under way (<see cref="SimulatedImage"/>).
+    /// Calls back as soon as no I/O of a killed process is in flight (<see cref="SimulatedImage"/>).
     /// </summary>
-    /// <param name="free">What happens then; maybe at once.</param>
+    /// <param name="free">The callback; may run at once.</param>
     public void WhenUnlocked(Action free)
     {
         if (Checksums is null)
@@ -200,7 +200,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         }
     }
 
-    /// <summary>From now on its disk is well.</summary>
+    /// <summary>Ends all faults of its disk.</summary>
     public void HasNoFaults()
     {
         Image.Faults = ImageFaults.None;
@@ -229,7 +229,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <summary>The primary of the same process reads from the image.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
-    /// <param name="ended">Hears of the end.</param>
+    /// <param name="ended">Called on completion.</param>
     public void ReadLocally(long offsetBytes, in IoBuffer buffer, Action<int> ended)
     {
         ulong io = LocalReads | ++_lastLocalRead;
@@ -342,8 +342,8 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     {
         if ((io & LocalReads) == 0)
         {
-            // A write or a sync that failed takes from this replica what it had not synced; so does what must
-            // be read for a write.
+            // A failed write or sync loses this replica's unsynced data. So does a failed read that a write
+            // needs.
             ReplicaIo kind = ReplicaContext.KindOf(io);
             if (result < 0 && kind is not (ReplicaIo.Read or ReplicaIo.Configuration))
             {

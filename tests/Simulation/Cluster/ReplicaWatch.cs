@@ -8,9 +8,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <summary>
-/// Watches what one replica does and says, from outside of it and for longer than its processes live: that
-/// what it says is durable, that nothing changes below a promise or without an intent, that D and what leaves
-/// M or I is on stable media (invariants S4, S5, S6 and the durable half of S7 of docs/REPLICATION.md).
+/// Checks one replica from outside, across restarts: what it reports is durable, nothing changes below a
+/// promise or without an intent, and D and whatever leaves M or I is on stable media (invariants S4, S5, S6
+/// and the durable half of S7 of docs/REPLICATION.md).
 /// </summary>
 /// <param name="world">The world.</param>
 /// <param name="place">Which replica.</param>
@@ -33,7 +33,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
     private ulong _syncedApplied;
     private bool _hasSyncFailed;
 
-    // As of before a record of the ring.
+    // The state before the latest record of the ring.
     private PromiseEntry _promise;
     private HistoryPoint _durablePoint;
     private ulong _epoch;
@@ -48,7 +48,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
     public bool HasSynced(ulong epoch, ulong sequence) =>
         _durable.TryGetValue(epoch, out ulong durable) && durable >= sequence;
 
-    /// <summary>A process has opened the replica; nothing of the one before is under way.</summary>
+    /// <summary>A process has opened the replica; no I/O of the previous one is in flight.</summary>
     /// <param name="machine">Its machine.</param>
     public void Opened(ReplicaMachine machine)
     {
@@ -78,7 +78,8 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
 
         bool isCopy = ReplicaContext.KindOf(io) == ReplicaIo.Copy;
         ulong started = state.EpochStart.Epoch, promised = _machine.Promise.Epoch;
-        // With checksums what was decided before a promise may reach the image behind it, and not the claim.
+        // With checksums, a write accepted before a promise may reach the image after it, but not after the
+        // claim.
         bool isLate = _machine.HasChecksums && _highestClaim < promised && started < promised;
         Expect(isLate || (isCopy ? started < promised : started == promised),
             "something is applied below a promise, or before the epoch's start", (started, promised));
@@ -93,7 +94,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         _appliedAtSync = _machine!.Applied;
     }
 
-    /// <summary>Something of the image has ended.</summary>
+    /// <summary>An operation on the image has completed.</summary>
     public void Ended(ulong io, int result)
     {
         if (ReplicaContext.KindOf(io) is ReplicaIo.Sync or ReplicaIo.Start)
@@ -107,7 +108,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         }
         else if (_changing.TryGetValue(io, out long region))
         {
-            // A piece is written in parts, all of which have its name.
+            // A piece is written in parts, which all have the same id.
             _changes++;
             if (region >= 0)
             {
@@ -121,7 +122,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
     }
 
     /// <summary>A message is about to be sent.</summary>
-    /// <param name="message">It.</param>
+    /// <param name="message">The message.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
     public void Sends<T>(in T message) where T : struct, allows ref struct
     {
@@ -157,7 +158,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         }
     }
 
-    /// <summary>The writer gives its time back.</summary>
+    /// <summary>The writer releases its lease.</summary>
     public void Released() => _grants.Clear();
 
     /// <summary>A record of the ring has become durable, and what follows from that was done.</summary>
@@ -217,7 +218,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         Expect(_changing.Values.All(region => region >= 0), "a claim is told while the image changes", epoch);
         foreach ((ulong granted, Writer holder, long until) in _grants)
         {
-            // Where a later epoch has started, enough others had waited for the end of what they had granted.
+            // If a later epoch has started, enough other replicas have waited for their grants to expire.
             bool isOver = granted < _epoch || world.Clock.Now >= until || world.IsDead(holder);
             Expect(holder == writer || isOver,
                 "a claim is told while a grant of another epoch runs", (epoch, granted));

@@ -28,7 +28,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
     /// <param name="records">Records of all blocks.</param>
     /// <param name="last">Index of its last record.</param>
     /// <param name="outages">In order of time.</param>
-    /// <exception cref="HistoryException">A promise was broken.</exception>
+    /// <exception cref="HistoryException">A guarantee was violated.</exception>
     public void Judge(int block, ReadOnlySpan<BlockRecord> records, int last, List<Outage> outages)
     {
         _block = block;
@@ -57,7 +57,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
         _ = JudgeEra(from, BlockRecord.Never);
     }
 
-    // False when it cannot be said.
+    // Returns false if undecided.
     private bool JudgeEra(int from, int until)
     {
         AddWrites(from, until);
@@ -100,7 +100,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
                 continue;
             }
 
-            // Under way across a recovery it may happen after it as well, and need not before it.
+            // A write in flight across a recovery may take effect after it, and need not before it.
             bool isEnded = write.End < until;
             int begin = Math.Max(from, write.Begin);
             int end = isEnded ? write.End : BlockRecord.Never;
@@ -120,7 +120,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
         }
     }
 
-    // False when it cannot be said, or nothing explains the read.
+    // Returns false if undecided, or if no write explains the read.
     private bool TryShow(in BlockRecord read)
     {
         int found = -1, count = 0;
@@ -229,7 +229,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
         (_clusters, _survivors) = (_survivors, _clusters);
     }
 
-    // Through any others between them, each of which happened.
+    // Transitively, through other values that are known to have been written.
     private bool IsBeforeOwed(int start, in Outage outage)
     {
         ReadOnlySpan<ValueCluster> clusters = CollectionsMarshal.AsSpan(_clusters);
@@ -278,7 +278,7 @@ internal sealed class BlockJudge(Func<int, string> describe)
         IsDurable = true,
     };
 
-    // A complaint that rests on which of several writes of zeros was taken before an outage is none.
+    // Ignores a complaint that depends on which of several zero writes was chosen before an outage.
     private bool Complain(string complaint)
     {
         if (_mayBeWrong)

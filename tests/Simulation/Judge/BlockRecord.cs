@@ -12,7 +12,7 @@ internal struct BlockRecord
     /// <summary>The record before it of the same block; −1 for none.</summary>
     public int Previous;
 
-    /// <summary>When it was asked for.</summary>
+    /// <summary>When it was submitted.</summary>
     public int Begin;
 
     /// <summary>When it was answered, or given up.</summary>
@@ -31,11 +31,11 @@ internal struct BlockRecord
     public bool IsDurable;
 }
 
-/// <summary>A recovery after which not everything that was acknowledged is owed.</summary>
+/// <summary>A recovery after which some acknowledged writes may be lost.</summary>
 /// <param name="At">When the new writer began to serve.</param>
 /// <param name="ForgivenThrough">
-/// What was asked for by then may be lost: enough nodes lost power afterwards. An acknowledgement may still
-/// be on its way when its sender loses power, so it is the beginning of a write that counts.
+/// Writes submitted by then may be lost: enough nodes lost power afterwards. The start of a write counts,
+/// because an acknowledgement may still be in flight when its sender loses power.
 /// </param>
 /// <param name="FlushedThrough">
 /// What was owed before this was flushed, and must be there all the same.

@@ -16,11 +16,11 @@ namespace Ublk.Tests.Simulation.Judge;
 /// <item>A value is owed from when it was acknowledged or first shown. It is forgiven once W nodes have lost
 /// power after its write began (an acknowledgement on its way outlives its sender), without having been in
 /// sync again in between, and no completed flush began after it was owed (nor was it a completed FUA
-/// write). A loss counts as of when the volume noted it: until then nobody can tell it from one later.</item>
+/// write). A loss counts as of when the volume noted it: until then it looks like a later loss.</item>
 /// <item>Forgiving takes effect when a new writer has recovered: then a block holds the value owed last, or
 /// any that may have come after it. What was found there by the new writer counts as flushed, because
 /// recovery syncs what it serves.</item>
-/// <item>A read under way across such a recovery is judged by its content only.</item>
+/// <item>A read in flight across such a recovery is judged by its content only.</item>
 /// </list>
 /// Zeros cannot be told apart; a read of them is taken for whichever write of zeros fits.
 /// </summary>
@@ -62,19 +62,19 @@ internal sealed class HistoryChecker
     /// <summary>Operations of the host so far.</summary>
     public int OperationCount => _operations.Count;
 
-    /// <summary>Operations without an end.</summary>
+    /// <summary>Operations that have not completed.</summary>
     public int OpenCount { get; private set; }
 
     /// <summary>Blocks that were not judged to the end, because too many writes of zeros fit.</summary>
     public int UndecidedCount => _judge.UndecidedCount;
 
-    /// <summary>The host asks for something.</summary>
+    /// <summary>The host submits a request.</summary>
     /// <param name="time">The time of the world, for messages.</param>
-    /// <param name="operation">What.</param>
+    /// <param name="operation">The operation.</param>
     /// <param name="isDurable">A write that is to be on stable media when it is answered.</param>
     /// <param name="block">First block; 0 for flush.</param>
     /// <param name="count">Blocks; 0 for flush.</param>
-    /// <param name="payload">Of a write: is filled here.</param>
+    /// <param name="payload">For a write: filled by this method.</param>
     /// <returns>The operation's number.</returns>
     public int Begin(
         long time, BlockOperation operation, bool isDurable, int block, int count, Span<byte> payload)
@@ -108,7 +108,7 @@ internal sealed class HistoryChecker
     /// <param name="time">The time of the world.</param>
     /// <param name="number">The operation.</param>
     /// <param name="status">The answer.</param>
-    /// <param name="bytes">Of a read with success: what it shows.</param>
+    /// <param name="bytes">For a successful read: the data.</param>
     public void Complete(long time, int number, BlockStatus status, ReadOnlySpan<byte> bytes)
     {
         ref HostOperation operation = ref End(time, number, status.ToString());
@@ -144,8 +144,8 @@ internal sealed class HistoryChecker
         MemoryMarshal.Cast<byte, ulong>(bytes).IndexOfAnyExcept(TagOf(number, block)) < 0;
 
     /// <summary>
-    /// The driver of the device asks again for what it was not answered; if it is a write, it may have
-    /// happened until now, and will happen again.
+    /// The device driver reissues an unanswered request. A write may already have taken effect, and will take
+    /// effect again.
     /// </summary>
     /// <param name="number">The operation.</param>
     public void Reissue(int number)
@@ -168,8 +168,8 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>
-    /// The volume goes on without a node, and says so to the others: what it answers from now on does not
-    /// rest on that node any more. Until then its loss counts as one of this moment, since nobody can tell.
+    /// The writer continues without a node and tells the other replicas, so later replies no longer depend on
+    /// that node. Until then the loss counts as happening now, because its real time cannot be observed.
     /// </summary>
     /// <param name="node">Its number.</param>
     public void Noted(int node)
@@ -188,8 +188,8 @@ internal sealed class HistoryChecker
     /// <summary>A new writer has reconciled the replicas, and begins to serve.</summary>
     public void Recovered() => Recovered([([.. Enumerable.Range(0, _lostAt.Length)], _writeQuorum)]);
 
-    /// <summary>The same, where not all nodes decide, or two groups must agree.</summary>
-    /// <param name="groups">Who decides, and W of each.</param>
+    /// <summary>The same, if not all nodes decide, or two groups must agree.</summary>
+    /// <param name="groups">The nodes and W of each group.</param>
     public void Recovered(IReadOnlyList<(int[] Nodes, int WriteQuorum)> groups)
     {
         _now++;
@@ -228,7 +228,7 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>Judges the order of everything that happened so far.</summary>
-    /// <exception cref="HistoryException">A promise was broken.</exception>
+    /// <exception cref="HistoryException">A guarantee was violated.</exception>
     public void Judge()
     {
         for (int block = 0; block < _last.Length; block++)
@@ -306,7 +306,7 @@ internal sealed class HistoryChecker
         _records.Add(record);
     }
 
-    // A read is filed when it has ended, because only then is it known what it has shown.
+    // A read is recorded on completion, because only then is its data known.
     private void Show(int number, in HostOperation operation, ReadOnlySpan<byte> bytes)
     {
         for (int i = 0; i < operation.Count; i++)

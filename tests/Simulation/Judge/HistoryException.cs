@@ -1,6 +1,6 @@
 namespace Ublk.Tests.Simulation.Judge;
 
-/// <summary>The volume has broken a promise.</summary>
+/// <summary>The volume has violated a guarantee.</summary>
 public sealed class HistoryException : Exception
 {
     public HistoryException()

@@ -3,27 +3,27 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Simulation.Network;
 
-/// <summary>What a process hears of a session.</summary>
+/// <summary>The callbacks of a session.</summary>
 internal interface ISessionHandler
 {
-    /// <summary>The session that this process asked for is there; messages may be sent.</summary>
+    /// <summary>The session that this process requested is open; messages may be sent.</summary>
     void OnOpened(SessionEnd session);
 
     /// <summary>A message has come.</summary>
-    /// <param name="session">The own end of the session.</param>
+    /// <param name="session">The local end of the session.</param>
     /// <param name="head">The message.</param>
-    /// <param name="payload">Its payload; belongs to the handler, who returns it to the memory.</param>
+    /// <param name="payload">Its payload. The handler owns it and must return it to the pool.</param>
     void OnMessage(SessionEnd session, in MessageHead head, in IoBuffer payload);
 
-    /// <summary>The session has ended, or could not be opened; nothing of it comes afterwards.</summary>
+    /// <summary>The session has ended, or could not be opened; no callback follows.</summary>
     void OnEnded(SessionEnd session);
 }
 
-/// <summary>Who takes the sessions that others open to a process.</summary>
+/// <summary>Accepts the incoming sessions of a process.</summary>
 internal interface ISessionListener
 {
     /// <summary>Another process has opened a session.</summary>
-    /// <param name="session">The own end.</param>
-    /// <returns>Who hears of it.</returns>
+    /// <param name="session">The local end.</param>
+    /// <returns>The session's handler.</returns>
     ISessionHandler OnSession(SessionEnd session);
 }

@@ -32,7 +32,7 @@ internal sealed class SessionEnd
     /// <summary>The other end.</summary>
     public SessionEnd Peer { get; internal set; } = null!;
 
-    /// <summary>Whether this end may send and hears: until it closed, or heard of the end.</summary>
+    /// <summary>Whether this end can send and receive: until it closes, or notices the end.</summary>
     public bool IsOpen { get; private set; }
 
     /// <summary>How long a message takes from here to the other end.</summary>
@@ -83,8 +83,8 @@ internal sealed class SessionEnd
     }
 
     /// <summary>
-    /// Closes this end: what was sent still arrives, and then the other end hears of it. This one hears
-    /// nothing any more, not even of the end.
+    /// Closes this end: sent messages still arrive, then the peer sees the close. This end gets no more
+    /// callbacks, not even for the close.
     /// </summary>
     public void Close()
     {
@@ -100,10 +100,10 @@ internal sealed class SessionEnd
         }
     }
 
-    /// <summary>Its process is gone, and nobody tells the other end.</summary>
+    /// <summary>Its process is gone, and the peer is not notified.</summary>
     internal void Vanish() => IsOpen = false;
 
-    /// <summary>Only the first messages under way arrive.</summary>
+    /// <summary>Only the first messages in flight arrive.</summary>
     internal void Truncate(int kept)
     {
         IsReset = true;
@@ -122,14 +122,14 @@ internal sealed class SessionEnd
         }
     }
 
-    /// <summary>After everything under way from here the other end hears of the end.</summary>
+    /// <summary>The peer sees the close after all messages in flight.</summary>
     internal void SendEnd(long delay)
     {
         IsReset = true;
         Put(default, delay);
     }
 
-    /// <summary>The way is free again: what was held goes on.</summary>
+    /// <summary>The link is restored: held messages are delivered.</summary>
     internal void Resume()
     {
         if (_isStalled)
@@ -144,7 +144,7 @@ internal sealed class SessionEnd
         }
     }
 
-    /// <summary>This end hears of the end at once, whatever is under way to it.</summary>
+    /// <summary>This end sees the close at once, regardless of messages in flight to it.</summary>
     internal void HearEnd()
     {
         if (IsOpen)

@@ -4,10 +4,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Simulation.Network;
 
 /// <summary>
-/// Sessions between processes, each an ordered stream of real messages in both directions. Different
-/// sessions do not wait for each other, so what an old one carries may arrive after a new one was opened.
-/// Ways between hosts can be cut in one direction; a session can be reset at any point, and each end hears
-/// of it in its own time.
+/// Sessions between processes, each an ordered stream of real messages in both directions. Sessions are
+/// independent, so a message of an old one may arrive after a new one was opened. Links between hosts can be
+/// cut in one direction. A session can be reset at any point, and each end notices at a different time.
 /// </summary>
 internal sealed class SimulatedNetwork
 {
@@ -23,8 +22,8 @@ internal sealed class SimulatedNetwork
     /// <summary>Joins hosts.</summary>
     /// <param name="nodes">The hosts, by their numbers.</param>
     /// <param name="clock">The time of the world.</param>
-    /// <param name="memory">Where payload lies.</param>
-    /// <param name="random">Where chance comes from.</param>
+    /// <param name="memory">Memory for payloads.</param>
+    /// <param name="random">The random generator.</param>
     public SimulatedNetwork(
         SimulatedNode[] nodes, SimulationClock clock, SimulatedMemory memory, SimulationRandom random)
     {
@@ -51,9 +50,9 @@ internal sealed class SimulatedNetwork
 
     internal SimulationRandom Random { get; }
 
-    /// <summary>A process takes sessions from now on; ends with the process.</summary>
+    /// <summary>A process accepts sessions from now until it ends.</summary>
     /// <param name="node">Its host.</param>
-    /// <param name="listener">Who takes them; null for nobody.</param>
+    /// <param name="listener">The listener; null for none.</param>
     public void Listen(int node, ISessionListener? listener) => _listeners[node] = listener;
 
     /// <summary>How long messages take from one host to another, in sessions opened from now on.</summary>
@@ -71,7 +70,7 @@ internal sealed class SimulatedNetwork
     /// <summary>Nothing gets from one host to another; the other direction is not touched.</summary>
     public void Cut(int from, int to) => _isCut[Way(from, to)] = from != to;
 
-    /// <summary>The way is free again; what was held, and not given up, goes on.</summary>
+    /// <summary>Restores a link; held messages are delivered unless their session timed out.</summary>
     public void Heal(int from, int to)
     {
         _isCut[Way(from, to)] = false;
@@ -84,7 +83,7 @@ internal sealed class SimulatedNetwork
         }
     }
 
-    /// <summary>Every way is free again.</summary>
+    /// <summary>Restores all links.</summary>
     public void HealAll()
     {
         for (int way = 0; way < _isCut.Length; way++)
@@ -97,10 +96,10 @@ internal sealed class SimulatedNetwork
     }
 
     /// <summary>Opens a session from one process to another.</summary>
-    /// <param name="from">Host of who asks.</param>
-    /// <param name="to">Host of who is asked.</param>
-    /// <param name="handler">Hears that it is open, or that it is not to be had.</param>
-    /// <returns>The own end; messages may be sent when it is open.</returns>
+    /// <param name="from">The connecting host.</param>
+    /// <param name="to">The listening host.</param>
+    /// <param name="handler">Called when the session opens, or fails to.</param>
+    /// <returns>The local end; messages may be sent when it is open.</returns>
     public SessionEnd Open(int from, int to, ISessionHandler handler)
     {
         Forget();
@@ -154,7 +153,7 @@ internal sealed class SimulatedNetwork
         }
     }
 
-    // The sender gives up after its time; the other end, which nothing reaches, by itself and later.
+    // The sender times out first; the other end, which receives nothing, times out later.
     internal void GiveUpLater(SessionEnd end) => Clock.After(Faults.TimeoutNs, () =>
     {
         if (!end.IsStalled || !IsCut(end))
@@ -214,7 +213,7 @@ internal sealed class SimulatedNetwork
         Clock.After(isThere ? 0 : Faults.TimeoutNs, own.HearEnd);
     }
 
-    // Both ends have ended, and nothing is under way: no session will ever be asked about it again.
+    // Both ends are closed and nothing is in flight, so the session is never needed again.
     private void Forget()
     {
         if (_ends.Count < 64)

@@ -11,7 +11,7 @@ public sealed class ClusterHistoryTests : IDisposable
 
     public void Dispose() => _pools.Dispose();
 
-    // Each has found something once: what, is said in docs/PROTOCOL.md and in the commit that mended it.
+    // Each seed once found a bug, described in docs/PROTOCOL.md and in the commit that fixed it.
     [Theory]
     [InlineData(3)]
     [InlineData(6)]

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <summary>What the judge accepts and refuses while nobody loses power.</summary>
+/// <summary>What the judge accepts and refuses while no node loses power.</summary>
 public sealed class HistoryCheckerTests
 {
     private readonly MiniHistory _history = new();

@@ -3,7 +3,7 @@ using Ublk.Uring;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <summary>A host with one disk, and what its process was told.</summary>
+/// <summary>A host with one disk, and the completions that its process received.</summary>
 internal sealed class ImageBench : IDisposable
 {
     public const int SizeBytes = 1 << 20;

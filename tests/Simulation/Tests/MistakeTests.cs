@@ -4,7 +4,7 @@ using Xunit;
 namespace Ublk.Tests.Simulation.Tests;
 
 /// <summary>
-/// The simulator sees mistakes: those that few histories are enough for. All of them: eng/sim --mistakes.
+/// The simulator detects the planted mistakes that need few histories. For all: eng/sim --mistakes.
 /// </summary>
 public sealed class MistakeTests : IDisposable
 {

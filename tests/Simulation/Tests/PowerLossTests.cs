@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <summary>What is owed after nodes have lost power.</summary>
+/// <summary>Which writes must survive after nodes have lost power.</summary>
 public sealed class PowerLossTests
 {
     private readonly MiniHistory _history = new();
@@ -153,7 +153,7 @@ public sealed class PowerLossTests
         _ = _history.Refuse();
     }
 
-    // Between the loss and its noting nobody knows whether the write came before or after it.
+    // Until the loss is noted, it is unknown whether the write came before or after it.
     [Fact]
     public void ALossThatIsNotNotedYetCountsAsOfNow()
     {

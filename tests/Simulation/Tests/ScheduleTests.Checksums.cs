@@ -2,10 +2,10 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>Disks that change by themselves, under replicas that keep checksums.</content>
+/// <content>Silent disk corruption under replicas that keep checksums.</content>
 public sealed partial class ScheduleTests
 {
-    // 2 misses a region of which 0, from where it is copied, has lost a block; 1 has it, and is gone then.
+    // 2 misses a region in which its source, 0, has lost a block. 1 has the block, and is lost afterwards.
     private static void ACorruptSourceIsNotCopied(ClusterHistory history)
     {
         history.Serve(0);
@@ -40,7 +40,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // The same, and the process of 1 dies while that is new to it: it does not know the checksum any more.
+    // The same, but the process of 1 dies right after the loss is marked, and forgets the checksum.
     private static void WhatIsLostStaysLost(ClusterHistory history)
     {
         WriteToZeroAlone(history, away: 1);
@@ -54,7 +54,7 @@ public sealed partial class ScheduleTests
         history.WriteDone(One);
     }
 
-    // The same, and 2 has it: when it comes, everything is there again.
+    // The same, but 2 has the write: when it returns, the block is restored.
     private static void WhoComesLaterBringsItBack(ClusterHistory history)
     {
         WriteToZeroAlone(history, away: 1);
@@ -72,8 +72,8 @@ public sealed partial class ScheduleTests
         history.Restart(2);
     }
 
-    // 1 has failed a write, and reads as if it had it. 0, from where it is copied, has lost the blocks, and 1
-    // has them right in memory: they are written there anew all the same. Seed 200025397.
+    // A write failed on 1, but its reads show the data. Its source, 0, has lost the blocks, and 1 has them
+    // intact in memory: they are rewritten on 1 anyway. Seed 200025397.
     private static void WhatAFailedReplicaReadsIsWrittenAnew(ClusterHistory history)
     {
         const int Blocks = 8;
@@ -117,7 +117,7 @@ public sealed partial class ScheduleTests
         history.ReadSucceeds(One);
     }
 
-    // Only 0 has a write, without a quorum, and it rots there. Who joins then has to get it from the writer.
+    // Only 0 has a write, without a quorum, and it rots there. A joining replica must get it from the writer.
     private static void ACopyOfARottenWriteIsNoWrite(ClusterHistory history)
     {
         history.Serve(0);

@@ -6,7 +6,7 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <content>Claims, histories and what is reconciled: rules 1, 2, 4 and 6.</content>
 public sealed partial class ScheduleTests
 {
-    // Writes that 0 has applied, and nobody else; 2 is cut off, 0 and 1 are back.
+    // Writes that only 0 has applied; 2 is cut off, 0 and 1 are back.
     private static void WriteOnZeroOnly(ClusterHistory history, int writes = 1)
     {
         history.LeaveOut(2);
@@ -23,7 +23,7 @@ public sealed partial class ScheduleTests
         history.Restart(1);
     }
 
-    // 0 alone has a write, and ends in the middle of copying it to 1, which ends, too; 1 is back, and has 2.
+    // Only 0 has a write, and dies while copying it to 1, which dies too. Then 1 is back, together with 2.
     private static void CutAReconcile(ClusterHistory history, Action endOne)
     {
         history.Serve(0);
@@ -84,7 +84,7 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
-    // The disk of 1 takes its time while it is compared with the others.
+    // The disk of 1 is slow while it is compared with the others.
     private static void ASlowDiskIsWaitedFor(ClusterHistory history)
     {
         LeaveTwoBehind(history);
@@ -105,7 +105,7 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
-    // The disk of 1 stands still while it is compared with the others, which are enough.
+    // The disk of 1 hangs while it is compared with the others, which form a quorum.
     private static void AStuckDiskIsNotWaitedFor(ClusterHistory history)
     {
         LeaveTwoBehind(history);
@@ -212,7 +212,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // Power is lost in the middle of a copy to 1: it has bytes there that nobody owes, and 2 does not.
+    // Power is lost during a copy to 1: it has bytes that need not survive, and 2 does not have them.
     private static void AReconcileIsCutByALossOfPower(ClusterHistory history)
     {
         CutAReconcile(history, () =>
@@ -227,7 +227,7 @@ public sealed partial class ScheduleTests
         history.Until(() => history.IsServedBy(2));
     }
 
-    // The same by a crash: 1 has lost nothing, and what it says of the region is not what it holds.
+    // The same with a crash: 1 has lost nothing, and its version of the region does not match the content.
     private static void AReconcileIsCutByACrash(ClusterHistory history)
     {
         CutAReconcile(history, () => history.Kill(1));
@@ -252,8 +252,8 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // 0 alone has a write; it is kept, and copied to 1. Who comes later and lacks it must learn of it from 1,
-    // which knows what it has: it is an intent for no longer than other writes are.
+    // Only 0 has a write; it is kept, and copied to 1. A later replica that lacks it must learn of it from
+    // the version on 1, because its intent lasts no longer than that of other writes.
     private static void WhatIsReconciledHasANewVersion(ClusterHistory history)
     {
         history.Serve(0);

@@ -68,8 +68,8 @@ public sealed partial class ScheduleTests
         history.Done();
     }
 
-    // 2 is voided, and its session is reset with a write under way. It reports that write just before it
-    // joins anew, and applies it once more: the writer takes the region to be at rest, and pushes all of it.
+    // 2 is voided, and its session is reset with a write in flight. It reports that write just before it
+    // rejoins, and applies it again: the writer considers the region idle, and pushes all of it.
     private static void APieceWaitsForWhatIsAppliedAgain(ClusterHistory history)
     {
         history.CopyIntervalMs = 1000;

@@ -7,7 +7,7 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <content>Disks that fail, requests that fail, writes that are torn: rules 14 to 17.</content>
 public sealed partial class ScheduleTests
 {
-    // A flush that only 0 has done: the disk of 1 says that it could not.
+    // A flush that only 0 has completed: the sync fails on the disk of 1.
     private static void AFailedSyncIsNoSync(ClusterHistory history)
     {
         history.Serve(0);
@@ -54,7 +54,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(One + 1);
     }
 
-    // 1 is killed before its ring has that its disk lost what it should have synced.
+    // 1 is killed before its ring records that its disk lost data in a failed sync.
     private static void AFailureIsKnownAtOnce(ClusterHistory history)
     {
         history.Serve(0);
@@ -76,8 +76,8 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // A write is on its way to the disk of 1 when its session ends. In the next one 1 has said that it is
-    // well when it fails, and reads as if it had it. Seed 420020489.
+    // A write is in flight to the disk of 1 when its session ends. It fails after 1 has reported itself sound
+    // in the next session, and reads on 1 still show the data. Seed 420020489.
     private static void AFailureEndsWhatWasToldBefore(ClusterHistory history)
     {
         const int Blocks = 8;
@@ -108,8 +108,8 @@ public sealed partial class ScheduleTests
         history.Done();
     }
 
-    // 1 cannot write its ring any more, but its image is well, and it alone has the second write when the
-    // others lose power. Seed 430018454.
+    // 1 can no longer write its ring, but its image works, and only it has the second write when the others
+    // lose power. Seed 430018454.
     private static void WithoutItsRingAReplicaHasItsImage(ClusterHistory history)
     {
         history.Serve(0);
@@ -138,7 +138,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // A write that only 0 has: the disk of 1 says that it could not. Then 1 is all that is left of both.
+    // Only 0 has a write, which failed on the disk of 1. Then only 1 is left of the two.
     private static void AFailedWriteIsMissing(ClusterHistory history)
     {
         history.Serve(0);
@@ -174,7 +174,7 @@ public sealed partial class ScheduleTests
         GoOnWithoutZero(history);
     }
 
-    // Too few replicas are there. What is told to have failed then never had a place in history.
+    // Too few replicas are reachable. A request that is reported as failed then never enters the history.
     private static void AHeldRequestHasNoNumber(ClusterHistory history)
     {
         history.Serve(0);
@@ -235,8 +235,8 @@ public sealed partial class ScheduleTests
         history.ReadDone(Two);
     }
 
-    // No disk takes a write: its region is missing everywhere, and nobody can copy it. The next epoch finds
-    // who has most. Seed 975003207.
+    // A write fails on every disk: its region is missing everywhere, so there is no source for a copy. The
+    // next epoch finds the replica that has most. Seed 975003207.
     private static void WhatNobodyHasAnyMoreIsFoundByClaims(ClusterHistory history)
     {
         history.Serve(0);
@@ -260,8 +260,8 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // All disks are full at once, and sessions end meanwhile: nobody has lost anything, and nobody is copied
-    // to. Seed 971100967.
+    // All disks are full at once, and sessions end meanwhile: no replica loses data, and none needs a resync.
+    // Seed 971100967.
     private static void FullDisksWaitForRoom(ClusterHistory history)
     {
         history.Serve(0);
@@ -294,7 +294,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(Two);
     }
 
-    // 0 lacks what it writes anew, and the others something else that is older: they have what is read.
+    // 0 lacks the new write, and the others lack an older one elsewhere: they can serve the read.
     private static void FullDisksAreRead(ClusterHistory history)
     {
         history.Serve(0);

@@ -3,7 +3,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>A replica joins that had applied a write beyond a gap: its claim does not tell of that.</content>
+/// <content>A replica joins that had applied a write beyond a gap, which its claim omits.</content>
 public sealed partial class ScheduleTests
 {
     // Only 0 has that write besides: with a sound 1, a recovery from 1 and 2 would go on without it.

@@ -5,9 +5,9 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <content>Replicas that lag while others go on.</content>
 public sealed partial class ScheduleTests
 {
-    // 2 is whole, and its writer has not heard of it, when 2 loses power. 0 and 1 go on; then 0 loses power,
-    // and 1 is cut off: what is left has lost its memory in two outages, and not all of what was
-    // acknowledged.
+    // 2 is in sync, but its writer does not know that yet, when 2 loses power. 0 and 1 continue; then 0 loses
+    // power and 1 is cut off. The remaining replicas lost their memory in two different outages, and lack
+    // some acknowledged writes.
     private static void WhoIsWholeMayNotCountYet(ClusterHistory history)
     {
         history.Serve(1);
@@ -130,8 +130,8 @@ public sealed partial class ScheduleTests
         history.Restart(1);
     }
 
-    // Whoever is there lags, each in another region, when 4 joins: who tells it what changed misses some of
-    // that.
+    // When 4 joins, every reachable replica lags, each in a different region: the one that reports what
+    // changed misses some of it.
     private static void WhoLagsDoesNotKnowWhatChanged(ClusterHistory history)
     {
         history.CopyIntervalMs = 60_000;
@@ -180,8 +180,8 @@ public sealed partial class ScheduleTests
         history.Restart(1);
     }
 
-    // 1 alone has x, begins an epoch with 2, which misses its region, and is killed when somebody has read
-    // there: 0 and 2 go on, and have no x.
+    // Only 1 has x. It begins an epoch with 2, which misses that region, and is killed after the host has
+    // read there: 0 and 2 continue without x.
     private static void WhatTheLeaderAloneHasIsNotShown(ClusterHistory history)
     {
         LeadWithX(history);
@@ -226,8 +226,8 @@ public sealed partial class ScheduleTests
         history.Restart(1);
     }
 
-    // The same, but nobody reads there: 0 may lead with x. Its history parted from that of 1, and so the
-    // version of x tells 1 nothing when it comes back. Seed 975005982.
+    // The same without the read: 0 may lead with x. Its history diverged from that of 1, so the version of x
+    // means nothing to 1 when it returns. Seed 975005982.
     private static void WhoLeadsFromAnotherHistoryHasNewVersions(ClusterHistory history)
     {
         GoOnWithoutX(history);
@@ -252,14 +252,14 @@ public sealed partial class ScheduleTests
         history.Write(Three);
         history.Pass(50);
         history.Kill(0);
-        history.Kill(1); // Or it would get x when the way is free.
+        history.Kill(1); // Or it would get x when the link is restored.
         history.Restart(1);
         history.SlowDisk(2, 200);
         history.Serve(1);
     }
 
-    // 1 has accepted x and is killed before its disk has it; 0 has x. What 1 leads with is without x,
-    // whatever the version says that x has left there.
+    // 1 has accepted x and is killed before its disk has it; 0 has x. 1 then leads without x, although x has
+    // left its version there.
     private static void ADroppedWriteLeavesNoVersion(ClusterHistory history)
     {
         history.RegionsBeforeServing = 0;
@@ -290,7 +290,7 @@ public sealed partial class ScheduleTests
         history.CutBetween(0, 2);
         history.Write(Three);
         history.Pass(50);
-        history.Kill(0); // Or it would get x when the way is free.
+        history.Kill(0); // Or it would get x when the link is restored.
         history.Kill(1);
         history.Restart(0);
         history.Restart(1);
@@ -298,8 +298,8 @@ public sealed partial class ScheduleTests
         history.Serve(1);
     }
 
-    // A replica has come back that misses three regions, after the first one was copied: from now on only
-    // what somebody waits for is.
+    // A replica that misses three regions has returned, and the first one is copied. From now on a region is
+    // copied only if a request waits for it.
     private static void Lag(ClusterHistory history, int lagging)
     {
         history.CopyIntervalMs = 30_000;

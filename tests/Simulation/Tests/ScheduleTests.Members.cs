@@ -2,7 +2,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>Who keeps the volume, and how large it is: rule 18.</content>
+/// <content>Changes of the volume's members and size: rule 18.</content>
 public sealed partial class ScheduleTests
 {
     // An empty disk is no member of the volume before it holds everything, and the lost one never again.
@@ -38,8 +38,8 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
-    // 2 has grown, marks ahead what is not the volume's yet, because 1 has not grown, and loses power: it
-    // misses more than there is.
+    // 2 has grown but 1 has not. 2 marks intents beyond the volume's end and loses power: its missing regions
+    // exceed the volume.
     private static void WhoGrowsFirstMissesMore(ClusterHistory history)
     {
         history.Serve(0);

@@ -2,7 +2,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>Numbers of operations in histories that part: rules 2 and 3.</content>
+/// <content>Sequence numbers in histories that diverge: rules 2 and 3.</content>
 public sealed partial class ScheduleTests
 {
     // 0 alone has a write, and the others go on without it. It comes back before they have written anything.

@@ -2,7 +2,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>What may be shown: section 5 and rules 12 and 13.</content>
+/// <content>What reads may return: section 5 and rules 12 and 13.</content>
 public sealed partial class ScheduleTests
 {
     // New replicas refuse the first lease, and the next heartbeat is due after two seconds.
@@ -14,7 +14,7 @@ public sealed partial class ScheduleTests
         ClusterHistory.Expect(history.OpenCount == 0, "the read is answered");
     }
 
-    // A read is under way when its writer is frozen; when it goes on, another one has written.
+    // A read is in flight when its writer is frozen; when that resumes, another writer has written.
     private static void AFrozenWriterReadsNothing(ClusterHistory history)
     {
         history.Serve(0);
@@ -31,8 +31,8 @@ public sealed partial class ScheduleTests
         history.Pass(500);
     }
 
-    // 0 serves before 2 has answered, and opens another session to it; what it asked for in the first one
-    // comes when 0 is frozen. It would go on reading before the time is over that 2 has granted it.
+    // 0 serves before 2 has answered, and opens another session to it. Its request from the first session
+    // arrives while 0 is frozen. 0 would resume reading before the grant of 2 expires.
     private static void AQuestionThatComesLateEndsNoGrant(ClusterHistory history)
     {
         history.SlowWay(0, 2, 100);
@@ -51,7 +51,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(1);
     }
 
-    // What 0 alone has is written under a read that is under way; then 0 is gone.
+    // A write that only 0 gets overlaps a read in flight; then 0 is lost.
     private static void AWriteWaitsForARead(ClusterHistory history)
     {
         history.Serve(0);

@@ -58,7 +58,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // 2 has told its digests and is gone before 0 has told its own; the right bytes would be fetched from 2.
+    // 2 sends its digests and is lost before 0 sends its own; the correct bytes would be fetched from 2.
     private static void AScrubGoesOnWithoutWhoIsGone(ClusterHistory history)
     {
         history.Serve(0);
@@ -151,8 +151,8 @@ public sealed partial class ScheduleTests
             read is > 0 and < RegionBytes / 16, $"little is read of regions that are hot: {read} bytes");
     }
 
-    // 2 misses four regions. Beside a request of the host they are compared, and copied, one after the other;
-    // all others at once when it has its answer.
+    // 2 misses four regions. While a request of the host is in flight they are compared and copied one at a
+    // time; once it is answered, all the rest at once.
     private static void ACopyYieldsToTheHost(ClusterHistory history)
     {
         const int Regions = 4, BlocksPerRegion = 256;
@@ -256,8 +256,9 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
-    // What 1 says of its regions is long on its way to the writer, which has no replica of its own; what is
-    // acknowledged meanwhile without 1 is neither in that, nor sent to 0, which joins, and is read from then.
+    // The report of 1 about its regions is slow to reach the writer, which has no local replica. Writes
+    // acknowledged meanwhile without 1 are neither in that report nor sent to 0, which joins and is then
+    // read.
     private static void WhatIsWrittenMeanwhileIsMissing(ClusterHistory history)
     {
         history.Serve(5);
@@ -299,7 +300,7 @@ public sealed partial class ScheduleTests
         history.ReadDone(Two);
     }
 
-    // 1 is too slow and leaves the stream. What it applies before it has joined anew is missing to it then,
+    // 1 is too slow and leaves the stream. What it applies before it has rejoined is missing to it then,
     // and 0 alone has it.
     private static void WhatIsAppliedBeforeAJoinDoesNotCount(ClusterHistory history)
     {

@@ -2,7 +2,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>Who may write, and when: rules 7 to 9, 21 and 22.</content>
+/// <content>Which node may write, and when: rules 7 to 9, 21 and 22.</content>
 public sealed partial class ScheduleTests
 {
     // The metadata gives one epoch out twice: to two processes of a node, and to two nodes.
@@ -56,7 +56,7 @@ public sealed partial class ScheduleTests
         history.Heal(0);
     }
 
-    // 2 asks in epoch 2, but epoch 9 comes first: it is told, and the next one that it asks in is higher.
+    // 2 asks in epoch 2, but epoch 9 comes first. The refusal names that, and 2 retries with a higher epoch.
     private static void ARefusalNamesWhatIsPromised(ClusterHistory history)
     {
         history.Serve(0);

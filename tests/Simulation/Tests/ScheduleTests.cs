@@ -18,7 +18,7 @@ public sealed partial class ScheduleTests : IDisposable
     private const int Two = 2 * RegionBlocks + 10;
     private const int Three = 3 * RegionBlocks + 10;
 
-    // Three replicas on three hosts, and what a schedule needs instead.
+    // The default is three replicas on three hosts; some schedules need other options.
     private static readonly SimulationOptions s_usual =
         new() { Seed = 0, Workload = new WorkloadOptions { Operations = 0 } };
 
@@ -319,7 +319,7 @@ public sealed partial class ScheduleTests : IDisposable
         }
     }
 
-    // What a rule is for.
+    // The counterexample that a rule prevents.
     private sealed record Schedule(string Rule, Action<ClusterHistory> Steps)
     {
         public SimulationOptions World { get; init; } = s_usual;

@@ -1,6 +1,6 @@
 namespace Ublk.Tests.Simulation.World;
 
-/// <summary>What may go wrong with a disk, each so many times in a thousand.</summary>
+/// <summary>The faults of a disk; rates are per thousand.</summary>
 internal sealed record ImageFaults
 {
     /// <summary>Nothing goes wrong.</summary>
@@ -24,6 +24,6 @@ internal sealed record ImageFaults
     /// <summary>After so many writes one is dropped or goes elsewhere, once; 0 for never.</summary>
     public int StrayWrite { get; init; }
 
-    /// <summary>A read that overlaps a write under way sees some of its sectors.</summary>
+    /// <summary>A read that overlaps a write in flight sees some of its sectors.</summary>
     public bool ReadsRace { get; init; }
 }

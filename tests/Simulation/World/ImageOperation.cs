@@ -12,13 +12,13 @@ internal enum ImageVerb
     Grow,
 }
 
-/// <summary>An operation under way.</summary>
+/// <summary>An operation in flight.</summary>
 internal sealed record ImageOperation(ImageVerb Verb, ulong Io, long OffsetBytes, long LengthBytes)
 {
     /// <summary>Memory of a read or write.</summary>
     public IoBuffer Buffer { get; set; }
 
-    /// <summary>Of a sync, the last change that it covers; of a growth, the new size.</summary>
+    /// <summary>For a sync, the last change that it covers; for a growth, the new size.</summary>
     public long Covers { get; init; }
 
     /// <summary>It never happens.</summary>
@@ -43,7 +43,7 @@ internal sealed record ImageOperation(ImageVerb Verb, ulong Io, long OffsetBytes
     public bool Collides(ImageOperation other) =>
         ChangesContent && other.ChangesContent && Overlaps(other);
 
-    // Of a record this would be by value, and two reads may be alike.
+    // A record compares by value by default, but two distinct reads may have equal values.
     public bool Equals(ImageOperation? other) => ReferenceEquals(this, other);
 
     public override int GetHashCode() => Io.GetHashCode();

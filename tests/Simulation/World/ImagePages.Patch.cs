@@ -1,10 +1,10 @@
 namespace Ublk.Tests.Simulation.World;
 
-/// <content>Content that changes by itself.</content>
+/// <content>Silent corruption.</content>
 internal sealed partial class ImagePages
 {
     /// <summary>
-    /// A part of a page becomes something else wherever it is the same as now: also on stable media.
+    /// Changes part of a page in every version that matches the current one there, also on stable media.
     /// </summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="bytes">What is there from now on.</param>

@@ -60,7 +60,7 @@ internal sealed partial class ImagePages(PagePool pool)
         Grow(sizeBytes);
     }
 
-    /// <summary>Makes room; what is added is zeros.</summary>
+    /// <summary>Grows the disk; the new part is zeros.</summary>
     /// <param name="sizeBytes">Size of the disk.</param>
     public void Grow(long sizeBytes)
     {
@@ -92,7 +92,7 @@ internal sealed partial class ImagePages(PagePool pool)
     /// <summary>Changes content, in the cache.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
-    /// <param name="bytes">What is there then; empty for zeros.</param>
+    /// <param name="bytes">The new content; empty for zeros.</param>
     public void Write(long offsetBytes, long lengthBytes, ReadOnlySpan<byte> bytes)
     {
         LastChange++;
@@ -122,7 +122,7 @@ internal sealed partial class ImagePages(PagePool pool)
 
     /// <summary>Changes content on stable media at once.</summary>
     /// <param name="offsetBytes">Start.</param>
-    /// <param name="bytes">What is there then: of one page, of which nothing is in the cache.</param>
+    /// <param name="bytes">The new content, within one page that has no cached changes.</param>
     public void WriteThrough(long offsetBytes, ReadOnlySpan<byte> bytes)
     {
         (int page, int at, int length) = Part(offsetBytes, bytes.Length);
@@ -183,11 +183,11 @@ internal sealed partial class ImagePages(PagePool pool)
     }
 
     /// <summary>
-    /// A sync has failed: some pages count as clean from now on although they never reached stable media,
-    /// and of these some show what is there.
+    /// A sync has failed: some pages count as clean although they never reached stable media, and some of
+    /// those revert to the content on the media.
     /// </summary>
     /// <param name="change">Number of the last change that it was to cover.</param>
-    /// <param name="random">Which ones.</param>
+    /// <param name="random">Selects the pages.</param>
     public void FailSync(long change, SimulationRandom random)
     {
         foreach (int page in _dirty)
@@ -228,8 +228,8 @@ internal sealed partial class ImagePages(PagePool pool)
     }
 
     /// <summary>Power is lost: what was not synced is kept or not.</summary>
-    /// <param name="survival">How much of it.</param>
-    /// <param name="random">Which of it.</param>
+    /// <param name="survival">How much survives.</param>
+    /// <param name="random">Selects what survives.</param>
     public void LosePower(Survival survival, SimulationRandom random)
     {
         foreach (int page in _dirty)

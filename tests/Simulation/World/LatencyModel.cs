@@ -15,11 +15,11 @@ internal readonly record struct LatencyModel(
     /// <summary>A solid-state disk.</summary>
     public static LatencyModel Disk => new(20 * Microsecond, 200 * Microsecond);
 
-    /// <summary>A network within a room.</summary>
+    /// <summary>A local network.</summary>
     public static LatencyModel Network => new(10 * Microsecond, 100 * Microsecond);
 
-    /// <summary>The next time.</summary>
-    /// <param name="random">Where chance comes from.</param>
+    /// <summary>Draws the next latency.</summary>
+    /// <param name="random">The random generator.</param>
     public long Draw(SimulationRandom random)
     {
         if (!random.Chance(SlowPermille))
@@ -27,7 +27,7 @@ internal readonly record struct LatencyModel(
             return random.Between(LeastNs, UsualNs);
         }
 
-        // Evenly over the orders of magnitude: between a little late and as good as dead.
+        // Log-uniform: from slightly late to practically dead.
         long longest = UsualNs;
         while (longest < SlowestNs && random.Chance(750))
         {

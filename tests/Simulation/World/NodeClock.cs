@@ -1,7 +1,7 @@
 namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
-/// CLOCK_BOOTTIME of one host: begins anew with every boot, runs a little too fast or too slow, and runs on
+/// CLOCK_BOOTTIME of one host: restarts with every boot, runs a little too fast or too slow, and runs on
 /// while the host is paused, so that a paused host finds that it has jumped.
 /// </summary>
 /// <param name="world">The time of the world.</param>

@@ -7,13 +7,13 @@ internal sealed class PagePool
 
     private readonly Stack<byte[]> _free = new();
 
-    /// <summary>Gives a page, with anything in it.</summary>
+    /// <summary>Rents a page with undefined content.</summary>
     public byte[] Rent() => _free.TryPop(out byte[]? page)
         ? page
         : GC.AllocateUninitializedArray<byte>(PageBytes);
 
     /// <summary>Takes a page back.</summary>
-    /// <param name="page">The page; null stands for zeros and is nobody's.</param>
+    /// <param name="page">The page; null stands for zeros and is ignored.</param>
     public void Return(byte[]? page)
     {
         if (page is not null)

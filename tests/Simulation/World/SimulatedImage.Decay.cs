@@ -1,8 +1,8 @@
 namespace Ublk.Tests.Simulation.World;
 
 /// <content>
-/// A disk that changes content by itself, drops a write, or writes it elsewhere. What should be there is kept
-/// for who watches.
+/// A disk that silently corrupts content, drops a write, or misdirects it. The correct content is kept for
+/// the watchers.
 /// </content>
 internal sealed partial class SimulatedImage
 {
@@ -12,17 +12,17 @@ internal sealed partial class SimulatedImage
     /// <summary>Whether a write that goes astray may land at a place; null: everywhere.</summary>
     public Func<long, long, bool>? MayLand { get; set; }
 
-    /// <summary>Whether something is not what was written, or is about to be.</summary>
+    /// <summary>Whether any content is corrupt, or is about to be.</summary>
     public bool HasDecayed => _decayed.Count > 0 || _suspect.Count > 0 || Faults.StrayWrite > _writeCount;
 
     /// <summary>One of the next writes, once, is dropped or goes elsewhere.</summary>
     /// <param name="after">Which: 1 for the next one.</param>
     public void Stray(int after) => Faults = Faults with { StrayWrite = _writeCount + after };
 
-    /// <summary>The disk changes content by itself, or is given back what it should have.</summary>
+    /// <summary>Silently corrupts content, or restores the correct content.</summary>
     /// <param name="offsetBytes">Where, in whole sectors.</param>
-    /// <param name="bytes">What is there from now on; of one page where it is decay.</param>
-    /// <param name="isDecay">Whether what was there is what should be.</param>
+    /// <param name="bytes">The new content; within one page if it is corruption.</param>
+    /// <param name="isDecay">Whether this is corruption, so that the old content is correct.</param>
     public void Overwrite(long offsetBytes, ReadOnlySpan<byte> bytes, bool isDecay)
     {
         if (isDecay)
@@ -37,14 +37,14 @@ internal sealed partial class SimulatedImage
     }
 
     /// <summary>
-    /// Whether a block of 4 KiB may be taken for corrupt: also where just the part of it that had decayed was
-    /// written since.
+    /// Whether a 4 KiB block may be reported as corrupt, even if exactly its corrupt part was overwritten
+    /// since.
     /// </summary>
     /// <param name="offsetBytes">Its start.</param>
     public bool IsSuspect(long offsetBytes) =>
         _suspect.Contains(offsetBytes) || IsDecayed(offsetBytes, PagePool.PageBytes);
 
-    /// <summary>Blocks of 4 KiB just the decayed part of which was written since.</summary>
+    /// <summary>4 KiB blocks of which only the corrupt part was overwritten since.</summary>
     public IEnumerable<long> Suspect => _suspect;
 
     /// <summary>Whether anything in a range is not what was written.</summary>
@@ -61,15 +61,14 @@ internal sealed partial class SimulatedImage
         return false;
     }
 
-    /// <summary>
-    /// Where something is not what was written, in sectors; a loss of power may have brought it back.
-    /// </summary>
+    /// <summary>The corrupt sectors. A power loss may have brought corruption back.</summary>
     public IEnumerable<long> Decayed =>
         _decayed.Where(one => IsOther(one.Key, one.Value)).Select(one => one.Key);
 
-    /// <summary>What has decayed in some places is as it was written again.</summary>
-    /// <param name="isThere">Which places.</param>
-    /// <param name="mayBeRead">Whether somebody may have read them as they were, and not have looked yet.
+    /// <summary>Restores the written content of some corrupt sectors.</summary>
+    /// <param name="isThere">Selects the sectors.</param>
+    /// <param name="mayBeRead">
+    /// Whether a read may have returned the corrupt data and not be verified yet.
     /// </param>
     public void Mend(Predicate<long> isThere, bool mayBeRead = false)
     {
@@ -91,7 +90,7 @@ internal sealed partial class SimulatedImage
         return !sector.SequenceEqual(bytes);
     }
 
-    // Dropped, or written elsewhere, and nobody hears of it.
+    // The write is silently dropped or misdirected.
     private void GoAstray(ImageOperation operation)
     {
         for (long at = 0; at < operation.LengthBytes; at += SectorBytes)
@@ -116,7 +115,7 @@ internal sealed partial class SimulatedImage
         }
     }
 
-    // What is there now should be there, unless it has decayed before.
+    // The current content is the correct one, unless it was corrupted before.
     private void NoteDecay(long offsetBytes, long lengthBytes)
     {
         for (long at = 0; at < lengthBytes; at += SectorBytes)
@@ -129,7 +128,7 @@ internal sealed partial class SimulatedImage
 
     private void Put(long offsetBytes, long lengthBytes, ReadOnlySpan<byte> bytes)
     {
-        // What is on stable media is mended too: a loss of power would bring it back, unnoticed by anybody.
+        // Repair stable media too, or a power loss would bring the corruption back unnoticed.
         foreach (long sector in _decayed.Count > 0 ? _decayed.Keys.ToArray() : [])
         {
             if (sector >= offsetBytes && sector < offsetBytes + lengthBytes)

@@ -5,7 +5,7 @@ namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
 /// The raw image of a replica, on a disk with a volatile cache. A write shows in reads when it has ended; it
-/// is on stable media when a sync that was begun afterwards has ended. What is under way when its process is
+/// is on stable media when a sync that was begun afterwards has ended. What is in flight when its process is
 /// killed ends later, or not at all; until then the image stays locked.
 /// </summary>
 internal sealed partial class SimulatedImage : INodeWatcher
@@ -24,8 +24,8 @@ internal sealed partial class SimulatedImage : INodeWatcher
     /// <summary>Makes an image of zeros.</summary>
     /// <param name="node">The host.</param>
     /// <param name="clock">The time of the world.</param>
-    /// <param name="pools">Where memory comes from.</param>
-    /// <param name="random">Where chance comes from.</param>
+    /// <param name="pools">The memory pools.</param>
+    /// <param name="random">The random generator.</param>
     /// <param name="sizeBytes">Size.</param>
     public SimulatedImage(
         SimulatedNode node, SimulationClock clock, WorldPools pools, SimulationRandom random, long sizeBytes)
@@ -39,7 +39,7 @@ internal sealed partial class SimulatedImage : INodeWatcher
         node.Watch(this);
     }
 
-    /// <summary>Hears of every end on the process: the operation, and its result or −errno.</summary>
+    /// <summary>Completion callback in the process: the operation, and its result or −errno.</summary>
     public Action<ulong, int> Ended { get; set; } = (_, _) => { };
 
     /// <summary>What may go wrong.</summary>
@@ -48,7 +48,7 @@ internal sealed partial class SimulatedImage : INodeWatcher
     /// <summary>Bytes that were read so far.</summary>
     public long ReadBytes { get; private set; }
 
-    /// <summary>So many reads fail, the next ones.</summary>
+    /// <summary>How many of the next reads fail.</summary>
     public int FailingReads { get; set; }
 
     /// <summary>How long an operation takes.</summary>
@@ -67,20 +67,19 @@ internal sealed partial class SimulatedImage : INodeWatcher
     /// <summary>Called right before a loss of power takes what was not synced.</summary>
     public Action LosesPower { get; set; } = () => { };
 
-    /// <summary>What survives a loss of power of what was not synced; null: chance decides.</summary>
+    /// <summary>Which unsynced data survives a power loss; null for random.</summary>
     public Survival? Survives { get; set; }
 
     /// <summary>Size in bytes.</summary>
     public long SizeBytes { get; private set; }
 
-    /// <summary>Operations under way, also those of a killed process.</summary>
+    /// <summary>Operations in flight, also those of a killed process.</summary>
     public int UnderWayCount => _underWay.Count;
 
     /// <summary>
-    /// Calls back, once, as soon as nothing of a killed process is under way: then a new one may have the
-    /// lock.
+    /// Calls back once, as soon as no I/O of a killed process is in flight: then a new one may take the lock.
     /// </summary>
-    /// <param name="free">What happens then; maybe at once.</param>
+    /// <param name="free">The callback; may run at once.</param>
     public void WhenUnlocked(Action free)
     {
         if (_underWay.Exists(operation => operation.IsOrphan))
@@ -94,33 +93,33 @@ internal sealed partial class SimulatedImage : INodeWatcher
     }
 
     /// <summary>Writes.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's id.</param>
     /// <param name="offsetBytes">Start.</param>
-    /// <param name="bytes">The bytes, unchanged until the end: they are looked at then.</param>
+    /// <param name="bytes">The bytes. They are read on completion, and must not change before.</param>
     public void Write(ulong io, long offsetBytes, in IoBuffer bytes) =>
         Begin(new ImageOperation(ImageVerb.Write, io, offsetBytes, bytes.LengthBytes) { Buffer = bytes });
 
     /// <summary>Makes a range read as zeros.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's id.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
     public void Zero(ulong io, long offsetBytes, long lengthBytes) =>
         Begin(new ImageOperation(ImageVerb.Zero, io, offsetBytes, lengthBytes));
 
     /// <summary>Reads; the result is the number of bytes.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's id.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="buffer">Where the bytes go.</param>
     public void Read(ulong io, long offsetBytes, in IoBuffer buffer) =>
         Begin(new ImageOperation(ImageVerb.Read, io, offsetBytes, buffer.LengthBytes) { Buffer = buffer });
 
     /// <summary>Brings every write that has ended by now to stable media.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's id.</param>
     public void Sync(ulong io) =>
         Begin(new ImageOperation(ImageVerb.Sync, io, 0, 0) { Covers = _pages.LastChange });
 
     /// <summary>Extends the image, durably.</summary>
-    /// <param name="io">Names the operation.</param>
+    /// <param name="io">The operation's id.</param>
     /// <param name="sizeBytes">New size.</param>
     public void Grow(ulong io, long sizeBytes) =>
         Begin(new ImageOperation(ImageVerb.Grow, io, 0, 0) { Covers = sizeBytes });
@@ -161,7 +160,7 @@ internal sealed partial class SimulatedImage : INodeWatcher
                 continue;
             }
 
-            // Only what the device was told already still happens; the process's memory is gone by then.
+            // Only I/O that has reached the device still happens; the process's memory is gone by then.
             if (operation.ChangesContent && _random.Chance(600))
             {
                 operation.IsOrphan = true;

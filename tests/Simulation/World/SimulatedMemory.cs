@@ -6,8 +6,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
-/// Memory for payload, in blocks of 512 bytes to 1 MiB, out of one mapping that is used by one history after
-/// the other. What is given back is spoilt, so that who still reads it is found out.
+/// Memory for payloads, in blocks of 512 bytes to 1 MiB, from one mapping that histories reuse. Returned
+/// blocks are poisoned, to detect use after free.
 /// </summary>
 internal sealed class SimulatedMemory : IDisposable
 {
@@ -51,7 +51,7 @@ internal sealed class SimulatedMemory : IDisposable
 
     /// <summary>Gives memory; false when there is none.</summary>
     /// <param name="lengthBytes">0 to 1 MiB; 0 gives a buffer that needs not be returned.</param>
-    /// <param name="buffer">The memory, with anything in it.</param>
+    /// <param name="buffer">The memory, with undefined content.</param>
     public bool TryRent(int lengthBytes, out IoBuffer buffer)
     {
         buffer = default;
@@ -128,7 +128,7 @@ internal sealed class SimulatedMemory : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _mapping.Dispose();
 
-    // The ends are enough: whoever reads too late finds a block that nobody wrote.
+    // Poisoning the ends is enough: a late read finds a block that was never written.
     private static void Spoil(Span<byte> bytes)
     {
         const int Part = 64;

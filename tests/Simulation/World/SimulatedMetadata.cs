@@ -6,7 +6,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
-/// The metadata file of a replica: one durable write at a time. A write that is under way when the process
+/// The metadata file of a replica: one durable write at a time. A write that is in flight when the process
 /// is killed or the power is lost arrives, or not, or in some of its sectors of 512 bytes.
 /// </summary>
 internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
@@ -25,8 +25,8 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
     /// <summary>Makes an empty file.</summary>
     /// <param name="node">The host.</param>
     /// <param name="clock">The time of the world.</param>
-    /// <param name="pools">Where memory comes from.</param>
-    /// <param name="random">Where chance comes from.</param>
+    /// <param name="pools">The memory pools.</param>
+    /// <param name="random">The random generator.</param>
     /// <param name="layout">Where records lie.</param>
     public SimulatedMetadata(
         SimulatedNode node, SimulationClock clock, WorldPools pools, SimulationRandom random,
@@ -42,7 +42,7 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
         node.Watch(this);
     }
 
-    /// <summary>Hears on the process when a write has ended: 0 or −errno.</summary>
+    /// <summary>Completion callback of a write, in the process: 0 or −errno.</summary>
     public Action<int> Ended { get; set; } = _ => { };
 
     /// <summary>Where records lie.</summary>
@@ -57,7 +57,7 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
     /// <summary>How often a block cannot be read, in a thousand.</summary>
     public int ReadErrorPermille { get; set; }
 
-    /// <summary>Whether a write is under way.</summary>
+    /// <summary>Whether a write is in flight.</summary>
     public bool IsBusy { get; private set; }
 
     /// <summary>Writes 4096 bytes durably.</summary>
@@ -173,8 +173,8 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
         }
     }
 
-    // What a page was found to be the last time; forgotten when it is written. A ring is opened time and
-    // again, and only a few of its records are others then.
+    // The cached result of reading a page, dropped when the page is written. A ring is reopened often, and
+    // only a few of its records change in between.
     private readonly record struct Known(
         Incarnation Identity, RecordVerdict Verdict, RecordHeader Header, uint Crc);
 }

@@ -1,6 +1,6 @@
 namespace Ublk.Tests.Simulation.World;
 
-/// <summary>What a node's process tells those who work for it.</summary>
+/// <summary>Notifies the parts of a node of kills and power losses.</summary>
 internal interface INodeWatcher
 {
     /// <summary>The process was killed; the host goes on.</summary>
@@ -11,8 +11,8 @@ internal interface INodeWatcher
 }
 
 /// <summary>
-/// A host with one process. Everything that is told to the process goes through here: while it is frozen
-/// it is kept, and when the process was killed meanwhile nobody hears of it.
+/// A host with one process. All callbacks to the process go through here: they are queued while it is frozen,
+/// and dropped if it has been killed.
 /// </summary>
 internal sealed class SimulatedNode
 {
@@ -24,7 +24,7 @@ internal sealed class SimulatedNode
     /// <summary>Makes a host that is up, with a process that runs.</summary>
     /// <param name="index">Its number.</param>
     /// <param name="clock">The time of the world.</param>
-    /// <param name="random">Where chance comes from.</param>
+    /// <param name="random">The random generator.</param>
     public SimulatedNode(int index, SimulationClock clock, SimulationRandom random)
     {
         Index = index;
@@ -57,14 +57,14 @@ internal sealed class SimulatedNode
     /// <summary>Whether the host has power.</summary>
     public bool IsPowered { get; private set; }
 
-    /// <summary>Somebody wants to know of kills and of losses of power.</summary>
+    /// <summary>Registers a watcher for kills and power losses.</summary>
     public void Watch(INodeWatcher watcher) => _watchers.Add(watcher);
 
     /// <summary>
-    /// The process that runs now is told something, at once; later when it is frozen, never when it is gone.
+    /// Runs a callback in a process: at once, or later if it is frozen, or never if it is gone.
     /// </summary>
     /// <param name="process">Its number.</param>
-    /// <param name="news">What it is told.</param>
+    /// <param name="news">The callback.</param>
     public void Tell(int process, Action news)
     {
         if (!IsRunning || process != Process)
@@ -82,13 +82,13 @@ internal sealed class SimulatedNode
         }
     }
 
-    /// <summary>The process that runs now does something as soon as it has finished what it does.</summary>
-    /// <param name="work">What.</param>
+    /// <summary>Runs an action in the current process after its current work.</summary>
+    /// <param name="work">The action.</param>
     public void Post(Action work) => After(0, work);
 
-    /// <summary>The process that runs now does something later, by its own clock.</summary>
+    /// <summary>Runs an action in the current process after a delay, by its own clock.</summary>
     /// <param name="delay">After so many nanoseconds.</param>
-    /// <param name="work">What.</param>
+    /// <param name="work">The action.</param>
     public void After(long delay, Action work)
     {
         int process = Process;
@@ -98,7 +98,7 @@ internal sealed class SimulatedNode
     /// <summary>Stops the process for now.</summary>
     public void Freeze() => IsFrozen = IsRunning;
 
-    /// <summary>Lets the process go on; it hears of all that happened.</summary>
+    /// <summary>Resumes the process, and runs the queued callbacks.</summary>
     public void Thaw()
     {
         if (!IsFrozen)

@@ -3,14 +3,14 @@ using System.Runtime.InteropServices;
 namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
-/// The time of the world and what will happen in it. What is due at the same time happens in the order in
-/// which it was asked for. Times are nanoseconds since the beginning of the history.
+/// Simulated time and its event queue. Events that are due at the same time run in the order in which they
+/// were scheduled. Times are nanoseconds since the start of the history.
 /// </summary>
 internal sealed class SimulationClock
 {
     private const long RetryDelay = LatencyModel.Millisecond;
 
-    // In a circle: who tries in vain stays in its place, and the next one comes first.
+    // A circular queue: a futile retry keeps its slot, and the next one becomes first.
     private readonly List<Entry> _retries = [];
     private int _firstRetry;
     private Entry[] _heap = new Entry[1024];
@@ -20,12 +20,10 @@ internal sealed class SimulationClock
     /// <summary>Now.</summary>
     public long Now { get; private set; }
 
-    /// <summary>What is still to happen.</summary>
+    /// <summary>Number of pending events.</summary>
     public int Count => _heapCount + _retries.Count;
 
-    /// <summary>
-    /// A number made of everything that happened so far, and when: equal for two runs of one history.
-    /// </summary>
+    /// <summary>A hash of all events so far and their times: equal for two runs of one history.</summary>
     public ulong Fingerprint { get; private set; }
 
     /// <summary>Begins a new history.</summary>
@@ -40,9 +38,9 @@ internal sealed class SimulationClock
         Fingerprint = 0;
     }
 
-    /// <summary>Something happens at a time.</summary>
+    /// <summary>Schedules an event at a time.</summary>
     /// <param name="time">When; not in the past.</param>
-    /// <param name="happening">What.</param>
+    /// <param name="happening">The event.</param>
     public void At(long time, Action happening)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(time, Now);
@@ -62,20 +60,20 @@ internal sealed class SimulationClock
         _heap[place] = entry;
     }
 
-    /// <summary>Something happens later.</summary>
+    /// <summary>Schedules an event after a delay.</summary>
     /// <param name="delay">After so many nanoseconds, 0 or more.</param>
-    /// <param name="happening">What.</param>
+    /// <param name="happening">The event.</param>
     public void After(long delay, Action happening) => At(Now + delay, happening);
 
     /// <summary>
-    /// Something that could not be done yet happens in a millisecond. Most of what happens is somebody who
-    /// tries again; as the delay is always the same, they wait in line, and need no heap.
+    /// Schedules a retry in one millisecond. Most events are retries; their delay is constant, so they use a
+    /// queue instead of the heap.
     /// </summary>
-    /// <param name="happening">What.</param>
+    /// <param name="happening">The event.</param>
     public void Retry(Action happening) =>
         _retries.Insert(_firstRetry++, new Entry(Now + RetryDelay, _nextNumber++, happening));
 
-    /// <summary>The next thing happens; false when nothing is left.</summary>
+    /// <summary>Runs the next event; false if none is left.</summary>
     public bool Step()
     {
         if (Count == 0)
@@ -90,8 +88,8 @@ internal sealed class SimulationClock
     }
 
     /// <summary>
-    /// All who try again do so in vain, until something else happens, or until it is later than a time: the
-    /// same as so many steps, without calling them.
+    /// Skips futile retries until another event is due or a time has passed. Equivalent to that many steps,
+    /// without calling them.
     /// </summary>
     /// <param name="end">The time.</param>
     public void PassRetries(long end)
@@ -107,7 +105,7 @@ internal sealed class SimulationClock
         }
     }
 
-    /// <summary>Everything up to a time happens, and then it is that time.</summary>
+    /// <summary>Runs all events up to a time, and advances the clock to it.</summary>
     /// <param name="time">The time.</param>
     public void RunUntil(long time)
     {

@@ -32,9 +32,9 @@ internal sealed class SimulationRandom(ulong seed)
     /// <summary>A number from a first one up to and including a last one.</summary>
     public int Between(int first, int last) => first + Below(last - first + 1);
 
-    /// <summary>True so many times in a thousand.</summary>
+    /// <summary>True with this probability per thousand.</summary>
     public bool Chance(int permille) => permille > 0 && Below(1000) < permille;
 
-    /// <summary>Another source, that goes its own way.</summary>
+    /// <summary>An independent generator.</summary>
     public SimulationRandom Fork() => new(NextBits());
 }

@@ -4,8 +4,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Tests.Simulation.World;
 
 /// <summary>
-/// Memory of the world, used by one history after the other: making it anew would cost more than many a
-/// history. One for each thread that runs histories.
+/// Memory of the world, reused across histories: allocating it costs more than many histories do. One for
+/// each thread that runs histories.
 /// </summary>
 internal sealed class WorldPools : IDisposable
 {
@@ -70,7 +70,7 @@ internal sealed class WorldPools : IDisposable
         return mapping;
     }
 
-    /// <summary>Memory for pages of checksums and blocks next to them, with anything in it.</summary>
+    /// <summary>Memory for pages of checksums and blocks next to them, with undefined content.</summary>
     public MemoryMapping RentChecksums()
     {
         const int MostBytes = 1 << 20;
@@ -82,7 +82,7 @@ internal sealed class WorldPools : IDisposable
         return _checksums[_checksumsInUse++];
     }
 
-    /// <summary>Memory for one record of metadata, with anything in it.</summary>
+    /// <summary>Memory for one record of metadata, with undefined content.</summary>
     public MemoryMapping RentRecord()
     {
         if (_recordsInUse == _records.Count)

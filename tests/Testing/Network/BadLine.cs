@@ -3,9 +3,9 @@ using System.Threading.Channels;
 
 namespace Ublk.Testing.Network;
 
-/// <summary>What a line does to the frames that go one way.</summary>
-/// <param name="Delay">So much later each of them arrives; their order stays.</param>
-/// <param name="LostPermille">So many of a thousand do not arrive, 0 to 1000.</param>
+/// <summary>The faults of a link in one direction.</summary>
+/// <param name="Delay">Delay of each frame; the order is preserved.</param>
+/// <param name="LostPermille">Lost frames per thousand, 0 to 1000.</param>
 public readonly record struct LineFaults(TimeSpan Delay, int LostPermille)
 {
     /// <summary>None.</summary>
@@ -16,8 +16,8 @@ public readonly record struct LineFaults(TimeSpan Delay, int LostPermille)
 }
 
 /// <summary>
-/// A line between two interfaces of a namespace, frame by frame: what it delays and loses, the kernels at its
-/// ends have to get along with, as on a bad network. Kernels without netem have it, too.
+/// A link between two interfaces of a namespace that delays and drops frames, like a bad network. It also
+/// works on kernels without netem.
 /// </summary>
 public sealed class BadLine : IDisposable
 {
@@ -37,7 +37,7 @@ public sealed class BadLine : IDisposable
         Begin(other, one, back, new Random(~seed));
     }
 
-    /// <summary>Carries nothing any more; both interfaces are removed.</summary>
+    /// <summary>Stops forwarding, and removes both interfaces.</summary>
     public void Dispose()
     {
         _one.Dispose();

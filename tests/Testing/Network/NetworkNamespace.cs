@@ -15,8 +15,8 @@ public sealed class NetworkNamespace : IDisposable
     private readonly BlockingCollection<Action> _work = [];
     private bool _isRemoved;
 
-    /// <summary>Makes it, with its loopback interface up.</summary>
-    /// <param name="name">What 'ip netns' calls it; nobody else's.</param>
+    /// <summary>Creates the namespace, with its loopback interface up.</summary>
+    /// <param name="name">Its name for 'ip netns'; must be unique.</param>
     /// <exception cref="IOException">That is not possible here.</exception>
     public NetworkNamespace(string name)
     {
@@ -42,11 +42,11 @@ public sealed class NetworkNamespace : IDisposable
     public string Name { get; }
 
     /// <summary>Runs 'ip' on what belongs to the namespace.</summary>
-    /// <param name="arguments">What comes behind 'ip -n NAME'.</param>
-    /// <exception cref="IOException">It has failed; says what it said.</exception>
+    /// <param name="arguments">The arguments after 'ip -n NAME'.</param>
+    /// <exception cref="IOException">The command failed; the message has its output.</exception>
     public void Configure(params string[] arguments) => Ip(["-n", Name, .. arguments]);
 
-    /// <summary>Lays a cable to another namespace; both ends are up.</summary>
+    /// <summary>Creates a link to another namespace; both ends are up.</summary>
     /// <param name="device">Name of the interface here.</param>
     /// <param name="other">The other namespace.</param>
     /// <param name="otherDevice">Name of the interface there.</param>
@@ -58,8 +58,8 @@ public sealed class NetworkNamespace : IDisposable
         other.Configure("link", "set", "dev", otherDevice, "up");
     }
 
-    /// <summary>Does something on its thread; not for long.</summary>
-    /// <param name="work">What.</param>
+    /// <summary>Runs a short function on the namespace's thread.</summary>
+    /// <param name="work">The function.</param>
     /// <exception cref="IOException">It has failed.</exception>
     public T Invoke<T>(Func<T> work)
     {

@@ -27,7 +27,7 @@ public sealed class TapDevice : IDisposable
     /// <summary>Makes the interface, up.</summary>
     /// <param name="space">The namespace that it belongs to.</param>
     /// <param name="name">Its name, 15 characters at most.</param>
-    /// <exception cref="IOException">The kernel makes none.</exception>
+    /// <exception cref="IOException">The kernel could not create it.</exception>
     public TapDevice(NetworkNamespace space, string name)
     {
         (_space, _name) = (space, name);
@@ -36,7 +36,7 @@ public sealed class TapDevice : IDisposable
     }
 
     /// <summary>Waits for a frame.</summary>
-    /// <param name="frame">Takes it; <see cref="MaxFrameBytes"/> are enough.</param>
+    /// <param name="frame">The buffer; <see cref="MaxFrameBytes"/> are enough.</param>
     /// <returns>Its length; 0 when the interface is gone.</returns>
     public int Read(byte[] frame)
     {
@@ -60,11 +60,11 @@ public sealed class TapDevice : IDisposable
         }
         catch (ObjectDisposedException)
         {
-            // As said.
+            // The interface is gone.
         }
     }
 
-    /// <summary>Removes the interface; who waits for a frame hears of it.</summary>
+    /// <summary>Removes the interface, and wakes a waiting reader.</summary>
     public void Dispose()
     {
         if (!_file.IsClosed)

@@ -10,7 +10,7 @@ namespace Ublk.Testing.Replicas;
 /// </summary>
 public static class CrashChild
 {
-    /// <summary>The line after which it waits for its end.</summary>
+    /// <summary>The line after which it waits to be killed.</summary>
     public const string Stopped = "stopped";
 
     /// <summary>The line after which it has done all of its work.</summary>
@@ -21,7 +21,7 @@ public static class CrashChild
 
     /// <summary>Works, and stops.</summary>
     /// <param name="args">
-    /// IMAGE SEED OPERATIONS HIGHEST [STEP PLACE]: the path, what decides, the length of the work, the
+    /// IMAGE SEED OPERATIONS HIGHEST [STEP PLACE]: the path, the random seed, the length of the work, the
     /// highest sequence ever sent; which step to stop at, from 1, and where in it.
     /// </param>
     public static int Run(string[] args)
@@ -49,7 +49,7 @@ public static class CrashChild
 
     /// <summary>Judges what a loss of power has left of a replica that reported to a file.</summary>
     /// <param name="args">
-    /// IMAGE REPORT BYTES: the path, the path of the report, and how much of it was told before.
+    /// IMAGE REPORT BYTES: the path, the path of the report, and the report's length at the power loss.
     /// </param>
     /// <returns>0 when all is well; otherwise 1, after the reason on the standard output.</returns>
     public static int Check(string[] args)
@@ -82,11 +82,11 @@ public static class CrashChild
 
     /// <summary>The work.</summary>
     /// <param name="image">Path of the image.</param>
-    /// <param name="seed">Decides.</param>
+    /// <param name="seed">The random seed.</param>
     /// <param name="operations">Length.</param>
     /// <param name="highest">Highest sequence ever sent.</param>
     /// <param name="report">Gets the report.</param>
-    /// <param name="at">Hears of every step.</param>
+    /// <param name="at">Called at every step.</param>
     public static void Work(
         string image, int seed, int operations, ulong highest, Action<string> report,
         Action<FileStep, StepPlace> at)

@@ -5,16 +5,16 @@ using Ublk.Wire;
 
 namespace Ublk.Testing.Replicas;
 
-/// <summary>A crash has left what must not be.</summary>
-/// <param name="message">What, for people.</param>
+/// <summary>A crash has left an invalid state.</summary>
+/// <param name="message">Describes the problem.</param>
 public sealed class CrashException(string message) : Exception(message);
 
 /// <summary>An operation, or a copied piece, that the image was given.</summary>
-/// <param name="Sequence">Its sequence; 0 of a piece.</param>
+/// <param name="Sequence">Its sequence; 0 for a piece.</param>
 /// <param name="OffsetBytes">Start.</param>
 /// <param name="LengthBytes">Length.</param>
 /// <param name="Stamp">What its sectors hold then; 0 for zeros.</param>
-/// <param name="IsCertain">Whether it was said before the crash.</param>
+/// <param name="IsCertain">Whether it was reported before the crash.</param>
 public readonly record struct IssuedChange(
     ulong Sequence, long OffsetBytes, long LengthBytes, ulong Stamp, bool IsCertain);
 
@@ -83,7 +83,9 @@ public sealed class CrashFacts
     /// <summary>Whether an operation may be claimed: the image had all of it.</summary>
     public bool HasEnded(ulong sequence) => _ended.Contains(sequence);
 
-    /// <summary>The digest of the state after a record; null where nobody lived to say it.</summary>
+    /// <summary>
+    /// The digest of the state after a record; null if the process died before reporting it.
+    /// </summary>
     public uint? DigestAfter(ulong record) =>
         _digests.TryGetValue(record, out uint digest) ? digest : null;
 
@@ -109,8 +111,8 @@ public sealed class CrashFacts
 
     /// <summary>Takes a line.</summary>
     /// <param name="line">The line.</param>
-    /// <param name="isCertain">Whether it was said before the crash.</param>
-    /// <exception cref="FormatException">It is none of these.</exception>
+    /// <param name="isCertain">Whether it was reported before the crash.</param>
+    /// <exception cref="FormatException">The line has an unknown format.</exception>
     public void Add(string line, bool isCertain)
     {
         string[] words = line.Split(' ');
@@ -151,7 +153,7 @@ public sealed class CrashFacts
         }
     }
 
-    // What was told before the crash holds after it; what was told later binds nobody.
+    // Replies sent before the crash must hold after it; later ones need not.
     private void AddTold(string kind, Func<int, ulong> number)
     {
         ulong value = number(1);

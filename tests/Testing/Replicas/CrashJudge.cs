@@ -5,8 +5,8 @@ using Ublk.Uring;
 namespace Ublk.Testing.Replicas;
 
 /// <summary>
-/// Holds what is found after a crash against what the replica had said: nothing told is lost, nothing is
-/// invented, every byte is that of an operation that may be there.
+/// Compares the state after a crash with what the replica had reported: nothing acknowledged is lost, nothing
+/// is invented, and every byte comes from an operation that may be there.
 /// </summary>
 public sealed class CrashJudge
 {
@@ -34,7 +34,7 @@ public sealed class CrashJudge
 
     /// <summary>Opens a replica after a crash and judges it.</summary>
     /// <param name="image">Path of the image.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
     /// <param name="facts">What the replica had said.</param>
     /// <param name="isMemoryKept">Whether the live page must be taken: only the process ended.</param>
     /// <returns>The replica as it was found.</returns>
@@ -76,7 +76,7 @@ public sealed class CrashJudge
         }
     }
 
-    // What is no intent and not missing is what its checksum says.
+    // Blocks that have no intent and are not missing must match their checksums.
     private static void CheckChecksums(string image, BootEntry boot)
     {
         ChecksumReport report = Scanned(image, boot);
@@ -234,7 +234,7 @@ public sealed class CrashJudge
             Math.Min(first, sectors.Length), Math.Clamp(sectors.Length - first, 0, count));
     }
 
-    // What is not claimed may have arrived all the same, if it came after what is.
+    // An unclaimed operation may still have arrived, if it came after the claimed one.
     private bool MayHold(int sector, ulong stamp, ulong expected)
     {
         long offset = (long)sector * SectorStamps.SectorBytes;
@@ -251,7 +251,7 @@ public sealed class CrashJudge
             offset < change.OffsetBytes + change.LengthBytes);
     }
 
-    // What the image could not take is claimed too, and all that it touched is missing.
+    // An operation that failed on the image is claimed too, and its whole range is missing.
     private bool IsMissing(IssuedChange change)
     {
         (int first, int last) = StoreFormat.RegionsOf(change.OffsetBytes, change.LengthBytes);

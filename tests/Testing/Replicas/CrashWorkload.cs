@@ -7,7 +7,7 @@ using Ublk.Wire.Messages;
 namespace Ublk.Testing.Replicas;
 
 /// <summary>
-/// A writer of one replica: starts an epoch, writes and zeroes with several operations under way, flushes,
+/// A writer of one replica: starts an epoch, writes and zeroes with several operations in flight, flushes,
 /// lets intents become cold, changes the configuration and grows the volume, starts a second epoch in which
 /// regions are missing, and brings one back. The same seed does the same.
 /// </summary>
@@ -31,11 +31,11 @@ public sealed class CrashWorkload
     private ulong _next;
     private ulong _configuration;
 
-    /// <summary>Begins behind everything that the replica knows, and tells what its image holds.</summary>
+    /// <summary>Starts after everything that the replica knows, and reports its image's content.</summary>
     /// <param name="replica">The replica.</param>
     /// <param name="highest">Highest sequence that was ever sent to it.</param>
-    /// <param name="random">Decides.</param>
-    /// <param name="report">Gets what the replica cannot say itself.</param>
+    /// <param name="random">The random generator.</param>
+    /// <param name="report">Receives the lines that the replica cannot report itself.</param>
     public CrashWorkload(FileReplica replica, ulong highest, Random random, Action<string> report)
     {
         _replica = replica;
@@ -84,7 +84,7 @@ public sealed class CrashWorkload
         });
     }
 
-    /// <summary>All of it, once.</summary>
+    /// <summary>Runs the whole workload once.</summary>
     /// <param name="operations">Operations in each part, three or four of them.</param>
     /// <param name="mayGrow">Whether the volume may become longer.</param>
     public void Run(int operations, bool mayGrow = true)
@@ -157,7 +157,7 @@ public sealed class CrashWorkload
         }
     }
 
-    /// <summary>Operations, some of them under way when it ends.</summary>
+    /// <summary>Issues operations; some are still in flight on return.</summary>
     /// <param name="operations">How many.</param>
     public void Play(int operations)
     {

@@ -7,9 +7,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Testing.Replicas;
 
 /// <summary>
-/// The production machine of a replica over real files, on the caller's thread: what it asks of its image
-/// is done one after the other, in an order by chance, when <see cref="Run"/> is called. Everything that it
-/// tells, and everything that happens to its files, goes into a report at once.
+/// The production replica machine over real files, on the caller's thread. Its image operations run one at a
+/// time, in random order, when <see cref="Run"/> is called. Every reply and every change to its files goes
+/// into a report at once.
 /// </summary>
 public sealed class FileReplica : IReplicaEffects, IDisposable
 {
@@ -21,7 +21,7 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
 
     private const int MaxOperations = 256;
 
-    // Taken in a circle: far more than is ever under way at once.
+    // A ring buffer, far larger than what is ever in flight.
     private const int BufferBytes = 8 << 20;
 
     private readonly MemoryMapping _record = MemoryMapping.Allocate(MetadataRecord.Bytes);
@@ -39,8 +39,8 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
 
     /// <summary>Opens a replica and lets it record what it must.</summary>
     /// <param name="files">Its files; the replica's from now on.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
-    /// <param name="random">Decides about orders.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
+    /// <param name="random">Chooses the order of operations.</param>
     /// <param name="report">Gets a line for everything that is told or happens; see
     /// <see cref="CrashFacts"/>.</param>
     /// <exception cref="ReplicaStoreException">It cannot be used.</exception>
@@ -67,7 +67,7 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
             options, Opened, _live.Page, boot, record, _checksums.Slice(0, checksums), this, Now);
     }
 
-    /// <summary>As it was found.</summary>
+    /// <summary>The replica's state when it was opened.</summary>
     public OpenedReplica Opened { get; }
 
     /// <summary>Path of the image.</summary>
@@ -82,7 +82,7 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
     /// <summary>Number of the last durable record.</summary>
     public ulong LastRecord => _live.Page.LastRecord;
 
-    /// <summary>Operations of the image that are under way.</summary>
+    /// <summary>Operations of the image that are in flight.</summary>
     public int UnderWay => _image.Count;
 
     /// <summary>Why the session was closed; null while it is open.</summary>
@@ -101,11 +101,11 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
         _checksums.Dispose();
     }
 
-    /// <summary>The writer says something without a payload.</summary>
+    /// <summary>The writer sends a message without a payload.</summary>
     public void Tell<T>(in T message) where T : struct, IMessage<T>, allows ref struct =>
         Tell(message, default);
 
-    /// <summary>The writer says something with a payload.</summary>
+    /// <summary>The writer sends a message with a payload.</summary>
     /// <param name="message">The message.</param>
     /// <param name="payload">Rented memory; the replica's from now on.</param>
     public void Tell<T>(in T message, in IoBuffer payload)
@@ -128,8 +128,8 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
     /// <summary>The writer has gone.</summary>
     public void EndSession() => Machine.OnSessionEnded(Session, Now);
 
-    /// <summary>Ends what is under way.</summary>
-    /// <param name="leave">Operations of the image that may stay under way.</param>
+    /// <summary>Completes the operations in flight.</summary>
+    /// <param name="leave">Operations of the image that may stay in flight.</param>
     public void Run(int leave = 0)
     {
         while (_metadata is not null || _image.Count > leave)

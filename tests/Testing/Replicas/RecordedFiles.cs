@@ -4,15 +4,15 @@ namespace Ublk.Testing.Replicas;
 
 
 /// <summary>A step as it was recorded.</summary>
-/// <param name="Step">What.</param>
-/// <param name="OffsetBytes">Where; of a growth the new length.</param>
+/// <param name="Step">The kind of step.</param>
+/// <param name="OffsetBytes">The offset; for a growth, the new length.</param>
 /// <param name="Bytes">What was written; empty with others.</param>
 /// <param name="LinesBefore">Lines of the report that were told before it began.</param>
 public sealed record RecordedStep(FileStep Step, long OffsetBytes, byte[] Bytes, int LinesBefore);
 
 /// <summary>
-/// Files that remember every write and every sync, so that a loss of power can be played at any of them:
-/// what was not synced is there, or not, or in some of its sectors, as chance wants it.
+/// Files that record every write and sync, so that a power loss can be simulated at any of them. At random,
+/// an unsynced write survives, is lost, or survives in some of its sectors.
 /// </summary>
 public sealed class RecordedFiles : ReplicaFiles
 {
@@ -86,10 +86,10 @@ public sealed class RecordedFiles : ReplicaFiles
         return base.Grow(live, sizeBytes);
     }
 
-    /// <summary>Cuts the power while a step is under way, and leaves what the disk has then.</summary>
+    /// <summary>Cuts the power while a step is in progress, and leaves what the disk has then.</summary>
     /// <param name="at">The step.</param>
     /// <param name="directory">Where the files go, under their names.</param>
-    /// <param name="random">Decides what of the unsynced arrives.</param>
+    /// <param name="random">Selects which unsynced data survives.</param>
     /// <returns>Path of the image.</returns>
     public string LosePower(int at, string directory, Random random)
     {
@@ -124,7 +124,7 @@ public sealed class RecordedFiles : ReplicaFiles
         File.WriteAllBytes(path, bytes);
     }
 
-    /// <summary>What was told before a step, and what came later.</summary>
+    /// <summary>What was reported before a step, and what after it.</summary>
     /// <param name="at">The step.</param>
     public CrashFacts FactsAt(int at)
     {
@@ -150,7 +150,7 @@ public sealed class RecordedFiles : ReplicaFiles
 
     private byte[] After(int at, Random random, byte[] before, FileStep write, FileStep sync)
     {
-        // The sync under way may have done all of its work, or nothing.
+        // The sync in flight may have done all of its work, or nothing.
         bool IsSync(RecordedStep step) => step.Step == sync || step.Step == FileStep.Grow;
         int synced = Steps.FindLastIndex(at, IsSync);
         synced = synced == at && random.Next(2) == 0
@@ -175,7 +175,7 @@ public sealed class RecordedFiles : ReplicaFiles
         return file;
     }
 
-    // Of another boot it means nothing, whatever it is.
+    // The live page of another boot must be ignored, whatever it holds.
     private void LeaveLivePage(string path, Random random)
     {
         File.Delete(path);

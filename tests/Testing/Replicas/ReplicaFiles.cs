@@ -27,13 +27,13 @@ public enum StepPlace
     Before,
     /// <summary>Some sectors of a write are done; with other steps nothing is.</summary>
     Middle,
-    /// <summary>All of it is done, but nobody has heard.</summary>
+    /// <summary>The step is done, but its completion is not reported yet.</summary>
     After,
 }
 
 /// <summary>
-/// Image, metadata and checksums of a replica, written at once on the caller's thread. Every write is made in
-/// two parts, and whoever wants to is told before, between and after them.
+/// Image, metadata and checksums of a replica, written synchronously on the caller's thread. Every write has
+/// two parts, with a callback before, between and after them.
 /// </summary>
 public class ReplicaFiles : IDisposable
 {
@@ -61,34 +61,34 @@ public class ReplicaFiles : IDisposable
     /// <summary>Whether there is a file of checksums.</summary>
     protected bool HasChecksums => _checksums is not null;
 
-    /// <summary>Hears of every place of every step.</summary>
+    /// <summary>Called at every point of every step.</summary>
     public Action<FileStep, StepPlace> At { get; set; } = (_, _) => { };
 
-    /// <summary>Writes a record durably; answers 0 or −errno.</summary>
+    /// <summary>Writes a record durably; returns 0 or −errno.</summary>
     public virtual int WriteMetadata(long offsetBytes, ReadOnlySpan<byte> record)
     {
         int result = Write(FileStep.Metadata, _metadata, offsetBytes, record, isDurable: true);
         return Math.Min(result, 0);
     }
 
-    /// <summary>Writes to the image; answers bytes or −errno.</summary>
+    /// <summary>Writes to the image; returns bytes or −errno.</summary>
     public virtual int WriteImage(long offsetBytes, ReadOnlySpan<byte> bytes) =>
         Write(FileStep.Image, _image, offsetBytes, bytes, isDurable: false);
 
-    /// <summary>Makes a range of the image read as zeros; answers 0 or −errno.</summary>
+    /// <summary>Makes a range of the image read as zeros; returns 0 or −errno.</summary>
     public virtual int ZeroImage(long offsetBytes, long lengthBytes)
     {
-        // Of whole pages, as what is written in production: when a process is killed the kernel ends a copy
-        // where a page of its source ends, which would be in the middle of a sector otherwise.
+        // Whole pages, as in production: when a process is killed, the kernel stops a copy at a page boundary
+        // of its source, which could otherwise be in the middle of a sector.
         using MemoryMapping zeros = MemoryMapping.Allocate((int)lengthBytes);
         ReadOnlySpan<byte> bytes = zeros.Slice(0, (int)lengthBytes).Span;
         return Math.Min(0, Write(FileStep.Image, _image, offsetBytes, bytes, isDurable: false));
     }
 
-    /// <summary>Reads from the image; answers bytes or −errno.</summary>
+    /// <summary>Reads from the image; returns bytes or −errno.</summary>
     public int ReadImage(long offsetBytes, Span<byte> bytes) => _image.ReadAt(bytes, offsetBytes);
 
-    /// <summary>Brings the image to stable media; answers 0 or −errno.</summary>
+    /// <summary>Brings the image to stable media; returns 0 or −errno.</summary>
     public virtual int SyncImage()
     {
         Step(FileStep.Sync, StepPlace.Before);
@@ -98,14 +98,14 @@ public class ReplicaFiles : IDisposable
         return result;
     }
 
-    /// <summary>Writes a page of checksums; answers bytes or −errno.</summary>
+    /// <summary>Writes a page of checksums; returns bytes or −errno.</summary>
     public virtual int WriteChecksums(long offsetBytes, ReadOnlySpan<byte> page) =>
         Write(FileStep.Checksums, _checksums!, offsetBytes, page, isDurable: false);
 
-    /// <summary>Reads a page of checksums; answers bytes or −errno.</summary>
+    /// <summary>Reads a page of checksums; returns bytes or −errno.</summary>
     public int ReadChecksums(long offsetBytes, Span<byte> page) => _checksums!.ReadAt(page, offsetBytes);
 
-    /// <summary>Brings the checksums to stable media; answers 0 or −errno.</summary>
+    /// <summary>Brings the checksums to stable media; returns 0 or −errno.</summary>
     public virtual int SyncChecksums()
     {
         Step(FileStep.ChecksumSync, StepPlace.Before);
@@ -115,7 +115,7 @@ public class ReplicaFiles : IDisposable
         return result;
     }
 
-    /// <summary>Extends the image, its checksums and its live page; answers 0 or −errno.</summary>
+    /// <summary>Extends the image, its checksums and its live page; returns 0 or −errno.</summary>
     /// <param name="live">The live page.</param>
     /// <param name="sizeBytes">New size of the volume.</param>
     public virtual int Grow(ReplicaLiveFile live, long sizeBytes)

@@ -3,15 +3,15 @@ using System.Runtime.InteropServices;
 namespace Ublk.Testing.Replicas;
 
 /// <summary>
-/// Bytes that tell who wrote them: a sector of 512 bytes is filled with one number of 8 bytes, the sequence
-/// of its operation.
+/// Bytes that identify their write: a 512-byte sector is filled with one 8-byte number, the sequence of its
+/// operation.
 /// </summary>
 public static class SectorStamps
 {
     /// <summary>Bytes of a sector.</summary>
     public const int SectorBytes = 512;
 
-    /// <summary>What <see cref="Read"/> says of a sector that nobody has written as a whole.</summary>
+    /// <summary>What <see cref="Read"/> returns for a sector that no single write has filled.</summary>
     public const ulong Mixed = ulong.MaxValue;
 
     /// <summary>Fills whole sectors.</summary>

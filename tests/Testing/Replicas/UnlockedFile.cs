@@ -3,8 +3,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Testing.Replicas;
 
 /// <summary>
-/// Reads files without a look at their locks: a process that is just being forked holds those of this one for
-/// a moment, also of files that are closed here already.
+/// Reads files and ignores their locks: a child that is being forked briefly holds this process's locks, even
+/// of files that are already closed here.
 /// </summary>
 internal static class UnlockedFile
 {

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>The API with its own client: what is asked arrives, and what is answered comes back.</summary>
+/// <summary>The API with its own client: requests and replies arrive intact.</summary>
 public sealed class AdminApiTests
 {
     private static readonly CancellationToken s_none = CancellationToken.None;
@@ -155,7 +155,7 @@ public sealed class AdminApiTests
         Assert.Empty(host.Logged);
     }
 
-    /// <summary>Waits for what comes of its own.</summary>
+    /// <summary>Waits for a condition.</summary>
     internal static async Task Until(Func<bool> isSo)
     {
         using var limit = new CancellationTokenSource(AdminHost.Patience);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>What cannot be taken back is asked for twice, and the daemon once or never.</summary>
+/// <summary>Irreversible commands need confirmation, and reach the daemon at most once.</summary>
 public sealed class AdminConsentTests
 {
     public static TheoryData<string, string, string> Verbs => new()
@@ -25,7 +25,7 @@ public sealed class AdminConsentTests
         Assert.Contains("nobody can be asked here, so it needs --yes", run.Error, StringComparison.Ordinal);
         Assert.Contains(name, run.Error, StringComparison.Ordinal);
 
-        // A program reads the answer: it is not asked either.
+        // With --json a program reads the output, so there is no prompt either.
         run = await host.RunAsync(line + " --json", name);
         Assert.Equal(((int)ExitCode.Usage, ""), (run.Code, run.Output));
         Assert.Empty(host.Operations.Calls);

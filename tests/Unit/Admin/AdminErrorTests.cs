@@ -9,10 +9,10 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>What the API answers when something cannot be: a problem document, always.</summary>
+/// <summary>The API reports every error as a problem document.</summary>
 public sealed class AdminErrorTests
 {
-    // What is good for each order with a body; each is made worse in turn.
+    // A valid body for each request that has one; the tests corrupt each in turn.
     private static readonly Dictionary<string, string> s_orders = new(StringComparer.Ordinal)
     {
         ["POST /v1/node"] = """{"address":"a","name":"a","domain":"x","token":null}""",

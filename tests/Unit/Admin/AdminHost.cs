@@ -14,7 +14,7 @@ namespace Ublk.Tests.Unit.Admin;
 /// <summary>A daemon's API with nothing behind it, its client, and the program's command line.</summary>
 internal sealed class AdminHost : IAsyncDisposable
 {
-    /// <summary>A defect shows as this limit; nothing waits for it otherwise.</summary>
+    /// <summary>A timeout that only a defect reaches.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     // Options are shared by all command lines of a process, and know the commands that have them.
@@ -101,7 +101,7 @@ internal sealed class AdminHost : IAsyncDisposable
             await response.Content.ReadAsStringAsync());
     }
 
-    /// <summary>Asks for what cannot be.</summary>
+    /// <summary>Sends a request that must be refused.</summary>
     public async Task<Problem> RefusedAsync(
         int status, string method, string path, string? body = null, string type = "application/json")
     {

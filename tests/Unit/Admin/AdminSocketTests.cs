@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>The socket of the API: whose it is, and what is in its way.</summary>
+/// <summary>The API's socket: its ownership, and files that occupy its path.</summary>
 public sealed class AdminSocketTests : IDisposable
 {
     private static readonly CancellationToken s_none = CancellationToken.None;
@@ -53,7 +53,7 @@ public sealed class AdminSocketTests : IDisposable
         string other = Path.Combine(_temp.Root, "other.sock");
         using (var dead = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified))
         {
-            // The name that it was bound to goes with it; another one stays.
+            // Closing a socket removes the name that it was bound to, but not a second name.
             dead.Bind(new UnixDomainSocketEndPoint(other));
             File.Move(other, Socket);
         }
@@ -131,7 +131,7 @@ public sealed class AdminSocketTests : IDisposable
             Assert.Contains(text, met.Message, StringComparison.Ordinal);
         }
 
-        // Nobody has asked twice.
+        // The request was not retried.
         Assert.False(listener.Poll(TimeSpan.Zero, SelectMode.SelectRead));
     }
 

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>What goes on for long: events as they come, and work that is waited for.</summary>
+/// <summary>Long-running requests: event streams, and waiting for jobs.</summary>
 public sealed class AdminStreamTests
 {
     private static readonly CancellationToken s_none = CancellationToken.None;

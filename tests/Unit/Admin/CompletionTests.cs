@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>What a shell is told that a line may go on with.</summary>
+/// <summary>Shell completion.</summary>
 public sealed class CompletionTests
 {
     [Fact]
@@ -66,7 +66,7 @@ public sealed class CompletionTests
         StringWriter output = new(), error = new();
         int code = await AdminHost.Command.InvokeAsync(words, new CommandSurroundings
         {
-            // The limit is not a matter of how busy this machine is.
+            // A fake clock, so that the timeout does not depend on this machine's load.
             Output = output, Error = error, Time = new FakeTimeProvider(),
         });
         return (code, output.ToString(), error.ToString());

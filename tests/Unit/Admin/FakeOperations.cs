@@ -10,7 +10,7 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>Notes what it is asked, and answers with what the test has given it.</summary>
+/// <summary>Records its calls, and returns what the test has set.</summary>
 internal sealed class FakeOperations : IClusterOperations
 {
     private static readonly AdminJson s_json = AdminJson.Line;

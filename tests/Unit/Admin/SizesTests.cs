@@ -27,7 +27,7 @@ public sealed class SizesTests
         Assert.Equal(bytes, read);
     }
 
-    // What a volume of blocks can have.
+    // A volume's size must be a whole number of blocks.
     [Fact]
     public void AFractionIsWholeBlocks()
     {

@@ -39,7 +39,7 @@ internal sealed class AppendBench : IMetadataLogEffects, IRingCompletion, IDispo
         });
         using (FileHandle file = FileHandle.Open(image, FileAccess.ReadWrite))
         {
-            _ = file.Reserve(0, Size); // No write pays for its space.
+            _ = file.Reserve(0, Size); // Writes need not allocate space.
         }
 
         OpenedReplica opened = ReplicaStore.Load(image, Size, new BootEntry(Guid.Empty, 0), null);

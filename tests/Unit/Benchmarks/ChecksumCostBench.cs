@@ -21,7 +21,7 @@ internal static class ChecksumCostBench
     private const int Large = 1 << 20;
     private const int Rounds = 7;
 
-    /// <summary>Runs all of it.</summary>
+    /// <summary>Runs the benchmark.</summary>
     /// <param name="directory">Where files are made, on the disk that is to be measured.</param>
     public static int Run(string directory)
     {
@@ -174,7 +174,7 @@ internal static class ChecksumCostBench
                 Options = options,
             });
             using FileHandle file = FileHandle.Open(image, FileAccess.ReadWrite);
-            _ = file.Reserve(0, Size); // No write pays for its space.
+            _ = file.Reserve(0, Size); // Writes need not allocate space.
         }
 
         private void Ask(BlockOperation operation, long offset, int length)

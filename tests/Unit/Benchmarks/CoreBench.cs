@@ -15,7 +15,7 @@ internal static class CoreBench
 {
     private const long Size = 64L << 30;
 
-    /// <summary>Runs all of it.</summary>
+    /// <summary>Runs the benchmark.</summary>
     /// <param name="directory">Where files are made, on the disk that is to be measured.</param>
     public static int Run(string directory)
     {
@@ -27,8 +27,8 @@ internal static class CoreBench
         return 0;
     }
 
-    /// <summary>Median nanoseconds of one of many.</summary>
-    /// <param name="count">How many one run does.</param>
+    /// <summary>Median time of one operation, in nanoseconds.</summary>
+    /// <param name="count">Operations per run.</param>
     /// <param name="run">The run.</param>
     /// <param name="rounds">Runs after the first two, which do not count.</param>
     public static double NsOf(int count, Action run, int rounds = 7)

@@ -67,7 +67,7 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
         }
     }
 
-    /// <summary>Requests answered well.</summary>
+    /// <summary>Requests that succeeded.</summary>
     public long CompletedCount { get; private set; }
 
     /// <summary>Messages between writer and replicas.</summary>
@@ -82,7 +82,7 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
         _payload.Dispose();
     }
 
-    /// <summary>Requests, so many of them under way at once.</summary>
+    /// <summary>Runs requests at a given queue depth.</summary>
     public void Play(BlockOperation operation, int count, int depth, Func<int, long> offsetOf)
     {
         const int PerTick = 512;

@@ -7,8 +7,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Tests.Unit.Benchmarks;
 
 /// <summary>
-/// How long a replica takes from its files to its claim, against the length of its ring and what is hot or
-/// missing: reading and folding the ring, making the live page, telling the claim.
+/// The time from opening a replica's files to its claim, by ring length and by how much is hot or missing:
+/// reading and folding the ring, building the live page, sending the claim.
 /// </summary>
 internal static class RecoveryBench
 {

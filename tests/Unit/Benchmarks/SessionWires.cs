@@ -14,7 +14,7 @@ using Ublk.Wire.Transport;
 
 namespace Ublk.Tests.Unit.Benchmarks;
 
-/// <summary>Keeps as many writes under way as is wanted, until their time is over.</summary>
+/// <summary>Keeps the configured number of writes in flight until time is up.</summary>
 internal sealed class WritingSide(WireCell cell, PoolMemory memory) : ISessionHandler
 {
     private readonly WireClock _clock = new(cell);
@@ -145,7 +145,7 @@ internal static class RingWire
     }
 }
 
-/// <summary>TLS over the connections of either, where it is wanted.</summary>
+/// <summary>Optional TLS over either transport.</summary>
 internal static class TlsWire
 {
     public static async Task<(ConnectionContext Client, ConnectionContext Server)> OverAsync(

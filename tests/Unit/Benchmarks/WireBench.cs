@@ -19,7 +19,7 @@ internal static class WireBench
     private const int Rounds = 3;
     private static readonly TimeSpan s_each = TimeSpan.FromMilliseconds(400);
 
-    /// <summary>Runs all of it.</summary>
+    /// <summary>Runs the benchmark.</summary>
     public static async Task<int> RunAsync()
     {
         using var tls = new TlsCluster();
@@ -99,7 +99,7 @@ internal static class WireBench
 
 /// <summary>What is measured.</summary>
 /// <param name="PayloadBytes">Payload of each write.</param>
-/// <param name="Depth">Writes without an answer.</param>
+/// <param name="Depth">Writes in flight.</param>
 /// <param name="Time">For how long new ones are sent.</param>
 internal sealed record WireCell(int PayloadBytes, int Depth, TimeSpan Time);
 
@@ -145,7 +145,7 @@ internal sealed class WireClock(WireCell cell)
         _count++;
     }
 
-    /// <summary>Ends, when all have their answers.</summary>
+    /// <summary>Ends the measurement, after all writes are answered.</summary>
     public WireFigures Stop()
     {
         TimeSpan took = TimeProvider.System.GetElapsedTime(_start);

@@ -96,7 +96,7 @@ public sealed class ClusterControllerTests
         _controller.Hear(BeatOf(3) with { IsPausing = true }, _nowMs);
         Assert.Empty(Pass(_options.PausingMs / 2, 1, 2).Actions);
 
-        // Started, it has no more for that.
+        // Once it has started, it gets no extra time.
         _controller.Hear(BeatOf(3) with { IsPausing = true, Nonce = 0 }, _nowMs);
         Assert.Empty(Pass(_options.PausingMs / 2 - 200, 1, 2).Actions);
         Assert.Single(Pass(400, 1, 2).Actions);
@@ -182,7 +182,7 @@ public sealed class ClusterControllerTests
         Assert.Empty(Pass(5000, 1, 2, 4).Actions);
     }
 
-    // Two out of three would decide, and one of them has not everything.
+    // The quorum would be two of three, and one of those two is not in sync.
     [Fact]
     public void NoReplicaIsGivenUpWhileOthersAreBehind()
     {
@@ -273,7 +273,7 @@ public sealed class ClusterControllerTests
     private void AttachToDecider() => _cluster.Done(
         new AttachVolume("v", 1, 10, _cluster.State.Volume("v")!.Epoch, 0) { TakesOver = true });
 
-    // Time passes, and some are heard.
+    // Time passes, and the given nodes send heartbeats.
     private ControlPlan Pass(long ms, params uint[] heard) => Pass(ms, leads: true, heard);
 
     private ControlPlan Pass(long ms, bool leads, params uint[] heard)

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Doctor;
 
-/// <summary>What is told of the disk under a directory.</summary>
+/// <summary>What the probe reports about the disk under a directory.</summary>
 public sealed class DiskProbeTests
 {
     [Fact]
@@ -21,7 +21,7 @@ public sealed class DiskProbeTests
         Assert.Empty(Directory.EnumerateFileSystemEntries(directory.Root));
     }
 
-    // Its "durable" writes take no time, which is told apart from the reason.
+    // Its "durable" writes take no time, which is reported separately from the reason.
     [Fact]
     public void MemoryIsNoDisk()
     {

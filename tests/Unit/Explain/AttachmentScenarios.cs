@@ -5,7 +5,7 @@ using static Ublk.Tests.Unit.Explain.VolumeStory;
 
 namespace Ublk.Tests.Unit.Explain;
 
-/// <summary>Where the volume is attached, and how far its writer is.</summary>
+/// <summary>Where the volume is attached, and the stage of its writer.</summary>
 internal static class AttachmentScenarios
 {
     public static IReadOnlyList<VolumeScenario> All { get; } =

@@ -9,14 +9,12 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Explain;
 
-/// <summary>
-/// What holds of every explanation, whatever the facts are; worked out apart from the product.
-/// </summary>
+/// <summary>Invariants of every explanation, computed independently of the product.</summary>
 internal static partial class ExplanationRules
 {
     private const string Name = "[a-z][a-z0-9.-]*";
 
-    // Everything that may ever be named, and nothing that gives data up or shuts somebody out by force.
+    // All commands that may be suggested. None discards data or forcibly excludes a node.
     private static readonly Regex[] s_commands =
     [
         Verb("systemctl start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
@@ -82,7 +80,7 @@ internal static partial class ExplanationRules
     {
         if (command.Contains("--takeover", StringComparison.Ordinal))
         {
-            // Nobody serves it as far as anybody can tell, and those who answer are enough for a new writer.
+            // No node is known to serve it, and enough replicas answer for a new writer.
             Assert.Null(facts.Writer);
             string? attached = facts.View.Attachment?.Node ??
                 facts.Nodes.FirstOrDefault(node => node.Id == facts.Record.Attachment!.Node)?.Name;
@@ -115,7 +113,7 @@ internal static partial class ExplanationRules
         }
     }
 
-    // By losing each replica that is there, and looking again.
+    // Removes each reachable replica in turn, and checks again.
     private static void AssertLossIsForeseen(VolumeFacts facts, IReadOnlyList<Finding> findings)
     {
         var situation = new VolumeSituation(facts);

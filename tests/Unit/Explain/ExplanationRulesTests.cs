@@ -6,15 +6,14 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Explain;
 
-/// <summary>Whatever the facts are, an explanation is made, reads well, and names nothing that loses data.
-/// </summary>
+/// <summary>Any facts yield a readable explanation, which suggests no command that loses data.</summary>
 public sealed class ExplanationRulesTests
 {
     [Fact]
     public void HoldForAnyFacts() => Gen.Int[0, 999].Array[0, 240].Sample(
         choices => ExplanationRules.AssertHold(new RandomFacts(choices).Make()), iter: 20_000);
 
-    // Or the rules would hold because nothing that they are about ever comes.
+    // Otherwise the rules could hold only because their cases never occur.
     [Fact]
     public void RandomFactsReachAlmostEverything()
     {

@@ -7,8 +7,8 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Tests.Unit.Explain;
 
 /// <summary>
-/// Facts made of choices, also such as contradict each other. The first of what can be chosen is what a
-/// healthy volume has, so that a failure shrinks towards one.
+/// Facts built from choices, which may contradict each other. The first option of each choice is the healthy
+/// one, so that a failure shrinks towards a healthy volume.
 /// </summary>
 /// <param name="choices">What is chosen, in turn; 0 when they are used up.</param>
 internal sealed class RandomFacts(int[] choices)

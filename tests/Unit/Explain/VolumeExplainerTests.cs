@@ -8,8 +8,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Explain;
 
 /// <summary>
-/// Every state of a volume is explained as its golden file says, byte by byte. With QUBLK_GOLDEN=write the
-/// files are written anew, and the tests fail, so that nobody mistakes that for a test.
+/// Every state of a volume is explained exactly as in its golden file. With QUBLK_GOLDEN=write the files are
+/// rewritten and the tests fail, so that such a run is not mistaken for a pass.
 /// </summary>
 public sealed class VolumeExplainerTests
 {
@@ -71,7 +71,7 @@ public sealed class VolumeExplainerTests
             StringComparer.Ordinal);
     }
 
-    // A scenario can tell what no node ever says.
+    // A scenario could describe a state that no real node reports.
     [Fact]
     public void EveryKindOfFindingIsLookedForAtRealNodes()
     {

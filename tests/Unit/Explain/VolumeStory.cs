@@ -7,8 +7,8 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Tests.Unit.Explain;
 
 /// <summary>
-/// Facts of a volume that begin well: "db" of 2 GiB with replicas on alpha, beta and gamma, attached to
-/// alpha, which is asked. Each step answers a story in which something more is so.
+/// Builds facts, starting from a healthy volume: "db" of 2 GiB with replicas on alpha, beta and gamma,
+/// attached to alpha, which is queried. Each step returns a story with one more change.
 /// </summary>
 internal sealed record VolumeStory(VolumeFacts Facts)
 {
@@ -87,7 +87,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         Replicas = [.. view.Replicas.Select(replica => replica.Id == id ? change(replica) : replica)],
     });
 
-    /// <summary>What a replica's node says of it, in place of nothing.</summary>
+    /// <summary>Sets what a replica's node reports about it.</summary>
     public VolumeStory Said(uint id, Func<ReplicaFacts, ReplicaFacts> change) => With(facts => facts with
     {
         Replicas = [.. facts.Replicas, change(new ReplicaFacts { Id = id })],
@@ -98,7 +98,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         Replica(id, replica => replica with { Stage = ReplicaStage.Closed, Problem = problem })
             .Said(id, said => said with { Fault = fault });
 
-    /// <summary>A replica is brought what it misses, and counts elsewhere.</summary>
+    /// <summary>A replica is catching up, and counts for the regions that it has.</summary>
     public VolumeStory Lagging(uint id, long regions, long bytesPerSecond = 40 << 20) =>
         Replica(id, replica => replica with
         {
@@ -107,7 +107,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
             SecondsLeft = bytesPerSecond > 0 ? (regions << 20) / bytesPerSecond : null,
         }).Said(id, said => said with { CountsWhereWhole = true });
 
-    /// <summary>A node does not answer, and its replica is closed, or unknown where nobody serves.</summary>
+    /// <summary>A node does not answer. Its replica is closed, or unknown if there is no writer.</summary>
     public VolumeStory Away(string name) => Node(name, node => node with
     {
         IsReachable = false, Problem = "connection refused", Version = null, FreeBytes = 0, TotalBytes = 0,
@@ -118,7 +118,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
             ? replica with { Stage = ReplicaStage.Closed, Problem = "connection refused" } : replica)],
     });
 
-    /// <summary>Nobody leads the cluster's metadata.</summary>
+    /// <summary>The cluster's metadata has no leader.</summary>
     public VolumeStory NoLeader() => With(facts => facts with { MetadataAnswer = false });
 
     /// <summary>Attached nowhere.</summary>
@@ -143,7 +143,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
             })],
         });
 
-    /// <summary>The writer is not as far as serving.</summary>
+    /// <summary>The writer is not serving yet.</summary>
     public VolumeStory Beginning(PrimaryStage? stage, Func<WriterFacts, WriterFacts>? change = null) =>
         Writer(writer => (change ?? (same => same))(writer with
         {
@@ -161,7 +161,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         Nodes = [.. facts.Nodes, Machine(name, id) with { IsVoter = false, Replicas = 0 }],
     });
 
-    /// <summary>One more replica, which decides nothing.</summary>
+    /// <summary>One more replica, which does not count for the quorum.</summary>
     public VolumeStory Learner(uint id, string node, uint nodeId, long left) => Record(record => record with
     {
         Replicas = [.. record.Replicas, new ReplicaRecord(id, new string('e', 32), nodeId, (int)id - 1)],
@@ -175,7 +175,7 @@ internal sealed record VolumeStory(VolumeFacts Facts)
         }],
     });
 
-    /// <summary>A change of who decides is under way.</summary>
+    /// <summary>A membership change is in progress.</summary>
     public VolumeStory Joint(params uint[] next) => Configuration(configuration => configuration with
     {
         Number = 4, Next = new GroupRecord(next, next.Length / 2 + 1),

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>The authority of a cluster is replaced long before its end, and nobody is lost by that.</summary>
+/// <summary>A cluster's authority is replaced long before it expires, and no node is locked out.</summary>
 public sealed class AuthorityTests : IDisposable
 {
     private static readonly TimeSpan s_own = TimeSpan.FromDays(10 * 365);
@@ -39,7 +39,7 @@ public sealed class AuthorityTests : IDisposable
 
         await cluster.NewNode().BeginAsync(token);
 
-        // And so do those that are made now, while both are trusted, and when the first one has ended.
+        // Tokens created now work too, while both authorities are trusted and after the first has expired.
         await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
         await cluster.PassAsync(s_own / 2);
         await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
@@ -56,7 +56,7 @@ public sealed class AuthorityTests : IDisposable
         var trusted = new TrustedAuthorities(() => _first.CertificatePem, _time);
         Assert.False(AuthorityLine.IsIssuedBy(issued, trusted.Now, []));
 
-        // A member's key, or any other, names another authority, which calls itself the same.
+        // A member's key, or any other key, certifies another authority with the same name.
         using var stranger = ClusterAuthority.Create(s_cluster, _time);
         using var member = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         foreach (string said in (string[])["", KeyHandover.Sign(member, stranger.Hash)])
@@ -84,7 +84,7 @@ public sealed class AuthorityTests : IDisposable
         _time.Offset = s_own + TimeSpan.FromDays(1);
         Assert.False(AuthorityLine.IsIssuedBy(issued, both.Now, []));
 
-        // Who was away for so long knows no other one, and finds the next one by it.
+        // A node that was away this long knows only the old authority, and verifies the next one with it.
         Assert.True(AuthorityLine.IsIssuedBy(issued, old.Now, []));
         using var second = ClusterAuthority.Load(next.CertificatePem, next.KeyPem, _time);
         AuthorityRecord third = second.Succeed(s_cluster, next.CertificatePem);
@@ -95,7 +95,7 @@ public sealed class AuthorityTests : IDisposable
         Assert.True(AuthorityLine.IsIssuedBy(newest, old.Now, []));
     }
 
-    // As older programs look at it: by the one root that they were given, whatever its dates are.
+    // Older programs verify against the one root that they were given, and ignore its dates.
     [Fact]
     public void AnOlderProgramTakesWhatIsIssuedNow()
     {

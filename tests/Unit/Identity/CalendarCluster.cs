@@ -10,8 +10,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>
-/// Whole nodes in this process, with all that they say to each other over sockets and TLS, on a calendar that
-/// the test turns.
+/// Complete nodes in this process, connected by sockets and TLS, with a date that the test controls.
 /// </summary>
 internal sealed class CalendarCluster : IAsyncDisposable
 {
@@ -27,14 +26,14 @@ internal sealed class CalendarCluster : IAsyncDisposable
     /// <summary>A little less than the time in which a certificate has to be renewed.</summary>
     public static TimeSpan Month { get; } = TimeSpan.FromDays(29);
 
-    /// <summary>What all their clocks go by.</summary>
+    /// <summary>The base clock of all nodes.</summary>
     public TurnedClock Clock { get; } = new();
 
-    /// <summary>All that were ever made.</summary>
+    /// <summary>All nodes ever created.</summary>
     public IReadOnlyList<CalendarNode> Nodes => _nodes;
 
-    /// <summary>So many nodes of one cluster.</summary>
-    /// <param name="count">How many.</param>
+    /// <summary>Creates a cluster.</summary>
+    /// <param name="count">Number of nodes.</param>
     public static async Task<CalendarCluster> OfAsync(int count)
     {
         var cluster = new CalendarCluster();
@@ -47,7 +46,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
         return cluster;
     }
 
-    /// <summary>A node that belongs to nobody yet.</summary>
+    /// <summary>A node that belongs to no cluster yet.</summary>
     public CalendarNode NewNode()
     {
         string name = ((char)('a' + _nodes.Count)).ToString();
@@ -57,7 +56,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
         return node;
     }
 
-    /// <summary>A leave to join, from the first node that is at work.</summary>
+    /// <summary>A join token from the first running node.</summary>
     public async Task<string> TokenAsync() => (await _nodes.First(node => node.IsAtWork).Operations
         .CreateTokenAsync(new TokenRequest(), CancellationToken.None)).Token!;
 
@@ -78,7 +77,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>All that are on must reach each other, over connections that are new.</summary>
+    /// <summary>Asserts that all running nodes reach each other over new connections.</summary>
     public async Task AllAnswerAsync()
     {
         CalendarNode[] there = [.. _nodes.Where(node => node.IsAtWork)];
@@ -94,7 +93,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until all that are on reach each other.</summary>
+    /// <summary>Waits until all running nodes reach each other.</summary>
     public async Task SettleAsync()
     {
         long start = Clock.GetTimestamp();
@@ -124,7 +123,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
 }
 
 /// <summary>A node, switched on or off.</summary>
-/// <param name="name">What people call it.</param>
+/// <param name="name">The node's name.</param>
 /// <param name="ip">Its IP address, which no other test has.</param>
 /// <param name="root">Where its files are.</param>
 /// <param name="clock">Its own clock.</param>
@@ -138,7 +137,7 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
 
     public string Address => $"{ip}:{NodePorts.Default}";
 
-    /// <summary>Where the node keeps all that it has.</summary>
+    /// <summary>The node's data directory.</summary>
     public string Data { get; } = Path.Combine(root, "data");
 
     /// <summary>Its own clock.</summary>
@@ -163,7 +162,7 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
     }
 
     /// <summary>Switches it on, and makes a cluster of it, or has it join one.</summary>
-    /// <param name="token">The leave to join; null for a cluster of its own.</param>
+    /// <param name="token">The join token; null to create a cluster.</param>
     public async Task BeginAsync(string? token)
     {
         if (_host is null)

@@ -3,11 +3,12 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>Clocks of nodes differ, by minutes always, and at times by more than anybody can work with.
+/// <summary>
+/// Node clocks always differ by minutes, and sometimes by more than the cluster can tolerate.
 /// </summary>
 public sealed class ClockTests
 {
-    // The one that issues was ahead when it made the cluster, and has been set right since.
+    // The issuer's clock was ahead when it created the cluster, and has been corrected since.
     [Fact]
     public async Task NodesJoinAndRotateThoughTheClockIsBehindTheFirstMomentOfTheCluster()
     {
@@ -41,7 +42,7 @@ public sealed class ClockTests
         Assert.Contains("set", refused.Message, StringComparison.Ordinal);
         Assert.Single(first.Runtime.Metadata.State.Nodes);
 
-        // Nothing of the leave to join was used.
+        // The join token was not used up.
         first.Clock.Offset = late.Clock.Offset = TimeSpan.Zero;
         await late.BeginAsync(token);
     }

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>Who is a node of the cluster, and who is not.</summary>
+/// <summary>Which certificates identify a node of the cluster.</summary>
 public sealed class ClusterTrustTests : IDisposable
 {
     private readonly TurnedClock _time = new();
@@ -40,7 +40,7 @@ public sealed class ClusterTrustTests : IDisposable
         Assert.Equal(64, _authority.Hash.Length);
     }
 
-    // Another cluster's authority has the same name, and gives out the same node.
+    // Another cluster's authority has the same name, and issues a certificate for the same node.
     [Fact]
     public void AStrangersCertificateIsNone()
     {
@@ -57,7 +57,7 @@ public sealed class ClusterTrustTests : IDisposable
         X509Certificate2 next = Certificate(_authority.Issue(new NodeId(1), request));
         Refused("is not one of node a, or was taken back", next);
 
-        // During a rotation both are good, then the new one.
+        // During a rotation both keys are valid, afterwards only the new one.
         string[] both = [.. _world.State.Node(1)!.Keys, ClusterAuthority.HashOfRequest(request)];
         _world.Done(new ChangeNode(1, _world.State.Node(1)!.Version) { Keys = both });
         Assert.Null(Identify(First).Refusal);

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>A certificate and its key, renewed as programs do that.</summary>
+/// <summary>A certificate and its key, replaced as renewal tools do it.</summary>
 public sealed class FollowedFilesTests : IDisposable
 {
     private readonly string _root = CrashFiles.NewDirectory();
@@ -18,7 +18,7 @@ public sealed class FollowedFilesTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    // One link after the other leads to a file with the next number, as certbot has it.
+    // The links are switched one by one to files with the next number, as certbot does.
     [Fact]
     public async Task APairWhoseLinksAreTurnedOneByOneIsUsedWhenBothAre()
     {
@@ -87,7 +87,7 @@ public sealed class FollowedFilesTests : IDisposable
         return (certificate, key);
     }
 
-    /// <summary>The test looks itself.</summary>
+    /// <summary>The test triggers the checks itself.</summary>
     private sealed class StoppedTimers : TimeProvider
     {
         public override ITimer CreateTimer(

@@ -22,7 +22,7 @@ public sealed class JoinTokenTests
         Assert.NotEqual(s_token.Secret, other.Secret, StringComparer.Ordinal);
     }
 
-    // Whoever reads it in a log of the cluster cannot join by it.
+    // What the cluster's log stores of a token is not enough to join.
     [Fact]
     public void TheClusterKeepsNoSecret()
     {
@@ -53,7 +53,7 @@ public sealed class JoinTokenTests
             char other = text[at] == 'A' ? 'B' : 'A';
             string wrong = text[..at] + other + text[(at + 1)..];
 
-            // The last letter has bits that say nothing.
+            // The last character has unused bits.
             Assert.True(!JoinToken.TryParse(wrong, out JoinToken? read, out _) || read == s_token ||
                 at == text.Length - 1);
             Assert.False(JoinToken.TryParse(text[..at], out _, out string? problem));

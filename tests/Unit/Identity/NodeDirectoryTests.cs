@@ -65,7 +65,7 @@ public sealed class NodeDirectoryTests : IDisposable
         Refused(ExitCode.Busy, "in use by another process", () => NodeDirectory.Open(Root));
     }
 
-    // Cut off anywhere before the last file, it is nobody's, and can be begun again.
+    // If setup is interrupted before the last file, the directory has no node, and setup can start again.
     [Theory]
     [InlineData("authority.pem")]
     [InlineData("node.pem")]

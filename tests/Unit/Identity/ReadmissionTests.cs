@@ -12,8 +12,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>
-/// Who gets in although its certificate has ended: a member, for its own key, and nobody else. Each is shown
-/// to a node of this test, over connections as nodes make them.
+/// Only a member with its own key is readmitted after its certificate has expired. Each case is presented to
+/// a node of this test, over the same kind of connection that nodes use.
 /// </summary>
 public sealed class ReadmissionTests : IAsyncLifetime
 {
@@ -52,7 +52,7 @@ public sealed class ReadmissionTests : IAsyncLifetime
         X509Certificate2 ended = await OffForMonthsAsync();
         using X509Certificate2 stranger = SelfMade("node-2");
 
-        // A request says nothing secret: somebody may have copied it.
+        // A certificate request is not secret, and may have been copied.
         await RefusedAsync(null, Second, RequestOf(ended), "it shows no certificate");
         await RefusedAsync(stranger, Second, RequestOf(ended), "not of this cluster's authority");
         await RefusedAsync(stranger, Second, RequestOf(stranger), "not of this cluster's authority");
@@ -70,7 +70,7 @@ public sealed class ReadmissionTests : IAsyncLifetime
         await RefusedAsync(ended, Second, RequestOf(others), "has expired");
     }
 
-    // Somebody has a copy of what the node had before.
+    // A client has a copy of the node's former key.
     [Fact]
     public async Task AKeyThatWasTakenBackStaysOut()
     {

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>When a certificate is renewed, and when it is told that it cannot be.</summary>
+/// <summary>When a certificate is renewed, and when a failure to renew is reported.</summary>
 public sealed class RenewalPlanTests
 {
     private static readonly DateTimeOffset s_begin = new(2031, 1, 1, 0, 0, 0, TimeSpan.Zero);
@@ -18,12 +18,12 @@ public sealed class RenewalPlanTests
         Assert.True(_plan.IsDue(s_life, s_begin.AddDays(60)));
         Assert.True(_plan.IsDue(s_life, s_begin.AddDays(5000)));
 
-        // By a clock that is behind it would never be.
+        // By a clock that is behind, renewal would never be due.
         Assert.False(_plan.IsDue(s_life, s_begin.AddHours(-5)));
         Assert.True(_plan.IsDue(s_life, s_begin.AddDays(-5)));
     }
 
-    // Hundreds of times before the end, and never in a rush; when all is over, within seconds.
+    // Hundreds of spaced retries before expiry; after expiry, retries within seconds.
     [Theory]
     [InlineData(90 * 86_400, 500, 1500)]
     [InlineData(60, 15, 30)]

@@ -64,7 +64,7 @@ public sealed class RenewalTests
         _ = await cluster.Nodes[3].Operations.CordonAsync("a", isCordoned: true, CancellationToken.None);
     }
 
-    // Who keeps the metadata is off: that is told on the other node, a month before the end.
+    // The metadata node is off. The other node reports the problem a month before expiry.
     [Fact]
     public async Task WhatCannotBeRenewedIsToldLongBeforeTheEnd()
     {

@@ -8,10 +8,10 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
 
-/// <summary>Nodes get other keys while some are away, and while operators are cut off.</summary>
+/// <summary>Keys are rotated while nodes are away, and while commands are interrupted.</summary>
 public sealed class RotationTests
 {
-    // It has never heard of the keys that all others show.
+    // The node knows none of the keys that the others present.
     [Theory]
     [InlineData(2, 1)]
     [InlineData(3, 1)]
@@ -33,8 +33,8 @@ public sealed class RotationTests
         _ = await away.Operations.CordonAsync("a", isCordoned: true, CancellationToken.None);
     }
 
-    // When the first one ended, the node showed the new key already, and the cluster knew the former one,
-    // too; the second one ends before the node has a certificate.
+    // The first rotation is interrupted when the node already presents the new key and the cluster still
+    // accepts the old one; the second before the node has a certificate.
     [Fact]
     public async Task RotationsThatWereCutOffAreRepeated()
     {
@@ -55,7 +55,7 @@ public sealed class RotationTests
         other.Clock.Offset = TimeSpan.Zero;
         await cluster.AllAnswerAsync();
 
-        // Whom a node refuses itself, and why, is told in words.
+        // A node reports which peer it refuses, and why.
         using var peers = new PeerClients(other.Runtime.Credentials);
         first.Clock.Offset = TimeSpan.FromDays(-100);
         other.Clock.Offset = TimeSpan.FromDays(100);
@@ -83,7 +83,7 @@ public sealed class RotationTests
             handover.From, Assert.Single(KeyHandover.ReadAll(KeyHandover.Sign(stranger, next), 10)).From,
             StringComparer.Ordinal);
 
-        // What was changed on its way, a request for a certificate, and more than anybody has to say.
+        // Modified data, a certificate request, and oversized data.
         string[] lines = said.Split('\n'), others = KeyHandover.Sign(stranger, next).Split('\n');
         lines[^2] = others[^2];
         Assert.Empty(KeyHandover.ReadAll(string.Join('\n', lines), 10));

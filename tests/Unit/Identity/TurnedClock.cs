@@ -1,10 +1,10 @@
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>
-/// Shows a time that the test turns, days or years on or back. Waits take as long as ever: only what the
-/// calendar says has changed.
+/// A clock that the test moves forward or back by days or years. Only the date changes: waits take their real
+/// time.
 /// </summary>
-/// <param name="behind">The clock that this one goes by; null for that of the host.</param>
+/// <param name="behind">The base clock; null for the host's.</param>
 internal sealed class TurnedClock(TimeProvider? behind = null) : TimeProvider
 {
     private long _ticks;

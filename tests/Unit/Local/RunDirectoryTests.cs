@@ -4,10 +4,10 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Local;
 
-/// <summary>A command and a server that ends use the run directory at once.</summary>
+/// <summary>A command and an exiting server use the run directory concurrently.</summary>
 public sealed class RunDirectoryTests
 {
-    // A link to nothing is there for who looks and gone for who reads, like a file removed in between.
+    // A dangling link exists but cannot be read, like a file that is removed between the two steps.
     [Fact]
     public void AStateThatGoesWhileItIsReadIsNone()
     {

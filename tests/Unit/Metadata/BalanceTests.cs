@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Which replicas move to a node with more room, and which do not.</summary>
+/// <summary>Which replicas move to a node with more free space, and which do not.</summary>
 public sealed class BalanceTests
 {
     private const long Gibibyte = 1L << 30;

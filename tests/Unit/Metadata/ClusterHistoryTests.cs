@@ -5,7 +5,9 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Long random histories of commands, right and wrong ones: what holds after each of them.</summary>
+/// <summary>
+/// Long random histories of valid and invalid commands, with invariants checked after each.
+/// </summary>
 public sealed class ClusterHistoryTests
 {
     private const int Steps = 400;
@@ -31,7 +33,7 @@ public sealed class ClusterHistoryTests
         Assert.InRange(done, Steps / 10, Steps);
     }
 
-    // What is restored from a snapshot goes on as what was never stopped.
+    // A state restored from a snapshot continues like one that was never stopped.
     [Fact]
     public void WhatWasSavedGoesOnTheSame()
     {
@@ -114,7 +116,7 @@ public sealed class ClusterHistoryTests
             Assert.True(now.Configuration.Number >= was.Configuration.Number && now.InForce >= was.InForce);
             Assert.True(now.Configuration.SizeBytes >= was.Configuration.SizeBytes);
 
-            // Any set that decided has somebody in common with any that decides next.
+            // Every old quorum overlaps every new quorum.
             bool isOther = now.Configuration.Number != was.Configuration.Number;
             Assert.True(!isOther || was.InForce == was.Configuration.Number);
             Assert.True(!isOther || now.Configuration.Group == was.Configuration.Group ||

@@ -98,7 +98,7 @@ public sealed class ClusterMachineTests
         var attach = new AttachVolume("v", Node: 1, Nonce: 11, After: 0, Above: 0);
         Assert.Equal(1ul, world.Done(attach).Epoch);
 
-        // Another attempt of the same life needs no look; one that replicas have seen higher jumps.
+        // A retry by the same process needs no fresh read. The epoch jumps if replicas saw a higher one.
         const ulong More = ClusterRules.EpochsAtOnce;
         Assert.Equal(1 + More, world.Done(attach).Epoch);
         Assert.Equal(41ul, world.Done(attach with { Above = 40 }).Epoch);
@@ -109,7 +109,7 @@ public sealed class ClusterMachineTests
         world.Not(CommandStatus.Conflict, "in epoch 56", taken with { After = 40 });
         Assert.Equal(41 + More, world.Done(taken).Epoch);
 
-        // Who was replaced is told, and gives up nothing that is another's.
+        // A replaced writer gets a conflict, and cannot detach the volume from its successor.
         world.Not(CommandStatus.Conflict, "in epoch 72", attach with { After = 40 + More });
         world.Not(CommandStatus.Conflict, "in epoch 57", new DetachVolume("v", 41));
         world.Done(new DetachVolume("v", 57));
@@ -196,7 +196,7 @@ public sealed class ClusterMachineTests
             new SkipRevisions(world.State.Revision + SkipRevisions.Farthest + 1));
         world.Not(CommandStatus.Invalid, "too far", new SkipRevisions(ulong.MaxValue));
 
-        // A version from before is no version of what comes.
+        // An old version never matches a later state.
         world.Done(new ChangeNode(2, world.State.Node(2)!.Version) { Domain = "r" });
         Assert.Equal(now + 102, world.State.Node(2)!.Version);
     }
@@ -217,7 +217,7 @@ public sealed class ClusterMachineTests
         AssertRefused(state, Encoding.UTF8.GetBytes(text));
     }
 
-    // One value after the other is missing, or is nothing, in every command that there is.
+    // In every command, each value in turn is missing or null.
     [Fact]
     public void ACommandWithAHoleIsAnswered()
     {
@@ -285,7 +285,7 @@ public sealed class ClusterMachineTests
         Assert.Contains("certificate", told);
     }
 
-    // What was saved is read by the versions that come.
+    // Later versions must read the saved state.
     [Fact]
     public void TheStateIsSavedAsItAlwaysWas()
     {

@@ -8,7 +8,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Whichever node of a cluster is asked, it answers as the cluster.</summary>
+/// <summary>Every node of a cluster gives the same answers.</summary>
 public sealed class ClusterMetadataTests
 {
     [Theory]
@@ -28,7 +28,7 @@ public sealed class ClusterMetadataTests
             Assert.Equal(CommandStatus.NotFound, answer.Status);
         }
 
-        // Nobody has told this one, and it sees everything all the same.
+        // This node was not notified, but still sees everything.
         ClusterState read = await cluster.Nodes[^1].Metadata.ReadAsync();
         Assert.Equal(nodes, read.Volumes.Count);
         Assert.Equal(nodes, (await cluster.SettledAsync()).Nodes.Count);
@@ -149,7 +149,7 @@ public sealed class ClusterMetadataTests
         TestNode node = cluster.Nodes[1];
         await node.StopAsync();
 
-        // A first start that was cut off, and a removal that was.
+        // An interrupted first start, and an interrupted removal.
         Directory.CreateDirectory(Path.Combine(node.LogPath, "log"));
         await File.WriteAllBytesAsync(Path.Combine(node.Root, "beginning"), []);
         Directory.CreateDirectory(Path.Combine(node.Root, "leaving", "log"));
@@ -159,7 +159,7 @@ public sealed class ClusterMetadataTests
         await node.DoneAsync(Volume("v", 1));
         await node.StopAsync();
 
-        // Without that, a part of the log that is not whole is damaged, and stays as it is.
+        // Otherwise an incomplete log counts as damaged, and is left untouched.
         Directory.CreateDirectory(Path.Combine(node.LogPath, "log"));
         RaftException damaged = await Assert.ThrowsAsync<RaftException>(() => node.StartAsync());
         Assert.Contains("wipe the directory", damaged.Message, StringComparison.Ordinal);

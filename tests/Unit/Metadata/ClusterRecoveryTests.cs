@@ -8,7 +8,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>
-/// Metadata that has forgotten its last commands goes on: everybody follows, no revision names two states,
+/// Metadata that has lost its last commands keeps working: all nodes follow, no revision names two states,
 /// and epochs rise above those that replicas have promised.
 /// </summary>
 public sealed class ClusterRecoveryTests
@@ -44,14 +44,14 @@ public sealed class ClusterRecoveryTests
 
         await voter.StartAsync();
 
-        // Without the recovery, those who have seen more make it known.
+        // Without the recovery, the nodes that have seen more report it.
         await RaftTestCluster.UntilAsync(
             () => voter.Metadata.State.Revision > seen.Revision, "the revision stays behind");
         await GoesOnAsync(cluster, seen, promised: 1 + ClusterRules.EpochsAtOnce);
         Assert.Equal(isRecovered, other.Metadata.State.Revision > SkipRevisions.Farthest);
     }
 
-    // Nobody but the voter itself has seen what its disk has lost.
+    // Only the voter itself has seen what its disk has lost.
     [Fact]
     public async Task AVoterKnowsByItselfThatItsLogHasGoneBack()
     {
@@ -83,7 +83,7 @@ public sealed class ClusterRecoveryTests
         TestNode lost = voters.First(node => node != leader && node != survivor);
         TestNode client = cluster.Nodes.First(node => !voters.Contains(node));
 
-        // Of the last commands the survivor does not hear.
+        // The survivor misses the last commands.
         await survivor.StopAsync();
         Assert.Equal(1ul, await AttachAsync(client, 0));
         Assert.Equal(1ul + ClusterRules.EpochsAtOnce, await AttachAsync(client, 0));
@@ -136,7 +136,7 @@ public sealed class ClusterRecoveryTests
         Assert.Equal("key", read.Authority!.KeyPem);
     }
 
-    // What is asked for by what was forgotten is refused, and asked for anew with what is there.
+    // A command based on the lost state is refused, and repeated with the current state.
     private static async Task GoesOnAsync(MetadataTestCluster cluster, ClusterState seen, ulong promised)
     {
         foreach (TestNode node in cluster.Running)

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>A cluster's state under the commands of a test, each of which goes through its bytes.</summary>
+/// <summary>A cluster's state under the commands of a test, each of which is serialized and parsed.</summary>
 internal sealed class ClusterWorld
 {
     private const long Gibibyte = 1L << 30;
@@ -30,7 +30,7 @@ internal sealed class ClusterWorld
         return world;
     }
 
-    /// <summary>One of three nodes with a volume "v" of three replicas that is ready.</summary>
+    /// <summary>A cluster, of three nodes by default, with a ready volume "v" of three replicas.</summary>
     public static ClusterWorld WithVolume(int nodes = 3)
     {
         ClusterWorld world = Of(nodes);
@@ -53,7 +53,7 @@ internal sealed class ClusterWorld
 
     public ulong Version(string volume) => State.Volume(volume)!.Version;
 
-    /// <summary>Applies a command and answers what it came to.</summary>
+    /// <summary>Applies a command and returns its result.</summary>
     public CommandAnswer Try(ClusterCommand command)
     {
         byte[] bytes = JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand);

@@ -6,10 +6,10 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>The disk of a voter is full: it takes no part until there is room, and does not end.</summary>
+/// <summary>A voter with a full disk keeps running, but takes no part until there is free space.</summary>
 public sealed class FullMetadataDiskTests
 {
-    // More than a file of the log takes that has its space already.
+    // More than fit into an already allocated file of the log.
     private const int MostCommands = 200;
 
     [Theory]
@@ -53,7 +53,7 @@ public sealed class FullMetadataDiskTests
         }
     }
 
-    // Of a leader whose log fails it is not known what it has done.
+    // If the leader's log fails, the outcome of a command is unknown.
     private static async Task ChangeAsync(TestNode node, string volume)
     {
         try

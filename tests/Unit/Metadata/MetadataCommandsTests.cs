@@ -10,7 +10,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>The verbs for what a stopped node keeps, as a process of their own.</summary>
+/// <summary>The commands for a stopped node's metadata, each run as a separate process.</summary>
 public sealed class MetadataCommandsTests
 {
     [Fact]
@@ -86,7 +86,7 @@ public sealed class MetadataCommandsTests
         Assert.Contains(why, problem, StringComparison.Ordinal);
     }
 
-    // A data directory whose metadata are those of a node of the test.
+    // A data directory with the metadata of a test node.
     private static string MakeNodeOf(TestNode node)
     {
         string data = node.Root + "-data";

@@ -19,16 +19,16 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
     {
     }
 
-    /// <summary>All that were ever made, in the order of their numbers.</summary>
+    /// <summary>All nodes ever created, in the order of their numbers.</summary>
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
-    /// <summary>Those that run.</summary>
+    /// <summary>The running nodes.</summary>
     public TestNode[] Running => [.. _nodes.Where(node => node.IsRunning)];
 
-    /// <summary>The first node, which has heard of no cluster yet.</summary>
+    /// <summary>The first node, which has no cluster yet.</summary>
     public TestNode First => _nodes[0];
 
-    /// <summary>So many nodes, all of which run, with as many voters as there should be.</summary>
+    /// <summary>A cluster of running nodes, with the proper number of voters.</summary>
     public static async Task<MetadataTestCluster> OfAsync(int nodes)
     {
         var cluster = new MetadataTestCluster();
@@ -78,7 +78,7 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until all that run have the same state.</summary>
+    /// <summary>Waits until all running nodes have the same state.</summary>
     public async Task<ClusterState> SettledAsync()
     {
         await RaftTestCluster.UntilAsync(
@@ -131,16 +131,16 @@ internal sealed class TestNode : IMetadataPeers
 
     public VoterKeeper Keeper => _keeper ?? throw new InvalidOperationException("it is stopped");
 
-    /// <summary>Whether others cannot speak with it, nor it with them, but for the log.</summary>
+    /// <summary>Whether it is cut off from the other nodes, except for log traffic.</summary>
     public bool IsCutOff { get; set; }
 
-    /// <summary>Answers to so many proposals to this node are lost.</summary>
+    /// <summary>How many replies to proposals to this node are lost.</summary>
     public int AnswersToLose { get; set; }
 
     /// <summary>Called before this node is invited.</summary>
     public Func<Task>? Invited { get; set; }
 
-    /// <summary>How this node was asked.</summary>
+    /// <summary>The requests that this node has received.</summary>
     public ConcurrentQueue<string> Asked { get; } = new();
 
     public async Task StartAsync(bool isFirst = false, bool hasKeeper = true, int limitSeconds = 60)
@@ -171,7 +171,7 @@ internal sealed class TestNode : IMetadataPeers
         await metadata.DisposeAsync();
     }
 
-    /// <summary>Has a command carried out, which is expected to be.</summary>
+    /// <summary>Runs a command that must succeed.</summary>
     public async Task<CommandAnswer> DoneAsync(ClusterCommand command)
     {
         CommandAnswer answer = await Metadata.ExecuteAsync(command);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Where replicas go, and why they cannot.</summary>
+/// <summary>Where replicas are placed, and why placement fails.</summary>
 public sealed class PlacementTests
 {
     private const long Size = 100;
@@ -62,7 +62,7 @@ public sealed class PlacementTests
         world.Not(CommandStatus.Invalid, "overcommit of 0.5", new ChangeCluster(0.5));
     }
 
-    // No overcommit makes room on a full disk.
+    // Overcommit does not apply to a full disk.
     [Fact]
     public void NothingIsPromisedOfAFullDisk()
     {

@@ -7,7 +7,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>There come to be as many voters as there should be, whatever happens on the way.</summary>
+/// <summary>The cluster reaches the proper number of voters despite failures.</summary>
 public sealed class VoterKeeperTests
 {
     [Fact]
@@ -97,7 +97,7 @@ public sealed class VoterKeeperTests
         await spare.DoneAsync(Volume("v", 1));
         await RaftTestCluster.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
 
-        // Nobody can tell it at first.
+        // At first no node can reach it.
         lost.IsCutOff = true;
         await lost.StartAsync(hasKeeper: false);
         Assert.True(lost.Metadata.IsVoter);
@@ -108,7 +108,7 @@ public sealed class VoterKeeperTests
         await RaftTestCluster.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
         await cluster.SettledAsync();
 
-        // And at once, when somebody answers at the start.
+        // It happens at once if a peer answers at startup.
         leader = await cluster.LeaderAsync();
         TestNode next = cluster.Nodes.First(node => node != leader && node.Metadata.IsVoter);
         await next.StopAsync();
@@ -170,7 +170,7 @@ public sealed class VoterKeeperTests
             Assert.True(node.Metadata.IsVoter);
         }
 
-        // A message from before it was one changes nothing.
+        // A message from before it became a voter changes nothing.
         TestNode leader = await cluster.LeaderAsync();
         TestNode other = cluster.Nodes.First(node => node != leader);
         _ = await Assert.ThrowsAsync<MetadataException>(
@@ -192,7 +192,7 @@ public sealed class VoterKeeperTests
                     !voters.Contains(without?.Address ?? "", StringComparer.Ordinal)),
             "there are not three voters");
 
-    // On whoever leads, again where a leadership ended in the middle.
+    // Runs on the current leader, and retries if leadership changes midway.
     private static async Task ReplaceAsync(MetadataTestCluster cluster, string lost)
     {
         while (true)

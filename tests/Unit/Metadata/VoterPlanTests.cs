@@ -4,7 +4,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Who is to keep the metadata, by what is known of the nodes.</summary>
+/// <summary>Which nodes should keep the metadata, given their known state.</summary>
 public sealed class VoterPlanTests
 {
     [Theory]

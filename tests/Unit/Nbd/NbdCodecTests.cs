@@ -30,8 +30,8 @@ public sealed class NbdCodecTests
     internal void AnotherMagicNumberIsNoRequest(string hex, NbdReplyStyle style) =>
         Assert.False(NbdRequest.TryParse(Bytes(hex), style, out _));
 
-    // A write has payload; with extended headers whatever has the flag, too. QEMU's writes do without it
-    // there: taken for the next head, their payload would end the connection.
+    // A write has payload; with extended headers, so does any request with the flag. QEMU's writes omit the
+    // flag: read as the next header, their payload would end the connection.
     [Theory]
     [InlineData(NbdCommand.Write, 0, NbdReplyStyle.Simple, 512)]
     [InlineData(NbdCommand.Write, 0, NbdReplyStyle.Structured, 512)]

@@ -25,7 +25,7 @@ public sealed class NbdNegotiationTests
             "4E42444D4147494349484156454F50540003", Convert.ToHexString(_output.WrittenSpan));
     }
 
-    // The whole talk, and every way of cutting it in two: the answers are the same.
+    // The whole handshake, split in two at every position: the replies are the same.
     [Fact]
     public void TheTalkDoesNotDependOnHowItArrives()
     {
@@ -132,7 +132,7 @@ public sealed class NbdNegotiationTests
         { Option(NbdOption.Info, new byte[64 << 10]), 0x80000009 },
     };
 
-    // A refused option changes nothing: the next is heard as if it had not been.
+    // A refused option has no effect on the next one.
     [Theory]
     [MemberData(nameof(Refused))]
     public void WrongOptionsGetTheirError(byte[] option, uint reply)
@@ -218,7 +218,7 @@ public sealed class NbdNegotiationTests
         Assert.Equal([NbdOptionReply.Ack, NbdOptionReply.ExtendedHeadersRequired], Replies(answers));
     }
 
-    // nbd-client does not ask: who starts it says how large blocks are.
+    // nbd-client does not ask for the block size: its user supplies it.
     [Theory]
     [InlineData(NbdOption.Info)]
     [InlineData(NbdOption.Go)]
@@ -233,7 +233,7 @@ public sealed class NbdNegotiationTests
         Assert.Equal(option == NbdOption.Go, negotiation.Stage == NbdNegotiationStage.Agreed);
     }
 
-    // Before TLS nothing is told; with it, nothing that was said before counts.
+    // Nothing is disclosed before TLS, and TLS discards everything negotiated before it.
     [Fact]
     public void WhereTlsIsRequiredNothingIsToldBefore()
     {

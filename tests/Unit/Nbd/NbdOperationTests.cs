@@ -47,7 +47,7 @@ public sealed class NbdOperationTests
         Assert.Equal(0, world.Target.SubmitCount);
     }
 
-    // FUA is the target's where it has it, a flush behind the write where not, and nothing without a cache.
+    // FUA is passed on if the target supports it, else a flush follows the write. Without a cache, neither.
     [Theory]
     [InlineData(true, true, NbdCommand.Write, 1)]
     [InlineData(true, false, NbdCommand.Write, 2)]
@@ -96,7 +96,7 @@ public sealed class NbdOperationTests
         Assert.Equal(BlockRequestFlags.NoUnmap | BlockRequestFlags.OnlyFast, world.Target.Last.Flags);
     }
 
-    // A target may lack zeros, or find out that the medium does.
+    // A target may not support zeroing, or may find that its medium does not.
     [Theory]
     [InlineData(true, 0, NbdError.None)]
     [InlineData(true, FastZero, NbdError.NotSupported)]
@@ -200,7 +200,7 @@ public sealed class NbdOperationTests
             client.ReceiveOne().Extents(NbdReplyStyle.Structured));
     }
 
-    /// <summary>Data and holes of 2 KiB in turn, told in pieces of 512 bytes.</summary>
+    /// <summary>Alternating data and holes of 2 KiB, reported in pieces of 512 bytes.</summary>
     private sealed class SparseTarget : IBlockTarget, IBlockExtents
     {
         public BlockLimits Limits { get; } = new();

@@ -105,7 +105,7 @@ public sealed class NbdServerTests : IDisposable
         Assert.Equal(_pool.CapacityBytes, _pool.FreeBytes);
     }
 
-    // Whatever strangers say, nothing of them is left, and who is served does not notice.
+    // Bad connections leak nothing, and do not affect clients that are being served.
     [Fact]
     public void BadConnectionsLeaveNothingBehind()
     {
@@ -259,11 +259,11 @@ public sealed class NbdServerTests : IDisposable
         return received;
     }
 
-    // Those of the server: the listener, and what it accepted. Other tests of the process have others.
+    // Only the server's listener and accepted sockets: other tests in this process have sockets too.
     private int CountSockets() => File.ReadLines("/proc/net/unix").Count(
         line => line.EndsWith($" {_listener!.EndPoint}", StringComparison.Ordinal));
 
-    /// <summary>Asks the same many times and counts what comes back.</summary>
+    /// <summary>Repeats one request and counts the replies.</summary>
     private sealed class Talker(RingConnection connection, Loop loop)
     {
         public void Ask(byte[] request, int count, int replyBytes)

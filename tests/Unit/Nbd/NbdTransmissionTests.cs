@@ -75,7 +75,7 @@ public sealed class NbdTransmissionTests
         Assert.True(world.IsWhole);
     }
 
-    // The reply to a refused write comes behind its payload: before that some clients do not expect it.
+    // A refused write is answered after its payload: some clients do not expect the reply earlier.
     [Fact]
     public void ARefusedWriteIsAnsweredBehindItsPayload()
     {
@@ -188,7 +188,7 @@ public sealed class NbdTransmissionTests
         Assert.Equal(3, target.PeakInFlightCount);
     }
 
-    // One connection has its own limit; the pool is everybody's.
+    // Each connection has its own limit; the pool is shared.
     [Fact]
     public void AConnectionHasOnlySoMuchMemory()
     {
@@ -240,7 +240,7 @@ public sealed class NbdTransmissionTests
         Assert.True(world.IsWhole);
     }
 
-    // Each wants almost all memory, in many blocks: whoever is first in line gets it, and then the next.
+    // Each request needs almost all memory, in many blocks. They get it one at a time, in order.
     [Fact]
     public void LongRequestsOfSeveralClientsDoNotWaitForEachOther()
     {
@@ -308,7 +308,7 @@ public sealed class NbdTransmissionTests
         Assert.Null(client.Server.Complaint);
     }
 
-    // Its target ends, too, and the client has the next server do it.
+    // The target stops too, and the client repeats the request on the next server.
     [Fact]
     public void WhatFailsAfterAStopIsNotAnswered()
     {

@@ -4,9 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>
-/// What an operator is told of where a volume is comes from what the cluster knows, and nodes answer.
-/// </summary>
+/// <summary>Findings about where a volume is, from the cluster's metadata and the nodes' replies.</summary>
 public sealed class ClusterFindingTests
 {
     [Fact]

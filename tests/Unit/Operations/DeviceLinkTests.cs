@@ -20,7 +20,7 @@ public sealed class DeviceLinkTests : IDisposable
         Assert.Single(Directory.GetFileSystemEntries(Path.GetDirectoryName(Link)!));
     }
 
-    // Of the two who look after it, the former may be the later.
+    // The old device may remove its link after the new one has created it.
     [Fact]
     public void ItGoesWithItsDeviceAndNotWithAnotherOne()
     {

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>Nodes are asked at once, and one that is silent holds nobody up.</summary>
+/// <summary>Nodes are queried in parallel, and a silent one delays no other.</summary>
 public sealed class NodeQuestionsTests
 {
     private readonly FakeTimeProvider _time = new();
@@ -23,7 +23,7 @@ public sealed class NodeQuestionsTests
         Assert.Equal([1u, 2u], answers.Reports.Keys.Order());
         Assert.Equal($"node gamma has not answered within {limit}", answers.Problems[3]);
 
-        // From now on it is known to be silent, whoever asks, and is not asked a second time meanwhile.
+        // Every caller now knows that it is silent, and it gets no second query meanwhile.
         answers = await LookAsync(Patience.Long);
         Assert.Equal("node gamma has not answered within 0.1 s", answers.Problems[3]);
         Assert.Equal(1, _nodes.AskedCount("gamma"));
@@ -37,7 +37,7 @@ public sealed class NodeQuestionsTests
         _nodes.Thaw("gamma");
         Assert.Equal(3, (await LookAsync(Patience.Short)).Reports.Count);
 
-        // It answers the question of this look, not that of the one before.
+        // Its reply is to the current query, not to the previous one.
         Assert.Equal(2, _nodes.AskedCount("gamma"));
     }
 
@@ -53,7 +53,7 @@ public sealed class NodeQuestionsTests
         Assert.Equal(3, (await LookAsync(Patience.Short)).Reports.Count);
     }
 
-    // Who answers does so at once; then time goes on until nobody waits any more.
+    // Responsive nodes reply at once; then time advances until all waits have ended.
     private async Task<NodeAnswers> LookAsync(Patience patience)
     {
         Task<NodeAnswers> answers = _questions.AskAsync(

@@ -13,9 +13,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>
-/// A volume "v" with a real writer on node a, and real replicas on a, b and c, which speak over sockets; and
-/// what a cluster of a, b, c and d knows of it, by the commands that a cluster gets. What an operator is told
-/// is made of what these nodes answer.
+/// A volume "v" with a real writer on node a and real replicas on a, b and c, connected by sockets, and the
+/// metadata of a cluster of a, b, c and d, built from real commands. Findings come from these nodes' replies.
 /// </summary>
 internal sealed class RealVolume : IDisposable
 {
@@ -25,10 +24,10 @@ internal sealed class RealVolume : IDisposable
 
     private readonly int _quorum;
 
-    /// <summary>Makes it.</summary>
+    /// <summary>Creates the volume.</summary>
     /// <param name="replicas">1 to 4.</param>
     /// <param name="quorum">W; 0 for a majority.</param>
-    /// <param name="change">What else it is to be.</param>
+    /// <param name="change">Changes its other settings.</param>
     /// <param name="sizeBytes">Its size.</param>
     public RealVolume(
         int replicas = 3, int quorum = 0, Func<CreateVolume, CreateVolume>? change = null,
@@ -54,7 +53,7 @@ internal sealed class RealVolume : IDisposable
 
     public VolumeRecord Record => State.State.Volume(Name)!;
 
-    /// <summary>The nodes' clocks, by which certificates end.</summary>
+    /// <summary>The nodes' time, by which certificates expire.</summary>
     public DateTimeOffset Now { get; set; } = new(2030, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
     /// <summary>Why the nodes' certificates are not renewed.</summary>
@@ -63,7 +62,7 @@ internal sealed class RealVolume : IDisposable
     /// <summary>Changes what a node answers, as another version of the program would.</summary>
     public Func<uint, string, string> Says { get; set; } = (_, answer) => answer;
 
-    /// <summary>Whether somebody leads the metadata.</summary>
+    /// <summary>Whether the metadata has a leader.</summary>
     public bool HasLeader { get; set; } = true;
 
     /// <summary>Nodes that do not answer the one that asks.</summary>
@@ -76,7 +75,7 @@ internal sealed class RealVolume : IDisposable
         return this;
     }
 
-    /// <summary>The metadata have it on a node.</summary>
+    /// <summary>The metadata assigns the volume to a node.</summary>
     public RealVolume GivenTo(uint node, bool isDevice = false)
     {
         State.Done(new AttachVolume(Name, node, Nonce: 100, After: Record.Epoch, Above: 0)
@@ -102,8 +101,8 @@ internal sealed class RealVolume : IDisposable
             1, new ReplicaGroup(ReplicaMask.First(count), new QuorumRule(count, _quorum))));
     }
 
-    /// <summary>Node a gives it back, and the metadata know.</summary>
-    /// <param name="isLeft">Also where too few replicas are there to finish what it has.</param>
+    /// <summary>Node a detaches the volume, and the metadata records that.</summary>
+    /// <param name="isLeft">Detach even if too few replicas are reachable to finish its requests.</param>
     public RealVolume Detached(bool isLeft = false)
     {
         if (Record.Attachment is { } attachment)
@@ -115,21 +114,21 @@ internal sealed class RealVolume : IDisposable
         return this;
     }
 
-    /// <summary>Something else is known of a node.</summary>
+    /// <summary>Changes a node's record.</summary>
     public void Change(uint node, Func<ChangeNode, ChangeNode> change) =>
         State.Done(change(new ChangeNode(node, State.State.Node(node)!.Version)));
 
-    /// <summary>Who decides, or how large it is, is to change.</summary>
+    /// <summary>Starts a change of the volume's members or size.</summary>
     public void Configure(Func<ConfigurationRecord, ConfigurationRecord> change) =>
         State.Done(new Configure(Name, Record.Version, change(Record.Configuration) with
         {
             Number = Record.Configuration.Number + 1,
         }));
 
-    /// <summary>What status and volume show have of it.</summary>
+    /// <summary>The volume as 'status' and 'volume show' report it.</summary>
     public VolumeView View() => Picture().ViewOf(Record);
 
-    /// <summary>What an operator is told by node a.</summary>
+    /// <summary>The findings that node a reports.</summary>
     public IReadOnlyList<Finding> Explain()
     {
         VolumeFacts facts = Look();
@@ -137,11 +136,11 @@ internal sealed class RealVolume : IDisposable
         return VolumeExplainer.Explain(facts);
     }
 
-    /// <summary>Codes of that.</summary>
+    /// <summary>The codes of those findings.</summary>
     public HashSet<string> Codes() =>
         Explain().Select(finding => finding.Code).ToHashSet(StringComparer.Ordinal);
 
-    /// <summary>All codes that come up until something is so, while the loop turns.</summary>
+    /// <summary>Runs the loop until a condition holds, and returns all codes seen.</summary>
     public HashSet<string> CodesUntil(Func<bool> isSo)
     {
         var all = new HashSet<string>(StringComparer.Ordinal);

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>What an operator is told of replicas comes from real ones.</summary>
+/// <summary>Findings about replicas, produced by real replicas.</summary>
 public sealed class ReplicaFindingTests
 {
     [Fact]
@@ -120,7 +120,7 @@ public sealed class ReplicaFindingTests
         volume.UntilTold(FindingCode.VersionsDiffer, FindingCode.ReplicaUnknown);
     }
 
-    // Nodes lose their power after writes that nobody has flushed, and so does the writer.
+    // The nodes and the writer lose power after unflushed writes.
     private static void CutPower(RealVolume volume, params int[] places)
     {
         ClusterVolumeTests.Work(volume.Peers, 100);

@@ -5,7 +5,7 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>Nodes that answer, stand still, or cannot be reached, as a test says.</summary>
+/// <summary>Nodes that answer, freeze, or are unreachable, as a test chooses.</summary>
 internal sealed class ScriptedNodes : INodeAgents
 {
     private readonly ConcurrentDictionary<string, TaskCompletionSource> _frozen =
@@ -28,7 +28,7 @@ internal sealed class ScriptedNodes : INodeAgents
 
     public void Freeze(string name) => _frozen[name] = new TaskCompletionSource();
 
-    /// <summary>It answers again, also what it was asked meanwhile.</summary>
+    /// <summary>The node resumes, and returns its pending requests too.</summary>
     public void Thaw(string name)
     {
         _ = _problems.TryRemove(name, out _);
@@ -38,7 +38,7 @@ internal sealed class ScriptedNodes : INodeAgents
         }
     }
 
-    /// <summary>Whatever it was asked, and will be, fails.</summary>
+    /// <summary>The node's pending and future requests fail.</summary>
     public void Fail(string name, string problem)
     {
         _problems[name] = problem;

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>What a service manager hears in the life of a service.</summary>
+/// <summary>The notifications that a service sends to its service manager.</summary>
 public sealed class ServiceReportTests : IDisposable
 {
     private readonly string _path = Path.Combine(Path.GetTempPath(), $"ublk-notify-{Guid.NewGuid():N}");

@@ -10,8 +10,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>
-/// How far a writer and its replicas are comes from the node that has the volume to whoever looks at it, and
-/// is the same words for nodes and clients of all versions.
+/// The stages of a writer and its replicas travel from the writer's node to the client, in the same words for
+/// nodes and clients of all versions.
 /// </summary>
 public sealed class StageTests
 {

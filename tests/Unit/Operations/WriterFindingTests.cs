@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
-/// <summary>What an operator is told of the writer of a volume comes from a real one.</summary>
+/// <summary>Findings about a volume's writer, produced by a real writer.</summary>
 public sealed class WriterFindingTests
 {
     [Fact]

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication;
 
-/// <summary>Who is enough, with one group and with two.</summary>
+/// <summary>Which replicas form a quorum, with one group and with two.</summary>
 public sealed class VolumeConfigurationTests
 {
     [Fact]

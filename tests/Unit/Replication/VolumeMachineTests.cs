@@ -102,7 +102,7 @@ public sealed class VolumeMachineTests
         Assert.Equal(0, world.PayloadsOut);
     }
 
-    // Also those in hand when it was lost, and who reads what they may have changed.
+    // So do requests in flight when the quorum was lost, and reads of what they may have changed.
     [Fact]
     public void RequestsInHandFailWithTheQuorumWhereToldSo()
     {
@@ -135,7 +135,7 @@ public sealed class VolumeMachineTests
         Assert.False(world.Machine.Replicas.InStream.Has(2));
     }
 
-    // The host would be no faster for long without it, and the volume would have a replica less.
+    // Dropping the replica would speed the host up only briefly, and cost the volume a replica.
     [Theory]
     [InlineData(80, true)]
     [InlineData(30, false)]
@@ -159,7 +159,7 @@ public sealed class VolumeMachineTests
         Assert.Equal(stays, world.Machine.Replicas.InStream.Has(2));
     }
 
-    // What it missed meanwhile the window has: no region has to be compared.
+    // The window has everything that it missed, so no region has to be compared.
     [Fact]
     public void WhoIsBackSoonFollowsAtOnce()
     {
@@ -175,7 +175,7 @@ public sealed class VolumeMachineTests
         Assert.Equal(0, world.Machine.Window.Count);
     }
 
-    // The host does not wait for who does not come back.
+    // The host does not wait for a replica that does not come back.
     [Fact]
     public void WhoIsAwayForLongSlowsNobody()
     {

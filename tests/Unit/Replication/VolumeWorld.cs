@@ -70,8 +70,7 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
             0, this, Now);
     }
 
-    /// <summary>Where everything stands, for a message.</summary>
-    /// <summary>Where the local image may be shown as it is, that is judged like a read.</summary>
+    /// <summary>If the local image may be shown as it is, that is judged like a read.</summary>
     public bool TryShowLocalImage(int block)
     {
         bool mayShow = Machine.MayShowLocalImage((long)block * BlockBytes, BlockBytes, Now);
@@ -86,6 +85,7 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
         return mayShow;
     }
 
+    /// <summary>The whole state, for a failure message.</summary>
     public string Describe() => string.Join('\n', [
         $"at {Now}, window {Machine.Window.Base}..{Machine.Window.Next} of {Machine.Window.Bytes} bytes, " +
         $"acknowledged {Machine.Acknowledged}, committed {Machine.Replicas.Committed}, " +
@@ -313,7 +313,7 @@ internal sealed class WorldReplica
 
     public bool IsFrozen { get; set; }
 
-    /// <summary>What it does of what it could, in percent.</summary>
+    /// <summary>Its speed, in percent.</summary>
     public int Pace { get; set; } = 100;
 
     public bool IsCurrent => true;

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Tidy;
 
-/// <summary>Rules of the house that no compiler knows. Each failure says where, and what to do.</summary>
+/// <summary>Project rules that no compiler checks. Each failure says where, and what to do.</summary>
 public sealed partial class TidyTests
 {
     private const int MaxFileLines = 400;
@@ -220,7 +220,7 @@ public sealed partial class TidyTests
         AssertClean();
     }
 
-    // Programs of eng are named without an ending; what has one is data or a part to be sourced.
+    // Programs in eng have no extension; a file with one is data or is sourced.
     private static bool IsScript(string file) =>
         file.StartsWith("eng/", StringComparison.Ordinal) && Path.GetExtension(file) is "" or ".sh" &&
         File.ReadLines(Repository.Full(file)).FirstOrDefault("") is { } first &&

@@ -2,7 +2,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Tests.Unit.Ublk;
 
-/// <summary>Keeps the ends of requests that were put to a target directly.</summary>
+/// <summary>Records the completions of requests that were submitted to a target directly.</summary>
 internal sealed class CompletionLog : IBlockCompletion
 {
     public List<(ulong Token, BlockStatus Status)> Ends { get; } = [];

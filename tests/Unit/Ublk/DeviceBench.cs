@@ -7,8 +7,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Ublk;
 
 /// <summary>
-/// A loop on its own thread with a fake kernel, and a check that whatever a device took is back.
-/// The clock only moves when somebody polls.
+/// A loop on its own thread with a fake kernel, and a check that a device leaks nothing. The clock advances
+/// only on a poll.
 /// </summary>
 internal sealed class DeviceBench : IAsyncDisposable
 {

@@ -5,7 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Ublk;
 
 /// <summary>
-/// What the thread has allocated is looked at now and then, and whenever nothing is in hand.
+/// The thread's allocations are sampled periodically, and whenever no request is in flight.
 /// </summary>
 public sealed class UblkCountersTests
 {
@@ -13,7 +13,7 @@ public sealed class UblkCountersTests
     public void UnderLoadAllocationShowsWithinTheInterval()
     {
         using var counters = new UblkCounters();
-        counters.CountArrival(); // One that stays in hand all the time.
+        counters.CountArrival(); // A request that stays in flight.
         Serve(counters, UblkCounters.AllocationInterval);
         long before = counters[UblkCounter.LoopAllocatedBytes];
         Assert.True(before > 0);

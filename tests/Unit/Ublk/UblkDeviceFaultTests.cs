@@ -119,7 +119,7 @@ public sealed class UblkDeviceFaultTests
         Assert.Equal(UblkDeviceState.Quiesced, old.Driver.StateOf(0));
         Assert.Equal(0, old.Driver.OpenHandleCount);
 
-        // The commands that were under way end with the process.
+        // The commands that were in flight end with the process.
         old.Driver.KillServer();
         await using DeviceBench third = await DeviceBench.StartAsync();
         UblkDevice device = await RecoverOnAsync(old, third);

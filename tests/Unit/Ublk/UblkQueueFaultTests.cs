@@ -49,7 +49,7 @@ public sealed class UblkQueueFaultTests
         Assert.False(request.IsDone);
         Assert.Equal(2, bench.Count(UblkCounter.RefusedCommits));
         Assert.Equal(1, bench.Queue.EndedCount);
-        // The fault is told before the end, so that the end is not taken for a stop.
+        // The fault is reported before the end, so that the end is not mistaken for a stop.
         Assert.StartsWith(
             "fault: commit of tag 0 was refused", bench.Events[0], StringComparison.Ordinal);
         Assert.Equal(depth == 1 ? 2 : 1, bench.Events.Count);

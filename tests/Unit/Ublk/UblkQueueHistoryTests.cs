@@ -209,8 +209,7 @@ public sealed class UblkQueueHistoryTests
                 }
             }
 
-            // A request that was given up may still change its range, at any time: it is out of
-            // the game.
+            // An abandoned request may still change its range at any time, so that range is no longer used.
             _isTaken[region] = request.Result == QueueBench.ETIMEDOUT;
         }
 

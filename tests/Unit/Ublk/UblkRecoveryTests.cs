@@ -189,7 +189,7 @@ public sealed class UblkRecoveryTests
         await bench.OnLoop(() => bench.Target.CompleteAll());
     }
 
-    // A daemon that is started anew ends its volume while the host goes on asking.
+    // A restarting daemon stops its volume while the host keeps sending requests.
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

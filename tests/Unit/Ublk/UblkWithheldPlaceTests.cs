@@ -7,8 +7,8 @@ using static Ublk.Tests.Unit.Ublk.QueueBench;
 namespace Ublk.Tests.Unit.Ublk;
 
 /// <summary>
-/// A commit that the driver refuses for good leaves the request, and so its pages in the buffer table, with
-/// the kernel: that place is nobody's until the device is closed.
+/// If the driver permanently refuses a commit, the kernel keeps the request and its pages in the buffer
+/// table. That slot is unusable until the device is closed.
 /// </summary>
 public sealed class UblkWithheldPlaceTests
 {

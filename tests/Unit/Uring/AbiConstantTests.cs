@@ -270,8 +270,8 @@ public sealed partial class AbiConstantTests
         Assert.Equal(facts.Size("io_uring_buf"), own["EntryBytes"]);
     }
 
-    // The file has every size, offset and constant that is another one than on x86-64. Error numbers
-    // are used without being in the map.
+    // The file has every size, offset and constant that differs from x86-64. Error numbers are used without
+    // being in the map.
     [Fact]
     public void OnArm64OnlyDirectDiffers()
     {

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Uring;
 
-/// <summary>Every structure that the kernel reads or writes lies as the C headers have it.</summary>
+/// <summary>Every structure that the kernel reads or writes has the layout of the C headers.</summary>
 public sealed class AbiLayoutTests
 {
     // C# structure, C structure; below it C# field, C member.

@@ -80,8 +80,8 @@ public sealed class ControlRingTests
         Assert.Contains(control.Execute(open, default, default, s_limit), new[] { 0, -Errno.EOPNOTSUPP });
     }
 
-    // A discard on a loop device ends on a thread of the kernel's, so a command without any patience is
-    // given up while it runs.
+    // A discard on a loop device completes on a kernel thread, so a command with a zero timeout is abandoned
+    // while it runs.
     [Fact]
     public void CommandWithoutAnswerIsAbandonedAndTheNextOneRuns()
     {
@@ -102,8 +102,8 @@ public sealed class ControlRingTests
             Assert.SkipWhen(result is -Errno.EOPNOTSUPP or -Errno.EINVAL, "kernel before 6.12");
             Assert.Equal(0, result);
 
-            // Whether one outlasts no patience at all is the scheduler's decision; on an idle machine it
-            // may take thousands.
+            // Whether a command outlasts a zero timeout depends on the scheduler; on an idle machine it may
+            // take thousands of attempts.
             long start = TimeProvider.System.GetTimestamp();
             while (control.AbandonedCount == 0 && TimeProvider.System.GetElapsedTime(start) < s_limit)
             {

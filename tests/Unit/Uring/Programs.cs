@@ -5,7 +5,7 @@ namespace Ublk.Tests.Unit.Uring;
 /// <summary>Programs of the system that make mounts and devices for a test.</summary>
 internal static class Programs
 {
-    /// <summary>Runs a program; answers its exit code, or -1 when there is none.</summary>
+    /// <summary>Runs a program; returns its exit code, or -1 when there is none.</summary>
     public static int Run(string program, out string output, params string[] arguments)
     {
         output = "";

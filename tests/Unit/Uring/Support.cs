@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Uring;
 
-/// <summary>Keeps every completion it hears of.</summary>
+/// <summary>Records every completion.</summary>
 internal sealed class Collector : IRingCompletion
 {
     public List<Completion> Seen { get; } = [];
@@ -22,7 +22,7 @@ internal sealed class Collector : IRingCompletion
 
 internal readonly record struct Completion(ulong Token, int Result, CompletionFlags Flags);
 
-/// <summary>Tells a handler of the ring of the end of a file's operation.</summary>
+/// <summary>Forwards the completion of a file operation to a ring handler.</summary>
 internal readonly record struct Told(IRingCompletion Handler, ulong Token) : IFileCompletion
 {
     public void OnFileCompleted(int result) =>
@@ -32,14 +32,14 @@ internal readonly record struct Told(IRingCompletion Handler, ulong Token) : IFi
 /// <summary>Small loops, turned by the test itself.</summary>
 internal static class TestLoop
 {
-    /// <summary>A defect shows as this limit; nothing waits for it otherwise.</summary>
+    /// <summary>A timeout that only a defect reaches.</summary>
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(20);
 
     public static Loop Create(int operations = 64, TimeProvider? time = null) => new(
         new LoopOptions { MaxOperations = operations, BufferTableSlots = 16, FileTableSlots = 4 },
         time ?? TimeProvider.System);
 
-    /// <summary>Turns the loop until something is so.</summary>
+    /// <summary>Turns the loop until a condition holds.</summary>
     public static void Until(this Loop loop, Func<bool> isDone)
     {
         long start = TimeProvider.System.GetTimestamp();
@@ -50,7 +50,7 @@ internal static class TestLoop
         }
     }
 
-    /// <summary>Runs one operation and answers its only completion.</summary>
+    /// <summary>Runs one operation and returns its only completion.</summary>
     public static Completion Run(this Loop loop, in SubmissionEntry entry)
     {
         var seen = new Collector();
@@ -63,8 +63,8 @@ internal static class TestLoop
 /// <summary>A directory of one test's own, removed with all it holds.</summary>
 internal sealed class TempDirectory : IDisposable
 {
-    /// <summary>Makes one.</summary>
-    /// <param name="under">Where; null for where the system has them.</param>
+    /// <summary>Creates the directory.</summary>
+    /// <param name="under">The parent; null for the system's temporary directory.</param>
     public TempDirectory(string? under = null) => Root = under is null
         ? Directory.CreateTempSubdirectory("ublk-test-").FullName
         : Directory.CreateDirectory(Path.Combine(under, $"ublk-test-{Guid.NewGuid():n}")).FullName;
@@ -114,10 +114,10 @@ internal sealed class SocketPair : IDisposable
 /// <summary>Kernel objects that only tests make.</summary>
 internal static class TestFiles
 {
-    /// <summary>A counter that nobody has raised: a read of it waits.</summary>
+    /// <summary>An event counter at zero: a read of it waits.</summary>
     public static FileHandle EventCounter() => new(Libc.Result(Libc.EventFd(0, Libc.CloseOnExec)));
 
-    /// <summary>The bytes of a file that may be locked: the runtime's own ways take a lock.</summary>
+    /// <summary>The bytes of a file that may be locked: the runtime's own methods take a lock.</summary>
     public static byte[] Bytes(string path)
     {
         using FileHandle file = FileHandle.Open(path, FileAccess.Read);

@@ -5,13 +5,13 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Volumes;
 
-/// <summary>Whose a volume is.</summary>
+/// <summary>Which node a volume is attached to.</summary>
 public sealed class AttachmentRulesTests
 {
     private const ulong ThisLife = 3;
 
-    // Three daemons are killed at once, again and again: what the one before recorded in the last moment is
-    // committed when this one serves already, in the epochs of the one before that.
+    // Three daemons are killed at once, repeatedly. The previous process's last record is committed when the
+    // current process already serves, using epochs of the process before the previous one.
     [Theory]
     [InlineData(1, ThisLife, true, true)]
     [InlineData(1, ThisLife, false, true)]
@@ -26,7 +26,7 @@ public sealed class AttachmentRulesTests
         Assert.Equal(isOurs, AttachmentRules.IsOf(now, new NodeId(1), ThisLife, isRecorded));
     }
 
-    // The second life served in the first one's epochs, and died before the metadata heard of it.
+    // The second process served in the first one's epochs, and died before the metadata recorded it.
     [Theory]
     [InlineData(1, 2, 18, 2, 18)]
     [InlineData(1, 1, 17, 1, 17)]

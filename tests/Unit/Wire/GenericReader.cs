@@ -7,9 +7,7 @@ namespace Ublk.Tests.Unit.Wire;
 /// <summary>A token of a message: where it lies, and whether it is a whole number.</summary>
 internal readonly record struct Token(int Start, int Length, bool IsInteger, ulong Value);
 
-/// <summary>
-/// Reads messages as anybody can who has a MessagePack library and does not know this protocol.
-/// </summary>
+/// <summary>Reads messages with a generic MessagePack library, without knowledge of this protocol.</summary>
 internal static class GenericReader
 {
     /// <summary>One message as text; of its payload only the length.</summary>

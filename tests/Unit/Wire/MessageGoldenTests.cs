@@ -100,7 +100,7 @@ public sealed partial class MessageGoldenTests
         Assert.All(shown, line => Assert.Contains(line, golden, StringComparer.Ordinal));
     }
 
-    /// <summary>Tokens apart from each other, so that fields can be told.</summary>
+    /// <summary>Spaces between tokens, so that fields can be told apart.</summary>
     private static string Hex(Sample sample) => string.Join(' ', GenericReader.Tokens(sample.Whole()).Select(
         token => Convert.ToHexStringLower(sample.Head.AsSpan(
             token.Start, Math.Min(token.Length, sample.Head.Length - token.Start)))));

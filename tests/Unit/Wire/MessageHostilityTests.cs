@@ -5,8 +5,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Wire;
 
 /// <summary>
-/// Whatever bytes come, the parser answers and does not throw, reads no byte behind the input, and what it
-/// calls a message can be read and written again.
+/// For any bytes, the parser returns without throwing and does not read past the input. A message that it
+/// accepts can be read and written again.
 /// </summary>
 public sealed class MessageHostilityTests
 {
@@ -71,7 +71,7 @@ public sealed class MessageHostilityTests
         }
     }
 
-    // Every whole number of every message, replaced by what is none, or too large.
+    // Every integer of every message, replaced by a non-integer or by one that is too large.
     [Theory]
     [InlineData("ff", ProtocolErrorReason.OutOfRange)]
     [InlineData("e0", ProtocolErrorReason.OutOfRange)]
@@ -114,7 +114,7 @@ public sealed class MessageHostilityTests
         }
     }
 
-    // Every head of a list, text, 128 bits or payload, replaced by one that promises too much.
+    // Every header of a list, text, 128 bits or payload, replaced by one that declares too much.
     [Theory]
     [InlineData("ddffffffff")]
     [InlineData("dcffff")]

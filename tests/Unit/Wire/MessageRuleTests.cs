@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire;
 
-/// <summary>Rules about fields that the reader holds a peer to, and the writer ourselves.</summary>
+/// <summary>Rules about fields, enforced when reading and when writing.</summary>
 public sealed class MessageRuleTests
 {
     private static readonly Epoch s_epoch = new(7);
@@ -52,7 +52,7 @@ public sealed class MessageRuleTests
         Assert.Equal("unknown kind of message, at byte 1", Refused([0x92, 0xcd, 0x01, 0x0a, 0]).ToString());
     }
 
-    // A checksum alone is one block's.
+    // A checksum without data covers exactly one block.
     [Theory]
     [InlineData(4096, 4608)]
     [InlineData(512, 4096)]

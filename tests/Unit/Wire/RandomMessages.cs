@@ -4,7 +4,7 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Unit.Wire;
 
 /// <summary>
-/// Messages of every kind with random fields, all that the protocol allows; one seed, one row.
+/// Messages of every kind with any field values that the protocol allows, determined by a seed.
 /// </summary>
 internal sealed class RandomMessages(int seed)
 {
@@ -45,7 +45,7 @@ internal sealed class RandomMessages(int seed)
         _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a message"),
     };
 
-    /// <summary>Writes a message and holds what is read from the bytes against it.</summary>
+    /// <summary>Writes a message, reads it back and compares.</summary>
     private static Sample Check<T>(in T message, int payloadBytes = 0)
         where T : struct, IMessage<T>
     {

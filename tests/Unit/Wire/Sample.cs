@@ -25,7 +25,7 @@ internal sealed record Sample(string Name, MessageKind Kind, byte[] Head, int Pa
     public override string ToString() => Name;
 }
 
-/// <summary>Reads a message of any kind and writes it anew.</summary>
+/// <summary>Reads a message of any kind and writes it again.</summary>
 internal static class Rewriting
 {
     public static int Rewrite(in MessageHead head, Span<byte> destination) => head.Kind switch

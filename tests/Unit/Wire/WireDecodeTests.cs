@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire;
 
-/// <summary>A captured stream is printed as it is, up to the byte where it is none any more.</summary>
+/// <summary>A captured stream is printed up to its first invalid byte.</summary>
 public sealed class WireDecodeTests
 {
     [Theory]
@@ -169,7 +169,7 @@ public sealed class WireDecodeTests
         .Where(type => type.GetInterfaces().Any(
             one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(IMessage<>)));
 
-    // Those that have to be given; the others follow from them.
+    // The required fields; the others are derived from them.
     private static IEnumerable<string> Fields(Type message) => message
         .GetProperties(BindingFlags.Instance | BindingFlags.Public)
         .Where(property => property.CanWrite || property.Name == nameof(ReadReply.PayloadBytes))

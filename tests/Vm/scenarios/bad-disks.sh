@@ -56,7 +56,7 @@ mount "$dev" /mnt/fs
 load_begin /mnt/fs --fsync=64 --size=16M --io_size=4M
 load_goes_on 'all is well'
 
-# mend NODE: its disk is well again, and its daemon and its filesystem are started anew.
+# mend NODE: restores its disk, remounts its filesystem and restarts its daemon.
 mend() {
     local pid
     disk "$1" well

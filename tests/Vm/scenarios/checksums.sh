@@ -16,7 +16,7 @@ serve() { dev=$("$qublk" local mirror --background "$@" "${images[@]}" | awk '{p
 are_in_sync() { [[ $("$qublk" local show "$dev" | grep -c '^replica .*: in sync$') == 3 ]]; }
 is_scrubbed() { "$qublk" local show "$dev" | grep -q "^scrub .*$1"; }
 
-# Of what was written a moment ago nothing is known to the next process.
+# The next process does not know the checksums of recent writes.
 are_cold() {
     local image
     for image in "${images[@]}"; do
@@ -24,7 +24,7 @@ are_cold() {
     done
 }
 
-# rot PLACE OFFSET: three bytes of an image change behind its back.
+# rot PLACE OFFSET: silently corrupts three bytes of an image.
 rot() {
     printf 'rot' | dd of="${images[$1]}" bs=1 seek="$2" conv=notrunc status=none
     sync "${images[$1]}"

@@ -24,7 +24,7 @@ is_healthy() { shown 2 | grep -q '"health": "healthy"'; }
 is_served() { shown "$1" | grep -q '"stage": "serving"'; }
 has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx "$1"; }
 
-# From the moment there is a file /tmp/hook, the filesystem goes where the volume goes.
+# Once /tmp/hook exists, the filesystem follows the volume.
 cat >"$store/hook" <<'HOOK'
 #!/usr/bin/env bash
 set -e
@@ -53,7 +53,7 @@ make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 
-# A mark every few milliseconds, durable, for how long I/O stands still.
+# A durable mark every few milliseconds, to measure how long I/O stalls.
 marks() {
     local last now worst=0
     last=$(date +%s%3N)
@@ -133,7 +133,7 @@ mkdir -p /mnt/fs2
 mount "$dev2" /mnt/fs2
 [[ $(cat /mnt/fs2/kept) == kept ]] || fail 'what was flushed is lost'
 cluster_start 1
-# The old device fails what is asked of it, and goes.
+# The old device fails its requests and disappears.
 within 60 test ! -e "$dev"
 grep -q 'is attached to node beta now' "$cluster/1/log" || fail "the old host does not say why"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs

@@ -28,7 +28,7 @@ node=\$(basename "\${QUBLK_RUN_DIR%/run}")
 fs=/mnt/\$node
 as_postgres() { setpriv --reuid postgres --regid postgres --clear-groups "$postgres/\$1" "\${@:2}"; }
 if [[ \$1 == start ]]; then
-    ! mountpoint --quiet "\$fs" || exit 0 # The daemon was started anew.
+    ! mountpoint --quiet "\$fs" || exit 0 # The daemon was restarted.
     mkdir -p "\$fs"
     if ! blkid --probe "\$QUBLK_DEVICE" >/dev/null; then
         mkfs.ext4 -q "\$QUBLK_DEVICE"
@@ -42,7 +42,7 @@ if [[ \$1 == start ]]; then
         -o "-c listen_addresses= -c unix_socket_directories=/tmp/\$node -c shared_buffers=16MB" >/dev/null
     echo "\$node" >/tmp/host
 elif mountpoint --quiet "\$fs"; then
-    # Where the volume was lost there is nothing to stop in order any more.
+    # If the volume was lost, a clean stop is no longer possible.
     as_postgres pg_ctl stop --mode fast -D "\$fs/postgres" || pkill -KILL -f -- "-D \$fs/postgres" || true
     umount "\$fs" || umount --lazy "\$fs"
 fi
@@ -64,7 +64,7 @@ client() {
     host=$(cat /tmp/host)
     case $1 in
         postgres) exec psql --host "/tmp/$host" --username postgres -XqAt --set ON_ERROR_STOP=1 ;;
-        # By itself it does not sync the removal of its journal, which is what commits.
+        # By default SQLite does not sync the removal of its journal, which is the commit.
         sqlite) exec sqlite3 -bail -cmd 'PRAGMA synchronous = EXTRA' "/mnt/$host/sqlite" ;;
     esac
 }
@@ -83,7 +83,7 @@ commit() {
     done
 }
 
-# What was committed is there, and one more at most, whose answer may have been lost; then they go on.
+# All commits are present, and at most one more whose reply was lost. Then the databases continue.
 databases=(postgres sqlite)
 declare -A committing
 databases_begin() {
@@ -124,7 +124,7 @@ databases_end() {
     done
 }
 
-# All that runs on a host goes with it; what waits for its device, as soon as that fails.
+# All processes of the host die; those blocked on its device die as soon as it fails.
 host_dies() {
     cluster_signal KILL "$1"
     kill -KILL "${committing[@]}"

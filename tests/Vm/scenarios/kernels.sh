@@ -41,7 +41,7 @@ unaligned_memory() {
     mount "$disk" /mnt/4k
     truncate -s 8M /mnt/4k/one.img
     single=$(attach /mnt/4k/one.img --write-copy off)
-    # Of one replica, so that no other one answers in its place.
+    # Only one replica, so that no other one answers in its place.
     "$qublk" replica format /mnt/4k/a.img --size 8M --cluster "$id" --volume "$id" --replica 1 >/dev/null
     mirror=$("$qublk" local mirror --background /mnt/4k/a.img | awk '{ print $1; exit }')
     run_fio --ioengine=psync --direct=1 --rw=write --bs=256k --size=2M --mem_align=512 --verify=xxhash \

@@ -72,7 +72,7 @@ within() {
     shift
     until "$@" >/dev/null 2>&1; do
         ((SECONDS < limit)) || fail "not within time: $*"
-        # Who asks all the time takes the processors from what is waited for.
+        # Polling without a pause would take CPU time from the awaited work.
         sleep 0.2
     done
 }
@@ -141,10 +141,10 @@ load_end() {
     wait "$load" || { cat /tmp/load.log >&2; fail 'fio reported errors'; }
 }
 
-# load_requests: what the device of the load has answered, ever.
+# load_requests: the total requests that the device of the load has completed.
 load_requests() { awk '{ print $1 + $5 }' "/sys/class/block/${load_device#/dev/}/stat"; }
 
-# load_goes_on WHAT: from now on the load gets a good number of answers.
+# load_goes_on WHAT: checks that the load keeps completing requests.
 load_goes_on() {
     local wanted=$(($(load_requests) + 300)) limit=$((SECONDS + 120))
     until (($(load_requests) >= wanted)); do

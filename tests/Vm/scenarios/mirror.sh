@@ -15,7 +15,7 @@ images=(/mnt/d0/data.img /mnt/d1/data.img /mnt/d2/data.img)
 
 mount_disk() { mount -t "${kinds[$1]}" "${disks[$1]}" "/mnt/d$1"; }
 
-# replica PLACE: the line of the report that tells how far a replica is.
+# replica PLACE: the line of the report with the stage of a replica.
 replica() { "$qublk" local show "$dev" | grep "^replica *${images[$1]}: "; }
 
 is_in_sync() { replica "$1" | grep -q ': in sync$'; }

@@ -66,7 +66,7 @@ survives_a_kill() {
 
 expect_no_server() { [[ $(field "$dev" state) != live ]]; }
 
-# A device goes, whatever NBD clients do; they are hung up on, and the socket goes, too.
+# A device can be removed while NBD clients are connected: they are disconnected, and the socket is removed.
 goes_with_a_client() {
     nbdsh -u "$uri" -c 'import time' -c 'h.pread(512, 0)' -c 'print("connected", flush=True)' \
         -c 'time.sleep(60)' >/tmp/client 2>&1 &
@@ -98,7 +98,7 @@ all_same "$image"
 survives_a_kill "$image"
 say 'image: grown, its server killed and replaced'
 
-# What cannot listen makes no device, and takes nothing from who listens.
+# A server that cannot listen creates no device, and does not disturb the existing listener.
 other=$(new_image other.img 16M)
 expect_code 6 "$qublk" local attach "$other" --nbd "$socket"
 says "$socket is in use"

@@ -48,7 +48,7 @@ same_bytes() {
     cmp "$dev" "$image" || fail 'the image is not what the device shows'
 }
 
-# use BLOCK: all that can be done with a device on which all is well.
+# use BLOCK: exercises every operation of a healthy device.
 use() {
     local before
     within 10 is_connected

@@ -18,7 +18,7 @@ image=$store/replica
 ids=(--cluster "$(printf %032x 1)" --volume "$(printf %032x 2)" --replica 3)
 mkdir -p "$store"
 
-# power on|off: off, every write is answered well and dropped.
+# power on|off: while off, every write succeeds but is dropped.
 power() {
     local table="0 $sectors linear /dev/vda 0"
     [[ $1 == on ]] || table="0 $sectors flakey /dev/vda 0 0 3600 1 drop_writes"
@@ -27,7 +27,7 @@ power() {
     dmsetup resume power
 }
 
-# restart: what the disk has after the cut is mounted anew, with nothing left in memory.
+# restart: what the disk has after the cut is remounted, with nothing left in memory.
 restart() {
     umount "$store"
     power on
@@ -37,7 +37,7 @@ restart() {
 
 has_lines() { (($(wc -l </tmp/report) >= $1)); }
 
-# Cuts the power after so many lines of the report; it goes on for a while, in vain, and is killed.
+# Cuts the power after a number of report lines. The workload continues without effect, and is then killed.
 cut_work() {
     : >/tmp/report
     # It waits for its input, which never comes, when it has done all of its work.
@@ -55,7 +55,7 @@ cut_work() {
     "$qublk" replica check "$image" >/dev/null
 }
 
-# A format is there as a whole, or it is refused, and can be made again.
+# A format is either complete, or is refused and can be repeated.
 cut_format() {
     "$qublk" replica format "$store/new" --size 64M "${ids[@]}" >/dev/null &
     local pid=$! turns=$((RANDOM % 400)) code=0

@@ -69,7 +69,7 @@ write_fstab() {
 END
 }
 
-# write_lines KIND: a line after the other, now and then synced. What is written down has been written before.
+# write_lines KIND: appends lines, and syncs occasionally. A line is recorded only after it was written.
 write_lines() {
     local number
     number=$(wc -l 2>/dev/null <"/mnt/$1/lines" || echo 0)
@@ -117,7 +117,7 @@ first_boot() {
     for kind in "${kinds[@]}"; do systemctl restart "writer@$kind.service"; done
 }
 
-# In the host: until it is told to boot anew.
+# Runs inside the host until the reboot is requested.
 run_host() {
     local kind before
     within 60 systemctl is-active basic.target
@@ -192,7 +192,7 @@ case ${1:-} in
         within 180 is_gone "$host"
         say 'is down'
         if dmesg | grep 'ordering cycle'; then fail 'units wait for each other'; fi
-        # That of the volume waits for the next daemon.
+        # The device of the volume waits for the next daemon.
         devices=(/dev/ublkb*)
         ((${#devices[@]} == 1)) || fail "devices that nobody detached: ${devices[*]}"
         is_clean image "$store/image"

@@ -19,7 +19,7 @@ load_begin /mnt/fs --numjobs=2
 
 for ((round = 1; round <= rounds; round++)); do
     before=$(field "$dev" writes)
-    # Wait until this server has really served, so that the kill finds requests in its hands.
+    # Wait until this server has really served, so that requests are in flight at the kill.
     for ((i = 0; i < 500; i++)); do
         now=$(field "$dev" writes)
         ((now > before + 50 || (now < before && now > 50))) && break

@@ -45,7 +45,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
             int acks = random.Next(1, 60);
             await leader.UntilAsync(() => leader.Acknowledged.Count >= acks || leader.HasEnded);
 
-            // The followers first: what the leader was told by them is what must be on their disks.
+            // The followers first: what they acknowledged to the leader must be on their disks.
             Voter[] followers = [.. _voters.Where(voter => voter != leader)];
             await Task.WhenAll(((Voter[])[.. followers, leader]).Select(voter => voter.KillAsync()));
             acknowledged.UnionWith(leader.Acknowledged);
@@ -61,7 +61,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
         Assert.NotEmpty(acknowledged);
     }
 
-    // On whoever leads: on a busy machine that may change.
+    // Runs on the current leader, which may change on a busy machine.
     private async Task GrowAsync()
     {
         for (int i = 0; ; i++)
@@ -151,7 +151,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
                 "the voter is silent");
         }
 
-        // Also what it managed to say until it was dead was true.
+        // Output written just before the kill counts too.
         public async Task KillAsync()
         {
             if (_process is { } process)

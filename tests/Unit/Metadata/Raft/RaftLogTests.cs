@@ -122,7 +122,7 @@ public sealed class RaftLogTests
         Assert.True(acknowledged.Count > 10, $"{acknowledged.Count} commands only");
     }
 
-    // As a process that stands still, or a cable that was pulled: nobody says that it is away.
+    // Like a frozen process or a cut link: the peers get no error.
     [Fact]
     public async Task ALeaderThatHangsIsReplaced()
     {

@@ -33,7 +33,7 @@ public sealed class RaftMembershipTests
         Assert.Equal(written, commands.Distinct(StringComparer.Ordinal).Count());
         Assert.Equal(3, second.Log.Voters.Count);
 
-        // What is done already is done.
+        // Repeating a completed change succeeds.
         Member leader = await cluster.LeaderAsync();
         Member[] others = [.. cluster.Members.Where(member => member != leader)];
         await leader.Log.GrowToThreeAsync(others[0].EndPoint, others[1].EndPoint);
@@ -158,7 +158,7 @@ public sealed class RaftMembershipTests
         Assert.Equal(RaftError.NotLeader, refused.Error);
     }
 
-    // The first voter was killed when it had counted the second one in, which had not heard of it.
+    // The first voter was killed after adding the second, before the second learned of it.
     [Fact]
     public async Task WhoIsNotYetAVoterVotesForThoseItKnows()
     {

@@ -12,8 +12,8 @@ using Ublk.Wire.Security;
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>Voters in this process, on loopback, each with a directory and a machine of its own.</summary>
-/// <param name="authority">Gives certificates; null without TLS.</param>
-/// <param name="snapshotInterval">Entries between snapshots; null for the usual.</param>
+/// <param name="authority">Issues certificates; null without TLS.</param>
+/// <param name="snapshotInterval">Entries between snapshots; null for the default.</param>
 internal sealed class RaftTestCluster(TestAuthority? authority = null, long? snapshotInterval = null)
     : IAsyncDisposable
 {
@@ -27,10 +27,10 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
     private readonly string _root = CrashFiles.NewDirectory();
     private readonly List<Member> _members = [];
 
-    /// <summary>All that were ever made.</summary>
+    /// <summary>All nodes ever created.</summary>
     public IReadOnlyList<Member> Members => _members;
 
-    /// <summary>Those that run.</summary>
+    /// <summary>The running nodes.</summary>
     public Member[] Running => [.. _members.Where(member => member.IsRunning)];
 
     /// <summary>One voter that leads.</summary>
@@ -59,8 +59,8 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
     }
 
     /// <summary>
-    /// A port that nobody listens on, at an address that nobody else has: a connection that begins at the
-    /// usual one could take the port while its owner is stopped.
+    /// A free port at a unique address. At the usual loopback address, an outgoing connection could take the
+    /// port while its owner is stopped.
     /// </summary>
     public static IPEndPoint FreeEndPoint()
     {
@@ -118,7 +118,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         return Running.FirstOrDefault(member => member.Log.IsLeader) ?? await LeaderAsync();
     }
 
-    /// <summary>Proposes on whoever leads, until it is acknowledged; may be applied more than once.</summary>
+    /// <summary>Proposes on the current leader until acknowledged; may be applied more than once.</summary>
     public async Task<string> ProposeAsync(string command)
     {
         var clock = Stopwatch.StartNew();
@@ -137,7 +137,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         }
     }
 
-    /// <summary>Changes voters on whoever leads, again where a leadership ended in the middle.</summary>
+    /// <summary>Changes voters on the current leader, and retries if leadership changes midway.</summary>
     public async Task ChangeAsync(Func<Member, Task> change)
     {
         var clock = Stopwatch.StartNew();
@@ -155,7 +155,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         }
     }
 
-    /// <summary>Waits until all that run have the same commands, and answers them.</summary>
+    /// <summary>Waits until all running members have the same commands, and returns them.</summary>
     public async Task<string[]> SettledAsync()
     {
         await UntilAsync(

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
-/// <summary>Stands before a voter and holds its answers back for a while.</summary>
+/// <summary>A proxy in front of a voter that delays its replies.</summary>
 internal sealed class SlowLine : IDisposable
 {
     private readonly TcpListener _listener;

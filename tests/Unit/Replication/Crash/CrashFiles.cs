@@ -1,11 +1,11 @@
 namespace Ublk.Tests.Unit.Replication.Crash;
 
-/// <summary>Where the files of crash tests lie: in memory where the system has a place for that.</summary>
+/// <summary>Directories for crash tests: in memory, if the system has such a filesystem.</summary>
 internal static class CrashFiles
 {
     private const string Memory = "/dev/shm";
 
-    /// <summary>A new directory; whoever asked removes it.</summary>
+    /// <summary>A new directory, which the caller removes.</summary>
     public static string NewDirectory()
     {
         string parent = Directory.Exists(Memory) ? Memory : Path.GetTempPath();

@@ -8,8 +8,9 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Crash;
 
 /// <summary>
-/// Files of a replica that no crash leaves behind: flipped bits, lost and misplaced sectors, cut files, what
-/// belongs to others. Each is the state as it was, or refused with a place and a remedy; never another one.
+/// Damage to a replica's files that no crash causes: flipped bits, lost and misplaced sectors, truncated
+/// files, files of other replicas. Loading gives the original state, or an error with a location and a
+/// remedy; never a different state.
 /// </summary>
 public sealed class DamagedFilesTests : IDisposable
 {
@@ -74,8 +75,8 @@ public sealed class DamagedFilesTests : IDisposable
                 bool isNeeded = number >= Begin && !bytes.AsSpan().SequenceEqual(_sound);
                 refused += Expect(bytes, CrashChild.Boot, isNeeded, Last) ? 0 : 1;
 
-                // Nobody can tell a last record that was lost from one that was never durable, unless the
-                // live page, or the vault, names it.
+                // A lost last record looks like one that was never durable, unless the live page or the vault
+                // names it.
                 bool isHole = isNeeded && number < Last;
                 taken += Expect(bytes, s_otherBoot, isHole, isNeeded ? Last - 1 : Last) ? 1 : 0;
             }
@@ -206,7 +207,7 @@ public sealed class DamagedFilesTests : IDisposable
         random.NextBytes,
     ];
 
-    // Loads damaged metadata; answers whether it was taken, which must be rightly so.
+    // Loads damaged metadata, and returns whether it was accepted. Acceptance must be correct.
     private bool Expect(byte[] bytes, BootEntry boot, bool? mustRefuse, ulong earliest)
     {
         File.WriteAllBytes(_metadata, bytes);

@@ -7,8 +7,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Crash;
 
 /// <summary>
-/// A process with a replica on real files is killed with SIGKILL at every step that it does to them, and at
-/// any moment between. What it had told before is there; the live page holds exactly.
+/// A process with a replica on real files is killed with SIGKILL at every file operation, and at random
+/// moments in between. Everything that it had reported survives, and the live page is exact.
 /// </summary>
 public sealed class KilledReplicaTests : IDisposable
 {
@@ -75,8 +75,8 @@ public sealed class KilledReplicaTests : IDisposable
         GoOn(image, highest, Seed);
     }
 
-    // Where nothing is written in parts, the middle is nowhere else than the beginning; and a write of the
-    // image begins where another step has ended, with nothing told in between.
+    // For a step that is not written in parts, the middle equals the beginning. An image write begins where
+    // another step ended, with no report in between.
     private static StepPlace[] PlacesOf(FileStep step) => step switch
     {
         FileStep.Sync or FileStep.ChecksumSync => [StepPlace.Before, StepPlace.After],
@@ -137,12 +137,12 @@ public sealed class KilledReplicaTests : IDisposable
 
         child.Kill();
 
-        // Also what it managed to say until it was dead was true.
+        // Output written just before the kill counts too.
         string rest = await child.StandardOutput.ReadToEndAsync();
         await child.WaitForExitAsync();
         string[] more = rest.Split('\n');
         lines.AddRange(more[..^1].Where(line => line is not (CrashChild.Stopped or CrashChild.Done)));
-        bool isDone = afterLines < int.MaxValue && child.ExitCode == 0; // It was faster than its end.
+        bool isDone = afterLines < int.MaxValue && child.ExitCode == 0; // It finished before the kill.
         Assert.True(isDone || child.ExitCode == 128 + 9, $"the process ended with {child.ExitCode}");
         return lines;
     }

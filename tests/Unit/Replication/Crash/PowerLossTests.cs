@@ -80,7 +80,7 @@ public sealed class PowerLossTests : IDisposable
         Assert.InRange(seen, atLeast, Tries);
     }
 
-    // Several lives, each ended by a loss of power; the next one goes on with what that has left.
+    // Several runs, each ended by a power loss; the next one continues from the surviving files.
     private void Live(int seed)
     {
         var random = new Random(seed);

@@ -35,7 +35,7 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
             $"{world.Completed} requests; resets, cuts, half cuts, stalls, unplugged: " +
             $"{string.Join(", ", one.Counts)} and {string.Join(", ", two.Counts)}");
 
-        // Each operation has a number, and whoever has it takes it no more.
+        // Each operation has a number, and a replica never applies a number twice.
         ulong numbers = world.Volume.LastSequence;
         Assert.All(world.Nodes, node => Assert.InRange(node.OperationCount, 1, (long)numbers));
         world.Stop();

@@ -41,7 +41,7 @@ public sealed class ClusterVolumeChangeTests
         Assert.Equal(operations, leaving.OperationCount);
         world.CheckAll();
 
-        // Whoever attaches it next begins with the new set.
+        // The next writer begins with the new set.
         world.Run(world.Volume.StopAsync());
         leaving.Stop();
         world.Attach(configuration: new VolumeConfiguration(3, next));
@@ -79,7 +79,7 @@ public sealed class ClusterVolumeChangeTests
         world.AssertIdentical(coming, world.Nodes[1], world.Nodes[2]);
     }
 
-    // Then replicas have other numbers than the order of their places has.
+    // Afterwards the replicas' numbers are not in the order of their places.
     [Fact]
     public void APlaceIsGivenAnew()
     {
@@ -169,7 +169,7 @@ public sealed class ClusterVolumeChangeTests
         world.AssertIdentical();
     }
 
-    // Nobody may believe that something came into force that did not.
+    // A change that did not take effect must not be reported as successful.
     [Fact]
     public void AChangeThatCannotBeIsToldSo()
     {

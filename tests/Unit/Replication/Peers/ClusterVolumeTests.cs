@@ -45,7 +45,7 @@ public sealed class ClusterVolumeTests
         world.AssertIdentical();
     }
 
-    // Whoever remembers what it read in an earlier epoch asks that before it goes on.
+    // A caller that has cached data from an earlier epoch checks this before it continues.
     [Fact]
     public void ItKnowsWhetherAnybodyHasWrittenSince()
     {
@@ -85,7 +85,7 @@ public sealed class ClusterVolumeTests
         Work(world, 300);
         world.CheckAll();
 
-        // First what the node said last, then that nobody answers there.
+        // First the node's last message, then that it does not answer.
         world.Until(() => world.Volume.Status()[2].Problem!.Contains("onnect", StringComparison.Ordinal));
     }
 
@@ -100,7 +100,7 @@ public sealed class ClusterVolumeTests
         world.Nodes[0].RemoveReplica();
     }
 
-    // It would wait for hours for those who are away, and other volumes with it.
+    // Otherwise the stop would wait hours for absent replicas, and hold up other volumes.
     [Fact]
     public void WhatWaitsForReplicasIsLeftToTheNextProcess()
     {
@@ -139,7 +139,7 @@ public sealed class ClusterVolumeTests
         world.Authority!.Revoke(world.Nodes[2].Certificate!);
         world.Attach();
         Work(world, 100);
-        // The first attempt may be under way.
+        // The first attempt may be in progress.
         world.Until(() => world.Volume.Status()[2].Problem is not null);
         VolumePlaceStatus status = world.Volume.Status()[2];
         Assert.Equal(ReplicaStage.Closed, status.Stage);

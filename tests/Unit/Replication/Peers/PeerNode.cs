@@ -85,12 +85,12 @@ internal sealed class PeerNode
 
     public SessionAcceptor? Acceptor { get; private set; }
 
-    /// <summary>What it shows; null without TLS.</summary>
+    /// <summary>Its certificate; null without TLS.</summary>
     public SslStreamCertificateContext? Certificate { get; }
 
     public List<string> Refusals { get; } = [];
 
-    /// <summary>What sessions threw: nothing, ever.</summary>
+    /// <summary>Exceptions from sessions; must stay empty.</summary>
     public List<Exception> Failures { get; } = [];
 
     /// <summary>Operations of the stream that its image was given since it was opened.</summary>
@@ -126,13 +126,13 @@ internal sealed class PeerNode
     public void AddReplica() => Served = _server.Add(Image);
 
     /// <summary>
-    /// The power of the stopped node was out: what was in its memory only is gone, as what its replica had
-    /// acknowledged and not flushed.
+    /// Simulates a power loss of the stopped node: state kept only in memory is gone, such as what its
+    /// replica had acknowledged but not flushed.
     /// </summary>
     public void LoseMemory() => File.Delete(new FileInfo(ReplicaFormat.LivePath(Image)).LinkTarget!);
 
-    /// <summary>Its replica's disk refuses from now on what is asked of it.</summary>
-    /// <param name="with">What answers in its place; nothing unless given.</param>
+    /// <summary>Its replica's disk fails all I/O from now on.</summary>
+    /// <param name="with">The file that replaces it; an empty one by default.</param>
     public void BreakDisk(string with = "")
     {
         OpenDescriptors.Break(Image, _liveDirectory, with);

@@ -70,13 +70,13 @@ internal sealed class PeerVolume : IDisposable
 
     public ClusterVolumeTarget Volume { get; private set; } = null!;
 
-    /// <summary>How long a writer that is stopped tries to finish what it was asked.</summary>
+    /// <summary>How long a stopping writer tries to finish its requests.</summary>
     public TimeSpan StopLimit { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>The epoch that was given out last.</summary>
     public ulong LastEpoch { get; set; }
 
-    /// <summary>How often there is no epoch to be had.</summary>
+    /// <summary>How many requests for an epoch are refused.</summary>
     public int EpochsRefused { get; set; }
 
     public int OpenCount { get; private set; }
@@ -115,7 +115,7 @@ internal sealed class PeerVolume : IDisposable
 
     /// <summary>Attaches the volume, in an epoch above all before.</summary>
     /// <param name="mustServe">Whether to wait until it is served.</param>
-    /// <param name="configuration">Who decides; null for a majority of all.</param>
+    /// <param name="configuration">The quorum configuration; null for a majority of all.</param>
     public void Attach(bool mustServe = true, VolumeConfiguration? configuration = null)
     {
         Volume = Create(Pool, [.. Nodes.Select(node => node.Place)], configuration);
@@ -128,7 +128,7 @@ internal sealed class PeerVolume : IDisposable
     /// <summary>Another writer of the volume, which knows nothing of the one that is there.</summary>
     /// <param name="pool">Its memory.</param>
     /// <param name="places">How it reaches the replicas.</param>
-    /// <param name="configuration">Who decides; null for a majority of all.</param>
+    /// <param name="configuration">The quorum configuration; null for a majority of all.</param>
     public ClusterVolumeTarget Create(
         PayloadPool pool, IReadOnlyList<VolumePlace> places, VolumeConfiguration? configuration = null) =>
         ClusterVolumeTarget.Create(new ClusterVolumeOptions
@@ -147,7 +147,7 @@ internal sealed class PeerVolume : IDisposable
             StopLimit = StopLimit,
         }, Loop, pool, TimeProvider.System);
 
-    /// <summary>Turns the loop until something is so.</summary>
+    /// <summary>Turns the loop until a condition holds.</summary>
     public void Until(Func<bool> isSo, int seconds = 30)
     {
         long start = TimeProvider.System.GetTimestamp();
@@ -203,7 +203,7 @@ internal sealed class PeerVolume : IDisposable
 
     public void Flush() => Begin(BlockOperation.Flush, 0, 0, default, _ => { });
 
-    /// <summary>Waits until nothing is under way.</summary>
+    /// <summary>Waits until nothing is in flight.</summary>
     public void Settle(int seconds = 30) => Until(() => OpenCount == 0, seconds);
 
     /// <summary>Reads everything.</summary>

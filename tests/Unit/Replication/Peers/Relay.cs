@@ -9,19 +9,19 @@ internal enum WireFault
 {
     /// <summary>Both ends get a reset.</summary>
     Reset,
-    /// <summary>Both ends hear that nothing follows.</summary>
+    /// <summary>Both ends see the end of the stream.</summary>
     Cut,
-    /// <summary>The way back goes on, this one has ended.</summary>
+    /// <summary>One direction ends, and the other continues.</summary>
     HalfCut,
-    /// <summary>Nothing goes on for a while, one way.</summary>
+    /// <summary>One direction stalls for a while.</summary>
     Stall,
-    /// <summary>The plug of the node is out for a while: nothing arrives, and nobody hears of it.</summary>
+    /// <summary>The node's link is down for a while: packets are silently lost.</summary>
     Unplug,
 }
 
 /// <summary>
-/// The only way between a host and one of its peers: takes connections in its own network namespace, makes
-/// one to the peer for each, and carries the bytes; after a random number of them it does something bad.
+/// The only path between a host and one peer. Accepts connections in its own network namespace and forwards
+/// them to the peer; after a random number of bytes it injects a fault.
 /// </summary>
 internal sealed class Relay : IPeerNet, IDisposable
 {
@@ -55,16 +55,16 @@ internal sealed class Relay : IPeerNet, IDisposable
 
     public EndPoint Address { get; }
 
-    /// <summary>Whether it does anything bad.</summary>
+    /// <summary>Whether it injects faults.</summary>
     public bool IsBad { get; set; }
 
     /// <summary>Whether resets are all it does.</summary>
     public bool OnlyResets { get; set; }
 
-    /// <summary>Most bytes that it carries one way before it does.</summary>
+    /// <summary>Most bytes that it forwards in one direction before a fault.</summary>
     public int MaxBytes { get; set; } = 400_000;
 
-    /// <summary>What it has done.</summary>
+    /// <summary>Counts of the injected faults.</summary>
     public IReadOnlyList<int> Counts => _counts;
 
     public int FaultCount => _counts.Sum();
@@ -129,7 +129,7 @@ internal sealed class Relay : IPeerNet, IDisposable
         }
         catch (Exception end) when (end is SocketException or ObjectDisposedException)
         {
-            // The other end is to hear of it as well.
+            // Reset the other end as well.
             near.LingerState = far.LingerState = new LingerOption(enable: true, seconds: 0);
         }
         finally
@@ -168,7 +168,7 @@ internal sealed class Relay : IPeerNet, IDisposable
         }
     }
 
-    // Whether this way has ended.
+    // Returns whether this direction has ended.
     private async Task<bool> HurtAsync(Socket from, Socket to)
     {
         int dice = Next(0, 100);

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Peers;
 
-/// <summary>What a node answers to those who want one of its replicas, and may not have it.</summary>
+/// <summary>How a node refuses peers that may not use one of its replicas.</summary>
 public sealed class ReplicaServerTests : IDisposable
 {
     private const uint Node = 2; // The replica's number too.
@@ -68,7 +68,7 @@ public sealed class ReplicaServerTests : IDisposable
         Assert.Equal(CloseReason.ProtocolError, peer.End().Reason);
     }
 
-    // It would need memory before it is known whose.
+    // Payload would need memory before the session's replica is known.
     [Fact]
     public void NorDoesPayload()
     {
@@ -79,7 +79,7 @@ public sealed class ReplicaServerTests : IDisposable
         Assert.Empty(_world.Nodes[0].Failures);
     }
 
-    // The stream belongs to the session that came last; who went on over it is told.
+    // The stream belongs to the newest session; a peer that keeps using the old one is notified.
     [Fact]
     public void ASecondSessionOfTheWriterTakesTheStreamOver()
     {
@@ -98,7 +98,7 @@ public sealed class ReplicaServerTests : IDisposable
         Promise(peer);
         for (uint id = 0; id < 100_000 && !peer.HasEnded; id++)
         {
-            // Of what has not been applied yet: it waits.
+            // A read of data that is not applied yet, so it waits.
             peer.Say(new Read(new Epoch(1), new RequestId(id), 0, 4096, new Sequence(1000)));
         }
 
@@ -119,7 +119,7 @@ public sealed class ReplicaServerTests : IDisposable
         _world.Until(() => peer.Heard.Contains(MessageKind.Claim));
     }
 
-    // Node 1, which may say what it wants.
+    // Node 1, which can send any message.
     private sealed class Asker : ISessionHandler, ISessionMemory, IDisposable
     {
         private readonly PeerVolume _world;

@@ -33,7 +33,7 @@ public sealed class CopyPaceTests
         Assert.InRange(Run(60, requestsPerSecond, _ => 1).Regions, 0.8 * Most, Most);
     }
 
-    // Beside so many a request takes as long as beside one.
+    // With this many copies in flight, a request takes as long as with one.
     [Theory]
     [InlineData(10_000, 1)]
     [InlineData(10_000, 4)]
@@ -48,7 +48,7 @@ public sealed class CopyPaceTests
         Assert.InRange(slowness, 0.9, 1.5);
     }
 
-    // A disk that nearly stands still under any copy: a replica comes back all the same.
+    // Any copy nearly stalls this disk, but the replica still catches up.
     [Fact]
     public void OneIsCopiedWhateverTheHostFeels()
     {
@@ -83,9 +83,9 @@ public sealed class CopyPaceTests
         Assert.Equal(500, counts.Count);
     }
 
-    // Requests take 1 ms, one of ten up to 10 ms, and as much longer as the copies under way make them. What
-    // is told is how many of these there were on average, the fewest, and the host's 99th percentile against
-    // that of a host that feels none.
+    // Requests take 1 ms, one in ten up to 10 ms, plus the slowdown from copies in flight. Returns the
+    // average and the minimum number of copies, and the host's 99th percentile relative to an unaffected
+    // host.
     private (double Regions, int Least, double Slowness) Run(
         int seconds, int requestsPerSecond, Func<int, double> slowness)
     {

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Primary;
 
-/// <summary>Copies of regions under way, while replicas come and go.</summary>
+/// <summary>Copies of regions in flight, while replicas come and go.</summary>
 public sealed class RegionCopiesTests
 {
     private const int Source = 0;

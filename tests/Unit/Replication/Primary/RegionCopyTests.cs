@@ -113,7 +113,7 @@ public sealed class RegionCopyTests : IDisposable
         Assert.Single(_done);
     }
 
-    // A disk that does not keep what it is given: that is told, and the copy goes on.
+    // A disk that does not keep what is written: this is reported, and the copy continues.
     [Fact]
     public void WhatReadsBackAsSomethingElseIsToldAndComparedAnew()
     {
@@ -126,7 +126,7 @@ public sealed class RegionCopyTests : IDisposable
         Assert.Equal([(Source, Region), (Target, Region)], _sent.All.Select(LengthOf).Order());
     }
 
-    // Checksums of its source tell that a block is not what was written: the usual way mends that.
+    // The source's checksums show a corrupt block: the normal comparison repairs it.
     [Fact]
     public void WhatASourceCannotGiveWholeIsCompared()
     {

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Primary;
 
-/// <summary>Keeps what a writer sends to replicas; whatever else it wants is wrong.</summary>
+/// <summary>Records what a writer sends to replicas; any other effect is an error.</summary>
 internal sealed class SentMessages : IPrimaryEffects
 {
     private readonly byte[] _head = new byte[MessageLimits.MaxListMessageBytes];
@@ -65,8 +65,8 @@ internal sealed class SentMessages : IPrimaryEffects
 }
 
 /// <summary>A message that was sent.</summary>
-/// <param name="Place">To whom.</param>
-/// <param name="Kind">What it is.</param>
+/// <param name="Place">The recipient.</param>
+/// <param name="Kind">The message kind.</param>
 /// <param name="Head">Its head.</param>
 /// <param name="Payload">Its payload.</param>
 internal sealed record SentMessage(int Place, MessageKind Kind, byte[] Head, byte[] Payload)

@@ -17,7 +17,7 @@ public sealed class ChecksumAccessTests : IDisposable
 
     public void Dispose() => _memory.Dispose();
 
-    // Reads see what was asked for before them, whatever ends first; afterwards files and checksums agree.
+    // Reads see earlier requests, in any completion order; afterwards files and checksums agree.
     [Theory]
     [InlineData(512, 1)]
     [InlineData(512, 2)]
@@ -86,7 +86,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal(4096, Read(bench, 4096, 4096));
     }
 
-    // What is changed next to it, or over it, does not make it right; all of the block does.
+    // Writing next to or over the corrupt part does not repair a block; writing all of it does.
     [Fact]
     public void APartDoesNotMakeABlockRight()
     {
@@ -115,7 +115,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal(Block, Read(bench, 8192, Block));
     }
 
-    // The next process does not know the checksum; the block itself tells.
+    // The next process does not know the checksum; the block itself is marked as lost.
     [Fact]
     public void WhatIsLostStaysLost()
     {
@@ -134,7 +134,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal(Block, Read(bench, 8192, Block));
     }
 
-    // Of a read that ends so, each block is told apart, with what it should hold.
+    // A failed read reports each block separately, with what it should hold.
     [Fact]
     public void BadBlocksAreToldApart()
     {
@@ -157,7 +157,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal([(Block, right)], bad);
     }
 
-    // Intents say that nobody knows what the last process has written; that is so on disk after a sync.
+    // Under intents, what the last process wrote is unknown; a sync records that on disk.
     [Fact]
     public void WhatWasHotIsUnknownToTheNextProcess()
     {
@@ -174,7 +174,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal(0u, kept[16]);
         Assert.NotEqual(BlockChecksum.Unknown, kept[(int)(5 * PageSpan / Block)]);
         bench.Image[3] ^= 1;
-        Assert.Equal(Block, Read(bench, 0, Block)); // Nobody can know.
+        Assert.Equal(Block, Read(bench, 0, Block)); // Undetectable.
         bench.Image[3] ^= 1;
         Assert.Equal(-Errno.EILSEQ, Read(bench, 0, Block)); // From now on it is known.
     }
@@ -240,7 +240,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal((ReplicaContext.Name(ReplicaIo.Sync), -Errno.ENOSPC), bench.Ended.Dequeue());
     }
 
-    // Nobody may have asked for a sync: pages are written to make room for others, too.
+    // This can happen without a sync: pages are also written when they are evicted.
     [Fact]
     public void WithAPageThatCannotBeWrittenItHasFailed()
     {

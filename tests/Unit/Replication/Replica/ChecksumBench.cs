@@ -41,18 +41,18 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
 
     public ChecksumAccess Access { get; private set; } = null!;
 
-    /// <summary>Ends, in their order.</summary>
+    /// <summary>Completions, in order.</summary>
     public Queue<(ulong Io, int Result)> Ended { get; } = new(64);
 
     /// <summary>Blocks that did not match.</summary>
     public SortedSet<long> Corrupt { get; } = [];
 
-    /// <summary>What the next operations end with; null for well.</summary>
+    /// <summary>The result of the next operations; null for success.</summary>
     public Func<ReplicaIo, int?> Fails { get; set; } = _ => null;
 
     public int StepCount => _steps.Count;
 
-    /// <summary>Called with every end, while it is told.</summary>
+    /// <summary>Called during every completion.</summary>
     public Action<ulong, int> OnEnded { get; set; } = (_, _) => { };
 
     /// <summary>The next process: what is in memory only is gone.</summary>

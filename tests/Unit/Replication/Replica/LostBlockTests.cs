@@ -34,7 +34,7 @@ public sealed class LostBlockTests
         Assert.False(LostBlock.Is(_block, Offset, out _));
     }
 
-    // What was copied there by somebody who read the image is content.
+    // A lost-block marker that was copied from another block of the image is ordinary data.
     [Fact]
     public void AnotherBlocksSectorsAreContent()
     {

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Replica;
 
-/// <summary>Who waits for whom on the image.</summary>
+/// <summary>Which operations on the image wait for which.</summary>
 public sealed class RangeOrderTests
 {
     private const int Block = 4096;
@@ -21,7 +21,7 @@ public sealed class RangeOrderTests
         Assert.Equal([2, 1], _turns);
     }
 
-    // A read is under way, who waits for it is dropped, and the next one with its slot waits for it too.
+    // A read is in flight, its waiter is dropped, and the next operation in that slot waits for it too.
     [Fact]
     public void ASlotIsUsedAgainWhileItsFormerOwnersTurnHasNotCome()
     {

@@ -86,7 +86,7 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
     /// <summary>Operations that the image has not answered.</summary>
     public int HeldCount => _image.Count;
 
-    /// <summary>Longest memory that there is for an answer.</summary>
+    /// <summary>The largest buffer available for a reply.</summary>
     public int AnswerBytes { get; set; } = MessageLimits.MaxPayloadBytes;
 
     public void Dispose()
@@ -111,7 +111,7 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
         _next = position + 1;
     }
 
-    /// <summary>Makes it promise epoch 1; answers how many messages that takes it.</summary>
+    /// <summary>Makes it promise epoch 1, and returns how many messages it sends.</summary>
     public long AskForClaim()
     {
         long before = SentCount;
@@ -157,7 +157,7 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
         Run();
     }
 
-    /// <summary>Ends what is under way, until nothing is.</summary>
+    /// <summary>Completes operations until none is in flight.</summary>
     public void Run()
     {
         while (_isWritingMetadata && !IsRingHeld || !IsHeld && _image.Count > 0)
@@ -173,7 +173,7 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
         }
     }
 
-    /// <summary>Ends the write of the metadata ring that is under way.</summary>
+    /// <summary>Ends the write of the metadata ring that is in flight.</summary>
     public void EndRecord()
     {
         _isWritingMetadata = false;

@@ -129,7 +129,7 @@ public sealed class ReplicaMachineTests : IDisposable
             Position = new LogPosition((ulong)(opened.Superblock.RingRecords - FreeRecords), 0, 1, 0),
         };
         using var bench = new ReplicaBench(opened, holdsRing: true);
-        bench.EndRecord(); // The opening; a checkpoint is under way.
+        bench.EndRecord(); // The opening; a checkpoint is in progress.
         bench.EndRecord();
         _ = bench.AskForClaim();
         SendRuns(Regions / 2, run => bench.Send(new Versions
@@ -204,7 +204,7 @@ public sealed class ReplicaMachineTests : IDisposable
         Assert.Equal(1ul, _bench.Machine.Promise.Epoch);
     }
 
-    // The image is slow; the replica fell behind meanwhile, and follows anew as many operations further.
+    // The image is slow; the replica fell behind meanwhile, and rejoins that many operations later.
     [Fact]
     public void AnOperationIsNotTakenForOneOfBefore()
     {
@@ -218,7 +218,7 @@ public sealed class ReplicaMachineTests : IDisposable
         Assert.Contains("has its place still", Assert.Single(_bench.Complaints), StringComparison.Ordinal);
     }
 
-    // A longer image could not be undone: nothing is made longer before it is known that the ring can follow.
+    // Growing an image cannot be undone, so the ring's capacity is checked first.
     [Fact]
     public void AVolumeThatTheRingCannotHoldIsRefusedBeforeItGrows()
     {

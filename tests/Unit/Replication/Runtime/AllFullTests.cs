@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
-/// <summary>No replica of a volume has room any more.</summary>
+/// <summary>The disks of all replicas of a volume are full.</summary>
 public sealed class AllFullTests
 {
     private const int Region = 1 << 20;

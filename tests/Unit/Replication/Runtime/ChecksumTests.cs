@@ -11,8 +11,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
 /// <summary>
-/// Volumes with checksums over real files, some bytes of which change behind their back: the host never sees
-/// them, and they are written again from who has the right ones.
+/// Volumes with checksums over real files that are silently corrupted: the host never sees the corrupt bytes,
+/// and they are repaired from an intact replica.
 /// </summary>
 public sealed class ChecksumTests
 {
@@ -94,7 +94,7 @@ public sealed class ChecksumTests
         volume.CheckAll();
     }
 
-    // A write of a part of a rotten block does not make the rest of it look well.
+    // A partial write to a corrupt block does not make the rest of it look intact.
     [Fact]
     public async Task ADamagedBlockStaysDamagedWhenAPartOfItIsWritten()
     {
@@ -178,7 +178,7 @@ public sealed class ChecksumTests
         Assert.Equal(0, ScanOf(volume, 2).Damaged);
     }
 
-    // What nobody has any more is an error of that block, and of nothing else, until it is written.
+    // A block with no intact copy returns an error until it is written; other blocks are not affected.
     [Fact]
     public async Task ABlockThatIsLostIsToldAndNotShown()
     {
@@ -274,7 +274,7 @@ public sealed class ChecksumTests
             ChecksumFile.PathOf(volume.Images[0]), readOnly: false, DirectMode.Off));
     }
 
-    // A file whose pages cannot be written is a disk that fails, and opened anew it goes on.
+    // If checksum pages cannot be written, the disk counts as failed. The replica recovers when reopened.
     [Fact]
     public void ChecksumsThatCannotBeWrittenAreAFailedDisk()
     {

@@ -119,7 +119,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
         SizeBytes = sizeBytes;
     }
 
-    /// <summary>Tries to make the volume larger, in vain: nothing changes.</summary>
+    /// <summary>Attempts a growth that must be refused and change nothing.</summary>
     public VolumeGrowthException Refused(long sizeBytes)
     {
         long[] lengths = [.. Images.Select(image => new FileInfo(image).Length)];

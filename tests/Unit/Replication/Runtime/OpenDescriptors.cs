@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
-/// <summary>Descriptors of this process behind which another file is put.</summary>
+/// <summary>Redirects descriptors of this process to other files.</summary>
 internal static class OpenDescriptors
 {
     /// <summary>

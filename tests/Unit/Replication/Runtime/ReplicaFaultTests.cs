@@ -7,8 +7,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
 /// <summary>
-/// Disks that fail under a volume: behind the descriptor of a file another one is put that refuses what is
-/// asked of it, as the kernel would for a disk that is gone.
+/// Disks that fail under a volume: a file's descriptor is redirected to a file that refuses I/O, as the
+/// kernel would for a lost disk.
 /// </summary>
 public sealed class ReplicaFaultTests
 {
@@ -46,7 +46,7 @@ public sealed class ReplicaFaultTests
         volume.Work(random, 20);
         volume.UntilInSync();
 
-        // Writes are lost and said to be done; a sync is refused. Only the sync tells.
+        // Writes report success but are lost; only the failing sync reveals it.
         Break(volume, place, isMetadata: false, NullDevice);
         volume.Write(0, 64 << 10, random);
         volume.Flush();
@@ -108,7 +108,8 @@ public sealed class ReplicaFaultTests
                     break;
             }
 
-            // The next fault comes when all are well again: more than one at a time is the simulator's job.
+            // The next fault waits until all replicas have recovered: overlapping faults are the simulator's
+            // job.
             volume.Work(random, random.Next(60));
             volume.Write(0, 4096, random, isDurable: true);
             volume.UntilInSync();

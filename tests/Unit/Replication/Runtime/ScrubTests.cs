@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
-/// <summary>Scrubs of volumes over real files, some bytes of which change behind their back.</summary>
+/// <summary>Scrubs of volumes over real files that are silently corrupted.</summary>
 public sealed class ScrubTests
 {
     private const int Block = 4096;
@@ -52,7 +52,7 @@ public sealed class ScrubTests
         volume.AssertIdentical();
     }
 
-    // Nobody knows which of two is right: it is told, and nothing is changed.
+    // It is unknown which of two is correct: the difference is reported, and nothing is changed.
     [Fact]
     public async Task WithoutAMajorityNothingIsChanged()
     {
@@ -89,7 +89,7 @@ public sealed class ScrubTests
         volume.Stop();
     }
 
-    // Whoever waits for a scrub hears of it also when the volume goes first.
+    // A caller that waits for a scrub is notified even if the volume stops first.
     [Fact]
     public async Task AStopBreaksItOff()
     {

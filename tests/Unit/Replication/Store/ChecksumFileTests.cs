@@ -41,7 +41,7 @@ public sealed class ChecksumFileTests : IDisposable
         Assert.Equal(-1, header.AsSpan(40).IndexOfAnyExcept((byte)0));
     }
 
-    // The checksum of a block that anybody can count: CRC-32C of 4 KiB of ones, exclusive-or that of zeros.
+    // A checksum that is easy to verify: CRC-32C of 4 KiB of ones, XOR that of zeros.
     [Fact]
     public void ABlockOfZerosHasZero()
     {

@@ -93,7 +93,7 @@ public sealed class IntentPolicyTests
         Assert.Equal(IntentStep.Mark, Policy(maxHotGrains: 4).Prepare(0, MiB).Step);
     }
 
-    // The I-rule: nothing leaves I above D or above C, and nothing that is under way.
+    // The I-rule: nothing leaves I above D or above C, and nothing that is in flight.
     [Fact]
     public void OnlyWhatIsDurableEverywhereIsCleared()
     {

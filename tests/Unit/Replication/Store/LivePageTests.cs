@@ -111,7 +111,7 @@ public sealed class LivePageTests
         }
     }
 
-    // The list ends at the first empty place: whatever a kill leaves, nothing lies behind that.
+    // The list ends at the first empty slot: after any kill, no entry follows that slot.
     [Fact]
     public void AKillWhileAHistoryBeginsLeavesNothingBehind()
     {
@@ -149,7 +149,7 @@ public sealed class LivePageTests
         Assert.Equal([5ul], page.Progress().OutOfOrder.Select(operation => operation.Sequence));
     }
 
-    // Of an old page, of whatever boot, nothing can be mistaken for the new one before it is complete.
+    // No part of an old page, from any boot, can be mistaken for the new page before that is complete.
     [Fact]
     public void AKillWhileAPageIsMadeLeavesNoneOrTheOldOne()
     {

@@ -33,7 +33,7 @@ internal sealed class LogBench : IMetadataLogEffects, IDisposable
     /// <summary>Tokens in the order of completion.</summary>
     public List<ulong> Completed { get; } = [];
 
-    /// <summary>What was told: records by number, completions as "=token".</summary>
+    /// <summary>The callbacks: records by number, completions as "=token".</summary>
     public List<string> Told { get; } = [];
 
     public ulong LastDurable { get; private set; }
@@ -105,7 +105,7 @@ internal sealed class LogBench : IMetadataLogEffects, IDisposable
         return result;
     }
 
-    /// <summary>Ends the write under way.</summary>
+    /// <summary>Ends the write in flight.</summary>
     public void Step(int result = 0)
     {
         Assert.True(Disk.IsBusy);
@@ -126,7 +126,7 @@ internal sealed class LogBench : IMetadataLogEffects, IDisposable
     public RecoveryResult Recover(ulong liveRecord = 0) =>
         MetadataRecovery.Run(Disk, Disk.Layout, _sizeBytes, liveRecord);
 
-    /// <summary>Crashes, recovers, checks what came back and opens the log anew.</summary>
+    /// <summary>Crashes, recovers, checks what came back and reopens the log.</summary>
     public void CrashAndRecover(Tear tear, Random random, bool isSameBoot = true)
     {
         Disk.Crash(tear, random);

@@ -5,7 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Store;
 
 /// <summary>
-/// Crashes at every write: what was completed is there afterwards, in a state that is that of a prefix.
+/// Crashes at every write: the recovered state is a prefix that includes everything completed.
 /// </summary>
 public sealed class MetadataCrashTests
 {
@@ -47,7 +47,7 @@ public sealed class MetadataCrashTests
         }
     }
 
-    // A batch of several records, with a checkpoint under way when it begins.
+    // A batch of several records, with a checkpoint in progress when it begins.
     [Theory]
     [InlineData(Tear.Dropped)]
     [InlineData(Tear.Kept)]
@@ -98,7 +98,7 @@ public sealed class MetadataCrashTests
         Assert.InRange(bench.Disk.ReadCount - before, 128, 2 * 128 + StoreFormat.VaultSlots);
     }
 
-    // Appends by chance, several in flight, until a number of writes has ended. Answers how many have.
+    // Appends at random, several in flight, until a number of writes have completed. Returns how many.
     private static int Play(LogBench bench, Random random, int writes)
     {
         var maker = new EntryMaker(random, bench.Log.State.SizeBytes, bench.AppendedCount);

@@ -6,7 +6,7 @@ namespace Ublk.Tests.Unit.Replication.Store;
 /// <summary>Bytes changed by hand, with the checksum made right again.</summary>
 internal static class StoreBytes
 {
-    /// <summary>Counts a checksum anew, its own field as zero.</summary>
+    /// <summary>Recomputes a checksum, with its own field taken as zero.</summary>
     public static void SetCrc(Span<byte> block, int crcAt)
     {
         BinaryPrimitives.WriteUInt32LittleEndian(block[crcAt..], 0);

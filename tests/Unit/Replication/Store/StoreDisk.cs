@@ -4,18 +4,18 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Tests.Unit.Replication.Store;
 
-/// <summary>What a crash makes of the write that was under way.</summary>
+/// <summary>What a crash makes of the write that was in flight.</summary>
 internal enum Tear
 {
     /// <summary>Nothing of it arrived.</summary>
     Dropped,
-    /// <summary>All of it arrived, but nobody heard.</summary>
+    /// <summary>All of it arrived, but its completion was not reported.</summary>
     Kept,
     /// <summary>Some of its sectors of 512 bytes arrived.</summary>
     Torn,
 }
 
-/// <summary>A metadata file in memory, with at most one write under way.</summary>
+/// <summary>A metadata file in memory, with at most one write in flight.</summary>
 internal sealed class StoreDisk : IMetadataReader
 {
     private const int SectorBytes = 512;

@@ -56,7 +56,7 @@ public sealed class StoreMemoryTests
         Assert.True(RingSpace.IsEnough(RingSpace.RingRecordsFor(512), 512));
     }
 
-    // A replica as it runs: with its operations under way, its live page and its claim.
+    // A replica as it runs: with its operations in flight, its live page and its claim.
     [Theory]
     [InlineData(1)]
     [InlineData(16)]

@@ -50,8 +50,8 @@ internal sealed class TlsCluster : IDisposable
 }
 
 /// <summary>
-/// Two connections in memory and somebody between them: what one sends reaches the other in pieces, is
-/// kept, and may be changed or cut off. All on the test's thread.
+/// Two in-memory connections with a relay between them, which forwards bytes in pieces, records them, and may
+/// change or truncate them. All on the test's thread.
 /// </summary>
 internal sealed class Middleman
 {
@@ -111,7 +111,7 @@ internal sealed class Middleman
         return task.GetAwaiter().GetResult();
     }
 
-    /// <summary>How a handshake that must not succeed is refused; null where the peer was lost.</summary>
+    /// <summary>How a handshake that must not succeed is refused; null if the peer was lost.</summary>
     public SessionEnd? RefusalOf(Task<TlsConnection> handshake)
     {
         Await(handshake);
@@ -172,7 +172,7 @@ internal sealed class TestHost(Func<ConnectionContext, Action, Task<SessionEnd>>
         return run(connection, onOpened);
     }
 
-    /// <summary>One that nobody comes to.</summary>
+    /// <summary>A host that expects no connection.</summary>
     public static TestHost OfNobody() => new((_, _) => throw new InvalidOperationException("a session"));
 }
 

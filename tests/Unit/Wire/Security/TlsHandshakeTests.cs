@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire.Security;
 
-/// <summary>Who is refused in the handshake, on either side, and what is said of it.</summary>
+/// <summary>Which peers either side refuses in the handshake, and with what message.</summary>
 public sealed class TlsHandshakeTests : IDisposable
 {
     private readonly TlsCluster _cluster = new();
@@ -56,7 +56,7 @@ public sealed class TlsHandshakeTests : IDisposable
         ReadsOfRefusal(between, server);
     }
 
-    // Whose certificate is refused has done its part of the handshake: it reads of it.
+    // A client with a refused certificate has finished its handshake, and sees the refusal when it reads.
     private static void ReadsOfRefusal(Middleman between, Task<TlsConnection> handshake)
     {
         TlsConnection connection = between.Run(handshake);
@@ -141,7 +141,7 @@ public sealed class TlsHandshakeTests : IDisposable
         }
     }
 
-    // A byte at a time does not make the handshake last, and nobody waits for it longer.
+    // Sending a byte at a time does not extend the handshake's timeout.
     [Theory]
     [InlineData(0)]
     [InlineData(1)]

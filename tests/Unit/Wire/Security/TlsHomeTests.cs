@@ -10,8 +10,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire.Security;
 
-/// <summary>Connections that go on at another loop than the one that took them, by the name they ask for.
-/// </summary>
+/// <summary>Connections move from the accepting loop to another one, by the name that they request.</summary>
 public sealed class TlsHomeTests : IAsyncLifetime
 {
     private const string Elsewhere = "elsewhere";

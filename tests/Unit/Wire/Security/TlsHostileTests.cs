@@ -18,8 +18,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Wire.Security;
 
 /// <summary>
-/// Thousands of connections of strangers while one session goes on: some say nothing, some garbage, some the
-/// protocol without TLS, some show no certificate or one of another authority.
+/// Thousands of unauthorized connections while one session continues: some send nothing, some garbage, some
+/// the protocol without TLS, some present no certificate or one of another authority.
 /// </summary>
 public sealed class TlsHostileTests
 {
@@ -94,7 +94,7 @@ public sealed class TlsHostileTests
             OnKind = (session, _) => session.Send(new Applied(
                 new Epoch(1), new Sequence(1), AnswerStatus.Ok, new Sequence(1), new Sequence(0))),
         };
-        onOpened(); // Whoever comes through has proved who it is.
+        onOpened(); // Any peer that gets here is authenticated.
         return await await loop.InvokeAsync(
             () => new Session(connection, options, memory, handler).RunAsync());
     });
@@ -116,7 +116,7 @@ public sealed class TlsHostileTests
         await Task.WhenAll(silent);
     }
 
-    // Nobody hangs up before the other side does.
+    // The client never closes before the server does.
     private static async Task PlayStrangerAsync(
         EndPoint endPoint, int number, SslStreamCertificateContext wrong)
     {
@@ -180,7 +180,7 @@ public sealed class TlsHostileTests
                 part[2].EndsWith(port, StringComparison.Ordinal)) && part[9] != "0");
     }
 
-    /// <summary>A peer that asks and is answered, one question at a time.</summary>
+    /// <summary>A valid peer that sends one request at a time.</summary>
     private sealed class GoodPeer(Loop loop, PoolMemory memory) : ISessionHandler
     {
         private readonly TaskCompletionSource _opened =

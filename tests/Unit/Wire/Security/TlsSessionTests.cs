@@ -117,7 +117,7 @@ public sealed class TlsSessionTests : IDisposable
                 pair.Write();
                 if (i == round)
                 {
-                    pair.Near.Flush(); // A flush is under way when the end is said.
+                    pair.Near.Flush(); // A flush is in flight at the close.
                 }
             }
 

@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire.Security;
 
-/// <summary>Bytes over TLS, with somebody in between.</summary>
+/// <summary>Bytes over TLS, through a relay that may tamper with them.</summary>
 public sealed class TlsStreamTests : IDisposable
 {
     private readonly TlsCluster _cluster = new();
@@ -75,7 +75,7 @@ public sealed class TlsStreamTests : IDisposable
         }
     }
 
-    // Where a record ends a stranger can cut a stream so that all that came is whole.
+    // A stream can be truncated at a record boundary, so that all received records are complete.
     [Theory]
     [InlineData(-322)]
     [InlineData(-1)]
@@ -98,7 +98,7 @@ public sealed class TlsStreamTests : IDisposable
         Assert.Throws<IOException>(() => between.Run(read));
     }
 
-    // A record that is not what was sent is never read, nor anything behind it.
+    // A modified record is never delivered, nor anything after it.
     [Fact]
     public void AByteThatIsChangedAnywhereIsNoticed()
     {
@@ -140,7 +140,7 @@ public sealed class TlsStreamTests : IDisposable
         between.Await(write);
     }
 
-    // Text, short and long payload in any order arrive in that order, and every owner hears once.
+    // Any mix of text, short and long payload arrives in order, and every owner is notified once.
     [Fact]
     public void TextAndPayloadKeepTheirOrder()
     {
@@ -173,7 +173,7 @@ public sealed class TlsStreamTests : IDisposable
                 position += count;
                 if (random.Next(4) == 0 && flush.IsCompleted)
                 {
-                    flush = output.FlushAsync().AsTask(); // And more is written while it is under way.
+                    flush = output.FlushAsync().AsTask(); // And more is written while it is in flight.
                 }
 
                 if (random.Next(8) == 0)
@@ -206,7 +206,7 @@ public sealed class TlsStreamTests : IDisposable
         Assert.Equal(2_000_000, between.Run(read));
     }
 
-    // Says something to the server and then the end. Answers the bytes on the way; heard is -1 when it fails.
+    // Sends data to the server and closes. Returns the bytes on the wire; heard is -1 on failure.
     private long Say(Middleman between, out long heard)
     {
         Task<long> all = SayAsync(between);

@@ -82,7 +82,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
         Assert.Equal(1, Volatile.Read(ref _givenUp));
     }
 
-    // Otherwise two nodes that do not fit would talk of nothing else.
+    // Otherwise two incompatible nodes would reconnect constantly.
     [Fact]
     public async Task APeerThatRefusesIsNotAskedWithoutEnd()
     {
@@ -114,7 +114,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
         }
     }
 
-    // Time passes only while somebody waits for it: however slow the machine is, nothing takes longer.
+    // Time advances only while a timer is pending, so a slow machine does not change the result.
     private async Task<TaskCompletionSource<ConnectionContext>> NextAsync(TimeSpan within)
     {
         var step = TimeSpan.FromMilliseconds(20);

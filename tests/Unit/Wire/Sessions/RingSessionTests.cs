@@ -32,7 +32,7 @@ public sealed class RingSessionTests
         world.AssertNothingIsLeft();
     }
 
-    // The connection breaks in the middle of everything: both hear, and no memory is lost.
+    // The connection breaks under load: both sides notice, and no memory leaks.
     [Fact]
     public void ABreakIsHeardOnBothSidesAndLosesNoMemory()
     {
@@ -148,7 +148,7 @@ internal sealed class WritePair : ISessionHandler, IDisposable
         Assert.True(bytes == 0, $"{bytes} bytes in {rounds} rounds of {depth}");
     }
 
-    /// <summary>The connection breaks on one side while writes are under way; both hear of it.</summary>
+    /// <summary>The connection breaks on one side while writes are in flight; both sides notice.</summary>
     public void BreakInTheMiddle(Random random, bool isFar)
     {
         for (int i = random.Next(1, _payloadBytes > 64 << 10 ? 6 : 40); i > 0; i--)

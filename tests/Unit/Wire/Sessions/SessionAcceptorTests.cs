@@ -18,7 +18,7 @@ public sealed class SessionAcceptorTests : ISessionHost
         return end.Task;
     }
 
-    // Those who have said who they are do not compete with those who have not.
+    // Identified peers do not compete for slots with unidentified ones.
     [Fact]
     public async Task StrangersTakeNoPlaceOfThoseWhoAreKnown()
     {

@@ -64,7 +64,7 @@ internal sealed class SessionBench : IDisposable, IDuplexPipe
 
     PipeWriter IDuplexPipe.Output => _fromSession.Writer;
 
-    /// <summary>The handshake of a peer that fits.</summary>
+    /// <summary>The handshake of a compatible peer.</summary>
     public static Handshake Theirs(
         uint node = 2, byte oldest = ProtocolVersion.Oldest, byte newest = ProtocolVersion.Current) =>
         new(oldest, newest, Cluster, new NodeId(node), 0);
@@ -78,7 +78,7 @@ internal sealed class SessionBench : IDisposable, IDuplexPipe
         return bytes[..(length + payload.Length)];
     }
 
-    /// <summary>The peer says something.</summary>
+    /// <summary>The peer sends bytes.</summary>
     public void Say(ReadOnlySpan<byte> bytes)
     {
         _toSession.Writer.Write(bytes);
@@ -88,7 +88,7 @@ internal sealed class SessionBench : IDisposable, IDuplexPipe
     public void Say<T>(in T message) where T : struct, IMessage<T>, allows ref struct =>
         Say(BytesOf(message));
 
-    /// <summary>The peer takes everything that the session has said since.</summary>
+    /// <summary>The peer reads everything that the session has sent since the last call.</summary>
     public byte[] Hear()
     {
         if (!_fromSession.Reader.TryRead(out ReadResult read))
@@ -101,7 +101,7 @@ internal sealed class SessionBench : IDisposable, IDuplexPipe
         return heard;
     }
 
-    /// <summary>The end that the session has said last.</summary>
+    /// <summary>The last close message that the session sent.</summary>
     public (CloseReason Reason, string Text) HearClose()
     {
         byte[] heard = Hear();
@@ -152,7 +152,7 @@ internal sealed class HandConnection(IDuplexPipe pipes) : ConnectionContext
 
     public bool IsAborted { get; private set; }
 
-    /// <summary>One that nobody reads from or writes to.</summary>
+    /// <summary>A connection that is never read or written.</summary>
     public static HandConnection WithoutPipes() => new(new Nothing()) { OnAbort = _ => { } };
 
     public override void Abort(ConnectionAbortedException abortReason)
@@ -169,7 +169,7 @@ internal sealed class HandConnection(IDuplexPipe pipes) : ConnectionContext
     }
 }
 
-/// <summary>Memory that may run out, and a count of what is out.</summary>
+/// <summary>Memory that may run out, with a count of what is rented.</summary>
 internal sealed class PoolMemory(long bytes) : ISessionMemory, IDisposable
 {
     private readonly PayloadPool _pool = new(bytes, table: null);
@@ -185,7 +185,7 @@ internal sealed class PoolMemory(long bytes) : ISessionMemory, IDisposable
     public void Dispose() => _pool.Dispose();
 }
 
-/// <summary>Keeps what a session tells.</summary>
+/// <summary>Records a session's callbacks.</summary>
 internal sealed class RecordingHandler(PoolMemory memory) : ISessionHandler
 {
     public List<string> Heard { get; } = [];

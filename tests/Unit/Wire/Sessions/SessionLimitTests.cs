@@ -47,7 +47,7 @@ public sealed class SessionLimitTests
         Assert.True(bench.Memory.IsWhole);
     }
 
-    // Each message begins a time of its own; nothing at all is no message.
+    // Each message has its own timeout; an idle connection has none.
     [Fact]
     public void WhoSaysWholeMessagesMaySaySoSlowly()
     {
@@ -68,7 +68,7 @@ public sealed class SessionLimitTests
         Assert.Equal(101, bench.Handler.Heard.Count);
     }
 
-    // While its connection stands: whose does not the transport finds out.
+    // The connection is still up; a broken one is detected by the transport.
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -127,7 +127,7 @@ public sealed class SessionLimitTests
         Assert.True(bench.Memory.IsWhole);
     }
 
-    // Whoever waits for memory and is ended leaves the line to those behind it.
+    // A session that ends while waiting for memory leaves the queue.
     [Fact]
     public void AnEndedSessionWaitsForNoMemory()
     {
@@ -189,7 +189,7 @@ public sealed class SessionLimitTests
     {
         using var bench = new SessionBench();
         Assert.True(bench.Memory.TryRent(4096, out IoBuffer early));
-        bench.Session.Send(Message(4096), early); // Nobody is there yet.
+        bench.Session.Send(Message(4096), early); // No peer yet.
         bench.Say(SessionBench.Theirs());
         _ = bench.Hear();
         Assert.True(bench.Memory.TryRent(4096, out IoBuffer payload));

@@ -73,7 +73,7 @@ public sealed class SessionTests
         Assert.True(bench.Run.IsCompletedSuccessfully);
     }
 
-    // A cluster is upgraded node by node: who speaks one version more speaks the older one with the others.
+    // A cluster is upgraded node by node: a newer node uses the older version with older peers.
     [Theory]
     [InlineData(1, 2, 1, 1, 1)]
     [InlineData(1, 1, 1, 2, 1)]

@@ -102,7 +102,7 @@ internal sealed class TransportWorld : IDisposable
     }
 }
 
-/// <summary>A stream of bytes that anybody can tell from its position.</summary>
+/// <summary>A stream in which each byte can be computed from its position.</summary>
 internal static class Pattern
 {
     public static byte At(long position) => (byte)(position * 31 + (position >> 8) * 7);
@@ -156,7 +156,7 @@ internal sealed class CountingOwner : IPayloadOwner
 /// <summary>Ways of reading and writing that several tests use.</summary>
 internal static class Talk
 {
-    /// <summary>Reads to the end of the stream, checks every byte, answers how many.</summary>
+    /// <summary>Reads to the end of the stream, checks every byte, returns how many.</summary>
     public static async Task<long> ReadPattern(PipeReader reader, Random? random = null)
     {
         long position = 0;

@@ -72,7 +72,7 @@ public sealed class TransportFactoryTests
         Assert.Equal(0, await live.Loop.InvokeAsync(() => live.Transport.ConnectionCount));
     }
 
-    // The kernel may miss that one is given up which has just begun to wait.
+    // The kernel may miss the cancellation of a connect that has just begun to wait.
     [Fact]
     public async Task ConnectIsGivenUpWheneverThatIs()
     {

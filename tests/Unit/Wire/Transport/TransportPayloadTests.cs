@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Wire.Transport;
 
-/// <summary>Payload that is received where it is to lie.</summary>
+/// <summary>Payload that is received directly into its destination.</summary>
 public sealed class TransportPayloadTests
 {
     private const int Longest = 300_000;
@@ -37,7 +37,7 @@ public sealed class TransportPayloadTests
         world.AssertNothingIsLeft();
     }
 
-    // Who hears of the end may free the memory: the kernel has nothing of it.
+    // The completion callback may free the memory: the kernel no longer uses it.
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

@@ -174,7 +174,7 @@ public sealed class TransportPressureTests
 
         Assert.Equal(Pattern.Bytes(2 * Length), world.Run(read));
         Assert.True(world.Transport.StarvedReceiveCount > 100);
-        Assert.InRange(world.Transport.Blocks.RentedCount, 0, 1); // Of the receive under way.
+        Assert.InRange(world.Transport.Blocks.RentedCount, 0, 1); // Of the receive in flight.
         slowPeer.Dispose();
         peer.Dispose();
     }
@@ -231,7 +231,7 @@ public sealed class TransportPressureTests
         }
         while (flush.IsCompleted);
 
-        // What is under way and what waits: a little above the limit, not more.
+        // What is in flight and what waits: a little above the limit, not more.
         Assert.InRange(written - owner.Bytes, 100_000, long.MaxValue);
         Assert.InRange(world.Transport.Blocks.RentedCount, 1, 3);
         Assert.Throws<InvalidOperationException>(() => { _ = connection.Output.FlushAsync().AsTask(); });
@@ -313,7 +313,7 @@ public sealed class TransportPressureTests
         Assert.Throws<ArgumentException>(() => new RingTransport(loop, s_small with { BufferCount = 7 }));
     }
 
-    // Sends as much as the other side takes while the loop turns and nobody reads.
+    // Sends as much as the other side accepts while the loop runs without a reader.
     private static long SendWhatGoes(TransportWorld world, Socket peer, long position)
     {
         long sent = 0;

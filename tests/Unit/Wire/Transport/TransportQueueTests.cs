@@ -100,7 +100,7 @@ public sealed class TransportQueueTests
         return count;
     }
 
-    // What is written while a send is under way must not become part of what it gathered.
+    // What is written while a send is in flight must not become part of what it gathered.
     private static void WriteMeanwhile(OutputQueue queue, Random random, ref long written)
     {
         int length = random.Next(0, 100);

@@ -29,7 +29,7 @@ public sealed class TransportStreamTests
         world.Run(Task.WhenAll(nearRead, farRead, nearWrite, farWrite));
         Assert.Equal(Length + 1, world.Run(nearRead));
         Assert.Equal(Length, world.Run(farRead));
-        world.Loop.Until(() => world.Transport.ConnectionCount == 0); // Both have said all.
+        world.Loop.Until(() => world.Transport.ConnectionCount == 0); // Both finished sending.
         Assert.Null(near.CloseReason);
         world.Run(Task.WhenAll(near.DisposeAsync().AsTask(), far.DisposeAsync().AsTask()));
         world.AssertNothingIsLeft();
