@@ -6,8 +6,8 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// The daemon of this host, asked over its socket: the same operations, with the errors that it answers. What
-/// could be told wrong without it is not sent.
+/// Calls the local daemon's operations over its socket, and throws the errors that it returns. Requests that
+/// fail local validation are not sent.
 /// </summary>
 internal sealed class AdminClient : IClusterOperations, IDisposable
 {
@@ -15,7 +15,7 @@ internal sealed class AdminClient : IClusterOperations, IDisposable
 
     private readonly AdminConnection _connection;
 
-    /// <summary>Makes one; nothing is asked yet.</summary>
+    /// <summary>Creates the client without connecting.</summary>
     /// <param name="socketPath">Path of the daemon's socket.</param>
     public AdminClient(string socketPath) => _connection = new AdminConnection(socketPath);
 

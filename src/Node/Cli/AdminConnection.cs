@@ -10,18 +10,18 @@ using Ublk.Node.Daemon;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// HTTP over the daemon's socket. Whatever is no good answer is a <see cref="CommandException"/>, with the
-/// exit code that the daemon names, if it is one of its own.
+/// HTTP over the daemon's socket. Every failure becomes a <see cref="CommandException"/>, with the exit code
+/// that the daemon sent, if that code is known.
 /// </summary>
 internal sealed class AdminConnection : IDisposable
 {
-    // Marks a request that has had its connection.
+    // Marks a request that has already opened a connection.
     private const string Connected = "qublk.connected";
 
     private readonly HttpClient _http;
     private readonly string _path;
 
-    /// <summary>Makes one; nothing is asked yet.</summary>
+    /// <summary>Creates the HTTP client without connecting.</summary>
     /// <param name="socketPath">Path of the daemon's socket.</param>
     public AdminConnection(string socketPath)
     {
@@ -32,26 +32,26 @@ internal sealed class AdminConnection : IDisposable
             UseProxy = false,
             UseCookies = false,
             AllowAutoRedirect = false,
-            // A connection for each request, and one only: a request that a daemon has got before it went
-            // away must not be made again, by nobody's wish.
+            // Exactly one connection per request: if the daemon received a request and then died, HttpClient
+            // must not silently send it again.
             PooledConnectionLifetime = TimeSpan.Zero,
             ConnectCallback = (context, cancellationToken) =>
                 context.InitialRequestMessage.Options.TryAdd(Connected, true)
                     ? ConnectAsync(place, cancellationToken)
-                    : throw new IOException("it has ended the connection"),
+                    : throw new IOException("it closed the connection"),
         })
         {
-            // The host means nothing: every connection goes to the socket.
+            // The host name is ignored: every connection goes to the socket.
             BaseAddress = new Uri("http://localhost/v1/"),
-            // Some work takes its time; the operator ends the wait.
+            // Some operations take long; the operator can cancel the wait.
             Timeout = Timeout.InfiniteTimeSpan,
         };
     }
 
     public void Dispose() => _http.Dispose();
 
-    /// <summary>Has something be no more.</summary>
-    /// <param name="path">What.</param>
+    /// <summary>Sends a DELETE request.</summary>
+    /// <param name="path">Path of the resource.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async Task DeleteAsync(string path, CancellationToken cancellationToken)
     {
@@ -59,12 +59,12 @@ internal sealed class AdminConnection : IDisposable
             HttpMethod.Delete, path, null, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Asks for something.</summary>
-    /// <param name="method">Method of HTTP.</param>
-    /// <param name="path">Path, behind that of the API's version.</param>
+    /// <summary>Sends a request and returns the reply.</summary>
+    /// <param name="method">The HTTP method.</param>
+    /// <param name="path">Path after the API version prefix.</param>
     /// <param name="body">The body; null for none.</param>
     /// <param name="answer">Type of the answer.</param>
-    /// <param name="cancellationToken">Ends the wait; what was asked may be done nevertheless.</param>
+    /// <param name="cancellationToken">Cancels the wait; the request may still be carried out.</param>
     public async Task<T> SendAsync<T>(
         HttpMethod method, string path, HttpContent? body, JsonTypeInfo<T> answer,
         CancellationToken cancellationToken)
@@ -74,10 +74,10 @@ internal sealed class AdminConnection : IDisposable
         return Read(await TextOfAsync(response, cancellationToken).ConfigureAwait(false), answer);
     }
 
-    /// <summary>Events as they come; their end is that of the daemon.</summary>
-    /// <param name="path">Path of the question.</param>
+    /// <summary>Streams events as they arrive, until the daemon stops.</summary>
+    /// <param name="path">Path of the request.</param>
     /// <param name="type">Type of an event.</param>
-    /// <param name="cancellationToken">Ends them.</param>
+    /// <param name="cancellationToken">Cancels the stream.</param>
     public async IAsyncEnumerable<T> StreamAsync<T>(
         string path, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -98,7 +98,7 @@ internal sealed class AdminConnection : IDisposable
             yield return Read(items.Current.Data, type);
         }
 
-        throw Lost("it has ended the events");
+        throw Lost("it closed the event stream");
     }
 
     private static async ValueTask<Stream> ConnectAsync(
@@ -117,7 +117,7 @@ internal sealed class AdminConnection : IDisposable
         }
     }
 
-    // The answer's head; what is no good answer is an exception.
+    // Returns once the response headers arrive; throws unless the status is a success.
     private async Task<HttpResponseMessage> AskAsync(
         HttpMethod method, string path, HttpContent? body, CancellationToken cancellationToken)
     {
@@ -142,7 +142,7 @@ internal sealed class AdminConnection : IDisposable
         throw response.Content.Headers.ContentType?.MediaType == AdminCall.ProblemType
             ? Refusal(Read(
                 await TextOfAsync(response, cancellationToken).ConfigureAwait(false), AdminJson.Line.Problem))
-            : Stranger($"it answers {(int)response.StatusCode}");
+            : Stranger($"it replied with HTTP status {(int)response.StatusCode}");
     }
 
     private async Task<string> TextOfAsync(
@@ -174,7 +174,7 @@ internal sealed class AdminConnection : IDisposable
     {
         try
         {
-            return JsonSerializer.Deserialize(json, type) ?? throw Stranger("it answers null");
+            return JsonSerializer.Deserialize(json, type) ?? throw Stranger("it replied with null");
         }
         catch (JsonException wrong)
         {
@@ -193,16 +193,16 @@ internal sealed class AdminConnection : IDisposable
         (failure.InnerException as SocketException)?.SocketErrorCode switch
         {
             SocketError.AccessDenied => new CommandException(ExitCode.NoPermission,
-                $"{_path} may not be used by this user; run as root"),
+                $"this user has no permission to use {_path}; run as root"),
             { } => new CommandException(ExitCode.Failure,
                 $"no daemon answers at {_path}; start it: systemctl start qublk, or qublk serve --data DIR"),
             null => Lost(failure.Message),
         };
 
     private CommandException Lost(string why) => new(ExitCode.Failure,
-        $"the daemon at {_path} has gone away without an answer ({why}); what was asked may have been " +
-        "done, see 'qublk status'");
+        $"the daemon at {_path} disconnected without a reply ({why}); the request may have been carried " +
+        "out, see 'qublk status'");
 
     private CommandException Stranger(string why) => new(ExitCode.Failure,
-        $"what answers at {_path} is no daemon of this program, or of another version ({why})");
+        $"the process at {_path} is not a qublk daemon, or is a different version ({why})");
 }

@@ -6,7 +6,7 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>What people are shown of a cluster.</summary>
+/// <summary>Prints the cluster's state as human-readable text.</summary>
 internal static class AdminTables
 {
     private const string None = "-";
@@ -15,7 +15,7 @@ internal static class AdminTables
     {
         if (cluster.Cluster is null)
         {
-            output.Say("this node belongs to no cluster; make one with 'qublk node init --address HOST', " +
+            output.Say("this node belongs to no cluster; create one with 'qublk node init --address HOST', " +
                 "or join one with 'qublk node join TOKEN --address HOST'");
             return;
         }
@@ -24,13 +24,13 @@ internal static class AdminTables
         output.Row("this node", $"{cluster.Node}, version {cluster.Version}");
         output.Row("metadata", $"revision {cluster.Revision}, " +
             (cluster.Leader is { } leader ? $"led by {leader}"
-                : "led by nobody: volumes go on, and nothing can be changed until most voters are there"));
-        output.Row("overcommit", $"free room may be promised to volumes {Times(cluster.Overcommit)}");
+                : "no leader: volumes keep running, but changes need a majority of the voters"));
+        output.Row("overcommit", $"free space may be promised to volumes {Times(cluster.Overcommit)}");
         output.Say("");
         Nodes(cluster.Nodes, output);
         foreach (NodeView node in cluster.Nodes.Where(node => node.CertificateProblem is not null))
         {
-            output.Say($"the certificate of node {node.Name} ends on {node.CertificateExpiresAt:u}" +
+            output.Say($"the certificate of node {node.Name} expires on {node.CertificateExpiresAt:u}" +
                 NotRenewed(node));
         }
 
@@ -46,14 +46,14 @@ internal static class AdminTables
         }
     }
 
-    /// <summary>A factor for people.</summary>
+    /// <summary>Formats a factor.</summary>
     public static string Times(double factor) => factor == 1 ? "once" : $"{factor:0.##} times";
 
     public static void Nodes(IReadOnlyList<NodeView> nodes, Output output)
     {
         if (nodes.Count == 0)
         {
-            output.Say("no nodes; make a cluster with 'qublk node init --address HOST'");
+            output.Say("no nodes; create a cluster with 'qublk node init --address HOST'");
             return;
         }
 
@@ -86,7 +86,7 @@ internal static class AdminTables
             ? $"until {end:u}{NotRenewed(node)}" : None);
         foreach (string orphan in node.Orphans)
         {
-            output.Row("orphan", $"{orphan}: a replica of no volume");
+            output.Row("orphan", $"{orphan}: this replica belongs to no volume");
         }
     }
 
@@ -94,7 +94,7 @@ internal static class AdminTables
     {
         if (tokens.Count == 0)
         {
-            output.Say("no tokens; make one with 'qublk token create'");
+            output.Say("no tokens; create one with 'qublk token create'");
             return;
         }
 
@@ -108,7 +108,7 @@ internal static class AdminTables
     {
         if (moves.Count == 0)
         {
-            output.Say("no move would make the room on the nodes more alike");
+            output.Say("no replica move would balance the nodes' free space better");
             return;
         }
 
@@ -122,7 +122,7 @@ internal static class AdminTables
     {
         if (volumes.Count == 0)
         {
-            output.Say("no volumes; make one with 'qublk volume create NAME --size SIZE'");
+            output.Say("no volumes; create one with 'qublk volume create NAME --size SIZE'");
             return;
         }
 
@@ -155,7 +155,7 @@ internal static class AdminTables
         output.Row("quorum loss", volume.OnQuorumLoss == QuorumLossPolicy.Error
             ? "writes fail" : "requests wait");
         output.Row("failover", volume.Failover == FailoverPolicy.Auto
-            ? "auto: attached elsewhere by itself when its node is gone" : "manual");
+            ? "auto: the cluster attaches it to another node if its node fails" : "manual");
         output.Row("configuration", $"{volume.Configuration}{(volume.IsChanging ? ", changing" : "")}");
         if (volume.Attachment is { } attachment)
         {
@@ -186,13 +186,13 @@ internal static class AdminTables
     /// <summary>Whether a volume can be used where it is attached.</summary>
     public static bool IsServed(AttachmentView attachment) => attachment.Stage == PrimaryStage.Serving;
 
-    /// <summary>Where a volume is now.</summary>
+    /// <summary>Describes where a volume is attached.</summary>
     public static string Attached(VolumeView volume) => volume.Attachment is { } attachment
         ? $"{volume.Name} is attached to {attachment.Node}: " + (IsServed(attachment)
             ? Device(attachment) : $"{ValueWords.Of(attachment.Stage)}, not served yet; see " +
                 $"'qublk volume show {volume.Name}'") +
         Because(attachment.Problem)
-        : $"{volume.Name} is attached nowhere";
+        : $"{volume.Name} is not attached";
 
     public static void Explanation(Explanation explanation, Output output)
     {
@@ -211,7 +211,7 @@ internal static class AdminTables
     public static string Line(EventView happened) =>
         $"{happened.At:u}  {happened.Subject,-16} {happened.Text}";
 
-    // Of several, all that is missing, and when the last one has it.
+    // For several replicas: the total missing data, and the time until the last one is in sync.
     private static string Missing(IReadOnlyList<ReplicaView> replicas) =>
         replicas.All(replica => replica.MissingRegions is null) ? None
         : Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +

@@ -7,12 +7,12 @@ using Ublk.Node.Daemon;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>One run of a verb that asks the daemon.</summary>
+/// <summary>One run of a command that calls the daemon.</summary>
 /// <param name="Parse">The command line.</param>
 /// <param name="Output">Where the answer goes.</param>
-/// <param name="Around">Who reads it.</param>
+/// <param name="Around">The terminal and the clock.</param>
 /// <param name="Cluster">The daemon.</param>
-/// <param name="Ended">Ends when the operator does not want to wait any more.</param>
+/// <param name="Ended">Cancelled when the operator stops waiting.</param>
 internal sealed record AdminSession(
     ParseResult Parse, Output Output, CommandSurroundings Around, AdminClient Cluster,
     CancellationToken Ended)
@@ -21,10 +21,10 @@ internal sealed record AdminSession(
 
     public T Value<T>(Argument<T> argument) => Parse.GetRequiredValue(argument);
 
-    /// <summary>Answers in JSON, or for people.</summary>
+    /// <summary>Prints the result as JSON or as text.</summary>
     /// <param name="answer">The answer.</param>
     /// <param name="type">Its type.</param>
-    /// <param name="show">Shows it to people.</param>
+    /// <param name="show">Prints it as text.</param>
     public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show)
     {
         if (Output.IsJson)
@@ -39,13 +39,11 @@ internal sealed record AdminSession(
         return (int)ExitCode.Success;
     }
 
-    /// <summary>
-    /// Before something that cannot be taken back: the operator types a name, or has said so beforehand.
-    /// </summary>
+    /// <summary>Confirms an irreversible action: the operator types a name, unless --yes was given.</summary>
     /// <param name="what">What is going to happen.</param>
     /// <param name="kind">volume, or node.</param>
     /// <param name="name">Its name.</param>
-    /// <exception cref="CommandException">It is not to be done. Nothing was asked of the daemon.</exception>
+    /// <exception cref="CommandException">Not confirmed. No request was sent to the daemon.</exception>
     public void Confirm(string what, string kind, string name)
     {
         if (Parse.GetValue(AdminVerb.Yes))
@@ -56,11 +54,11 @@ internal sealed record AdminSession(
         if (!Around.HasOperator || Output.IsJson)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{what}; nobody can be asked here, so it needs {AdminVerb.Yes.Name}");
+                $"{what}; this command cannot ask for confirmation here, so it needs {AdminVerb.Yes.Name}");
         }
 
         Output.Remark($"{what}.");
-        Output.Ask($"type the name of the {kind} to go on: ");
+        Output.Ask($"type the name of the {kind} to continue: ");
         if (Around.Input.ReadLine()?.Trim() != name)
         {
             throw new CommandException(ExitCode.Failure, $"that is not '{name}'; nothing was done");
@@ -68,25 +66,25 @@ internal sealed record AdminSession(
     }
 }
 
-/// <summary>What the verbs that ask the daemon have in common.</summary>
+/// <summary>Options and helpers shared by the commands that call the daemon.</summary>
 internal static class AdminVerb
 {
-    /// <summary>Where the daemon is asked.</summary>
+    /// <summary>The daemon's socket.</summary>
     public static Option<string?> Socket { get; } = new("--socket")
     {
-        Description = "Socket of the daemon; without it $QUBLK_SOCKET, or admin.sock in $QUBLK_RUN_DIR, " +
-            "or /run/qublk/admin.sock",
+        Description = "Socket of the daemon (default: $QUBLK_SOCKET, else admin.sock in " +
+            "$QUBLK_RUN_DIR, else /run/qublk/admin.sock)",
         HelpName = "PATH",
         Recursive = true,
     };
 
-    /// <summary>Consent that was given beforehand.</summary>
+    /// <summary>Skips the confirmation.</summary>
     public static Option<bool> Yes { get; } = new("--yes")
     {
-        Description = "Do it without a question",
+        Description = "Do not ask for confirmation",
     };
 
-    /// <summary>Adds what every verb that asks the daemon has.</summary>
+    /// <summary>Adds the options of every command that calls the daemon.</summary>
     /// <param name="command">A verb, or a group of them.</param>
     public static Command AsksDaemon(this Command command)
     {
@@ -96,7 +94,7 @@ internal static class AdminVerb
 
     /// <summary>Sets what a verb does.</summary>
     /// <param name="command">The verb.</param>
-    /// <param name="body">Its body; answers the exit code.</param>
+    /// <param name="body">Its body; returns the exit code.</param>
     public static Command Runs(this Command command, Func<AdminSession, Task<int>> body)
     {
         command.Run(async (parse, output, ended) =>
@@ -111,7 +109,7 @@ internal static class AdminVerb
             catch (OperationCanceledException) when (ended.IsCancellationRequested)
             {
                 return output.Fail(ExitCode.Interrupted,
-                    "stopped waiting; what was asked may still be done, see 'qublk status'");
+                    "stopped waiting; the request may still be carried out, see 'qublk status'");
             }
         });
         return command;
@@ -123,9 +121,9 @@ internal static class AdminVerb
         Path.GetFullPath(parse.GetValue(Socket) is { Length: > 0 } path ? path : AdminSocket.UsualPath);
 
     /// <summary>An option whose values are words.</summary>
-    /// <typeparam name="T">What they are.</typeparam>
+    /// <typeparam name="T">The enum of its values.</typeparam>
     /// <param name="name">Name of the option.</param>
-    /// <param name="description">What it is for.</param>
+    /// <param name="description">Its help text.</param>
     public static Option<T?> WordOption<T>(string name, string description) where T : struct, Enum
     {
         string[] words = ValueWords.Of<T>();

@@ -12,8 +12,8 @@ internal static class ArgumentParsers
         string text = result.Tokens[0].Value;
         if (!Sizes.TryParse(text, out long bytes))
         {
-            result.AddError($"'{text}' is no size; write bytes, or a number with K, M, G, T or P, which " +
-                "are powers of 1024: 512M, 1.5G, 100GB");
+            result.AddError($"'{text}' is not a valid size; write bytes, or a number with K, M, G, T or P, " +
+                "which are powers of 1024: 512M, 1.5G, 100GB");
         }
 
         return bytes;
@@ -25,7 +25,7 @@ internal static class ArgumentParsers
         string text = result.Tokens[0].Value;
         if (!Durations.TryParse(text, out long seconds))
         {
-            result.AddError($"'{text}' is no duration; write a number with s, m, h or d");
+            result.AddError($"'{text}' is not a valid duration; write a number with s, m, h or d");
         }
 
         return seconds;

@@ -10,7 +10,7 @@ internal sealed class AttachOptions
 
     private readonly Argument<string[]> _images = new("IMAGE")
     {
-        Description = "Raw images: regular files or block devices; several share one loop",
+        Description = "Raw images: regular files or block devices; all share one I/O thread",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
@@ -19,21 +19,21 @@ internal sealed class AttachOptions
     private readonly Option<long> _size = SizeOption("--size", "Size of a memory or null target");
 
     private readonly DeviceOptions _device = new(
-        "Number of the (first) device; without it the kernel chooses", "Requests per queue, 1 to 4096");
+        "Number of the (first) device; by default the kernel chooses", "Requests per queue, 1 to 4096");
 
     private readonly Option<bool> _readOnly = new("--read-only")
     {
-        Description = "Take no writes",
+        Description = "Reject writes",
     };
 
     private readonly Option<int> _blockSize = new("--block-size")
     {
-        Description = "Logical block in bytes: 512, 1024, 2048 or 4096; without it the image's own",
+        Description = "Logical block size in bytes: 512, 1024, 2048 or 4096 (default: the image's own)",
     };
 
     private readonly Option<int> _queues = new("--queues")
     {
-        Description = "Queues; the kernel grants at most one per processor",
+        Description = "Number of queues; the kernel grants at most one per processor",
         DefaultValueFactory = _ => 1,
     };
 
@@ -41,11 +41,11 @@ internal sealed class AttachOptions
         "Copy each write once before it goes to the image; off saves the copy");
 
     private readonly Option<long> _memory = SizeOption("--memory",
-        "Payload memory, locked: 1M to 1G; without it 32M");
+        "Locked memory for I/O data: 1M to 1G (default: 32M)");
 
     private readonly NbdOptions _nbd = NbdOptions.BesideDevice();
 
-    /// <summary>Adds them to a command.</summary>
+    /// <summary>Adds the options to a command.</summary>
     public void AddTo(Command command)
     {
         command.Arguments.Add(_images);
@@ -63,7 +63,7 @@ internal sealed class AttachOptions
         AddValidators(command);
     }
 
-    /// <summary>What the user asked for, one entry a device.</summary>
+    /// <summary>The parsed options, one entry per device.</summary>
     public IReadOnlyList<LocalOptions> Read(ParseResult parse)
     {
         string[] images = parse.GetValue(_images) ?? [];
@@ -102,7 +102,7 @@ internal sealed class AttachOptions
         {
             if (result.GetValue(_device.Link) is not null && result.GetValue(_images) is { Length: > 1 })
             {
-                result.AddError($"{_device.Link.Name} goes with one image");
+                result.AddError($"{_device.Link.Name} can only be used with one image");
             }
         });
         command.Validators.Add(result =>
@@ -114,7 +114,7 @@ internal sealed class AttachOptions
 
             if (result.GetValue(_images) is { Length: > 1 })
             {
-                result.AddError($"{_nbd.Address.Name} goes with one image");
+                result.AddError($"{_nbd.Address.Name} can only be used with one image");
             }
 
             if (TryGet(() => result.GetValue(_memory), out long memory) && memory is > 0 and < MinNbdMemory)
@@ -138,7 +138,7 @@ internal sealed class AttachOptions
             }
             else if (!isImage && hasImage)
             {
-                result.AddError("an image goes only with --target image");
+                result.AddError("an image can only be used with --target image");
             }
             else if (!isImage && (size == 0 || size % 4096 != 0))
             {
@@ -146,7 +146,7 @@ internal sealed class AttachOptions
             }
             else if (isImage && size != 0)
             {
-                result.AddError("--size goes only with a memory or null target; an image has its own");
+                result.AddError("--size requires a memory or null target; an image has its own size");
             }
         });
     }
@@ -178,7 +178,7 @@ internal sealed class AttachOptions
         return option;
     }
 
-    // Asking for a value that could not be read throws; the parser reports that one by itself.
+    // Reading a value that failed to parse throws; the parser reports that error itself.
     internal static bool TryGet<T>(Func<T?> read, out T? value)
     {
         try

@@ -8,47 +8,47 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for the cluster as a whole: how it is, what happens, how work goes on.</summary>
+/// <summary>Cluster-wide commands: status, settings, events and jobs.</summary>
 internal static class ClusterCommands
 {
-    /// <summary>How the cluster is.</summary>
+    /// <summary>Shows the cluster's status.</summary>
     public static Command Status() => new Command("status",
-        "The cluster at a glance: nodes, volumes, and work under way").AsksDaemon().Runs(async session =>
+        "Show an overview of the cluster: nodes, volumes and jobs").AsksDaemon().Runs(async session =>
         session.Answer(
             await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false),
             AdminJson.Default.ClusterView, AdminTables.Status));
 
-    /// <summary>What holds for all nodes.</summary>
+    /// <summary>Changes cluster-wide settings.</summary>
     public static Command Cluster()
     {
         var overcommit = new Option<double>("--overcommit")
         {
-            Description = "How many times what is free on a disk may be promised to volumes: 1 for once, " +
-                $"to {ClusterRules.MaxOvercommit}; or in percent, as 150%",
+            Description = "How many times a disk's free space may be promised to volumes: 1 (no " +
+                $"overcommit) to {ClusterRules.MaxOvercommit}, or a percentage such as 150%",
             HelpName = "FACTOR",
             Required = true,
             CustomParser = ParseFactor,
         };
-        return new Command("cluster", "What holds for all nodes")
+        return new Command("cluster", "Cluster-wide settings")
         {
-            new Command("set", "Change it; volumes that are there stay as they are") { overcommit }
+            new Command("set", "Change cluster settings; existing volumes are not changed") { overcommit }
                 .Runs(async session => session.Answer(
                     await session.Cluster.ChangeClusterAsync(
                         new ClusterChange(session.Value(overcommit)), session.Ended).ConfigureAwait(false),
                     AdminJson.Default.ClusterView, (cluster, output) => output.Say(
-                        $"free room may be promised to volumes {AdminTables.Times(cluster.Overcommit)}"))),
+                        $"free space may be promised to volumes {AdminTables.Times(cluster.Overcommit)}"))),
         }.AsksDaemon();
     }
 
-    /// <summary>What happens.</summary>
+    /// <summary>Prints events.</summary>
     public static Command Events()
     {
         var after = new Option<ulong?>("--after")
         {
-            Description = "Begin behind that event; without it with what comes", HelpName = "ID",
+            Description = "Start after this event (default: new events only)", HelpName = "ID",
         };
         Command command = new Command("events",
-            "Print what happens, as it happens, until Ctrl-C; with --json one object a line") { after };
+            "Print events as they happen, until Ctrl-C; with --json, one object per line") { after };
         return command.AsksDaemon().Runs(async session =>
         {
             try
@@ -69,19 +69,19 @@ internal static class ClusterCommands
             }
             catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
             {
-                // The way it is meant to end.
+                // Cancellation is the normal way to end this command.
             }
 
             return (int)ExitCode.Success;
         });
     }
 
-    /// <summary>How work goes on.</summary>
+    /// <summary>Watches a job.</summary>
     public static Command Job()
     {
-        var id = new Argument<ulong>("ID") { Description = "Number of the work" };
+        var id = new Argument<ulong>("ID") { Description = "Number of the job" };
         return new Command("job",
-            "Watch work that a node does until it ends; the exit code is that of the work") { id }
+            "Watch a job until it ends, and exit with the job's exit code") { id }
             .AsksDaemon().BeginsWork().Runs(async session => await session.FollowAsync(
                 await session.Cluster.JobAsync(session.Value(id), 0, session.Ended).ConfigureAwait(false))
                 .ConfigureAwait(false));
@@ -98,7 +98,7 @@ internal static class ClusterCommands
             return isPercent ? value / 100 : value;
         }
 
-        result.AddError($"'{text}' is no factor; write a number such as 1.5, or 150%");
+        result.AddError($"'{text}' is not a valid factor; write a number such as 1.5, or 150%");
         return 0;
     }
 }

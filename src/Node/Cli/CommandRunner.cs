@@ -4,18 +4,18 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>What is around a command: who reads it, and when. Tests have others.</summary>
+/// <summary>A command's environment: standard streams and clock. Tests replace them.</summary>
 internal sealed class CommandSurroundings : InvocationConfiguration
 {
     /// <summary>Standard input.</summary>
     public TextReader Input { get; init; } = Console.In;
 
-    /// <summary>Whether somebody sits there who can be asked.</summary>
+    /// <summary>Whether an operator is at a terminal and can answer a prompt.</summary>
     public bool HasOperator { get; init; } = !Console.IsInputRedirected && !Console.IsErrorRedirected;
 
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
-    // The library would end the process 2 s after a signal, whatever it has in hand.
+    // By default the library ends the process 2 s after a signal, even with work in progress.
     public CommandSurroundings() => ProcessTerminationTimeout = null;
 }
 
@@ -25,19 +25,19 @@ internal static class CommandRunner
     /// <summary>Machine-readable output, for every verb.</summary>
     public static Option<bool> Json { get; } = new("--json")
     {
-        Description = "Answer in JSON (errors too, on standard error)",
+        Description = "Print JSON (errors too, on standard error)",
         Recursive = true,
     };
 
     /// <summary>Sets what a command does.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="body">Its body; answers the exit code.</param>
+    /// <param name="body">Its body; returns the exit code.</param>
     public static void Run(this Command command, Func<ParseResult, Output, Task<int>> body) =>
         command.SetAction((parse, _) => GuardAsync(parse, output => body(parse, output)));
 
-    /// <summary>Sets what a command does that ends when it is asked to by a signal.</summary>
+    /// <summary>Sets the action of a command that a signal can cancel.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="body">Its body; answers the exit code.</param>
+    /// <param name="body">Its body; returns the exit code.</param>
     public static void Run(
         this Command command, Func<ParseResult, Output, CancellationToken, Task<int>> body) =>
         command.SetAction((parse, ended) => GuardAsync(

@@ -3,11 +3,11 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verb that prints what makes a shell complete this program's command lines.</summary>
+/// <summary>The command that prints a shell completion script.</summary>
 internal static class CompletionCommand
 {
-    // The first word is left out of what is asked: the program may have been called by another path. The
-    // program answers with all words that would do; the shell takes those that begin as what is there.
+    // The query omits the first word, because the program may have been called by any path. The program
+    // returns all candidates; the shell keeps those that start with the typed text.
     private const string Bash = """
         # qublk completion for bash: source <(qublk completion bash)
         _qublk() {
@@ -48,7 +48,7 @@ internal static class CompletionCommand
         var shell = new Argument<string>("SHELL") { Description = "bash, zsh or fish" };
         shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
         var command = new Command("completion",
-            "Print a script for the shell that completes verbs, options and names; its first line tells " +
+            "Print a shell script that completes commands, options and names; a comment at its top says " +
             "how to load it")
         {
             shell,

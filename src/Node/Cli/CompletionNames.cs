@@ -5,8 +5,8 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// Names of volumes and nodes, for the shell to complete. They are there once they were asked for; a daemon
-/// that does not answer at once has none.
+/// Volume and node names for shell completion. The lists are empty until they are fetched, and stay empty if
+/// the daemon does not reply quickly.
 /// </summary>
 internal sealed class CompletionNames
 {
@@ -18,7 +18,7 @@ internal sealed class CompletionNames
     /// <summary>Names of volumes.</summary>
     public IReadOnlyList<string> Volumes { get; private set; } = [];
 
-    /// <summary>Asks the daemon for them.</summary>
+    /// <summary>Fetches the names from the daemon.</summary>
     /// <param name="socketPath">Path of its socket.</param>
     /// <param name="time">Clock.</param>
     public async Task AskAsync(string socketPath, TimeProvider time)
@@ -34,7 +34,7 @@ internal sealed class CompletionNames
         }
         catch (Exception failure) when (failure is CommandException or OperationCanceledException)
         {
-            // Nobody wants to read about that while typing.
+            // An error message would disturb the user's typing.
         }
     }
 
@@ -47,7 +47,7 @@ internal sealed class CompletionNames
     }
 
     /// <summary>An option that names a node.</summary>
-    /// <param name="description">What for.</param>
+    /// <param name="description">Its help text.</param>
     public Option<string?> NodeOption(string description)
     {
         var option = new Option<string?>("--node") { Description = description, HelpName = "NAME" };

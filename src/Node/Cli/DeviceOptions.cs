@@ -8,9 +8,9 @@ namespace Ublk.Node.Cli;
 /// <summary>The options that every local device has, whatever it serves.</summary>
 internal sealed class DeviceOptions
 {
-    /// <summary>Makes them.</summary>
-    /// <param name="id">What --id says of itself.</param>
-    /// <param name="depth">What --depth says of itself.</param>
+    /// <summary>Creates the options.</summary>
+    /// <param name="id">Help text of --id.</param>
+    /// <param name="depth">Help text of --depth.</param>
     public DeviceOptions(string id, string depth)
     {
         Id = new Option<int>("--id") { Description = id, DefaultValueFactory = _ => -1 };
@@ -27,12 +27,12 @@ internal sealed class DeviceOptions
 
     public Option<DirectMode> Direct { get; } = new("--direct")
     {
-        Description = "Go past the page cache (O_DIRECT)",
+        Description = "Bypass the page cache (O_DIRECT)",
         DefaultValueFactory = _ => DirectMode.Auto,
     };
 
     public Option<string> AutoBuffers { get; } = AttachOptions.OnOff("--auto-buffers",
-        "Read straight into the request's pages where the kernel can");
+        "Read directly into the request's pages if the kernel supports it");
 
     public Option<double> Timeout { get; } = new("--request-timeout")
     {
@@ -47,8 +47,7 @@ internal sealed class DeviceOptions
 
     public Option<string?> Link { get; } = new("--link")
     {
-        Description = "Symbolic link to the device, made when it is there and removed with it: a path that " +
-            "stays the same, for mounts",
+        Description = "Symbolic link that is created and removed with the device: a stable path for mounts",
     };
 
     /// <summary>What the user asked for.</summary>
@@ -66,5 +65,5 @@ internal sealed class DeviceOptions
     private static string LinkPath(string text) => !Path.Exists(text) || new FileInfo(text).LinkTarget is { }
         ? Path.GetFullPath(text)
         : throw new CommandException(
-            ExitCode.Busy, $"{text} exists and is no symbolic link; give --link another path");
+            ExitCode.Busy, $"{text} exists and is not a symbolic link; give --link another path");
 }

@@ -5,18 +5,18 @@ using Ublk.Uring;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// Makes an empty device and removes it. The driver tells its features to anybody; whether this process may
-/// have a device depends on capabilities, namespaces and what /dev shows.
+/// Creates an empty device and removes it. The driver reports its features to any process, but permission to
+/// create a device depends on capabilities, namespaces and the contents of /dev.
 /// </summary>
 internal static class DeviceProbe
 {
     private static readonly UblkDeviceOptions s_shape = new() { QueueDepth = 1 };
 
-    /// <summary>Tries it.</summary>
+    /// <summary>Runs the probe.</summary>
     /// <param name="driver">The driver.</param>
     /// <param name="time">Clock.</param>
-    /// <returns>How the device would have moved payload.</returns>
-    /// <exception cref="UblkException">Why there can be no device.</exception>
+    /// <returns>The data path that the device would use.</returns>
+    /// <exception cref="UblkException">No device can be created.</exception>
     public static async Task<UblkDataPath> RunAsync(IUblkDriver driver, TimeProvider time)
     {
         LoopThread thread = await LoopThread.StartAsync(
@@ -26,7 +26,7 @@ internal static class DeviceProbe
         NullTarget? target = null;
         try
         {
-            // Of no size, or the kernel and udev would be reading it when it goes, and log errors.
+            // Size 0, or the kernel and udev would be reading the device during removal, and log errors.
             target = await thread.Loop.InvokeAsync(
                 () => new NullTarget(thread.Loop, sizeBytes: 0, s_shape.RequiredTargetRequests))
                 .ConfigureAwait(false);

@@ -10,8 +10,8 @@ internal static class DoctorCommand
 {
     private static readonly Option<string?> s_data = new("--data")
     {
-        Description = "Look at the disk of this directory, too: whether it keeps what it says, and how " +
-            "fast; writes 16 MiB there, and removes them",
+        Description = "Also check the durability and speed of this directory's disk; writes 16 MiB of " +
+            "temporary data there",
         HelpName = "DIRECTORY",
     };
 
@@ -19,13 +19,13 @@ internal static class DoctorCommand
     public static Command Build()
     {
         var command = new Command("doctor",
-            "Tell what works on this host, what is missing, and what to do about it " +
-            "(exit code 0: usable, 3: not usable)")
+            "Report what works on this host, what is missing, and how to fix it (exit code 0: usable, " +
+            "3: not usable)")
         {
             s_data,
         };
 
-        // A first signal lets it come to its end, so that its device and its file are removed.
+        // The first signal lets the checks finish, so that the test device and file are removed.
         command.Run(async (parse, output, _) =>
         {
             DoctorReport report = await HostChecks.RunAsync(TimeProvider.System).ConfigureAwait(false);

@@ -13,7 +13,7 @@ internal static class ExportCommand
 
     private static readonly Argument<string[]> s_images = new("IMAGE")
     {
-        Description = "Raw images: regular files or block devices; with --mirror those of the replicas",
+        Description = "Raw images: regular files or block devices; with --mirror, the replicas' images",
         Arity = ArgumentArity.OneOrMore,
     };
 
@@ -21,34 +21,34 @@ internal static class ExportCommand
 
     private static readonly Option<string[]> s_names = new("--name")
     {
-        Description = "Name of the export, for several images once for each, in their order; clients get " +
-            "the first by an empty name, too",
+        Description = "Export name; give one per image, in the same order. A client that asks for an empty " +
+            "name gets the first export",
     };
 
     private static readonly Option<bool> s_mirror = new("--mirror")
     {
-        Description = "The images are replicas of one volume, made by 'qublk replica format'",
+        Description = "The images are replicas of one volume, created by 'qublk replica format'",
     };
 
     private static readonly Option<int> s_quorum = MirrorOptions.QuorumOption();
 
     private static readonly Option<double> s_scrub = MirrorOptions.ScrubOption();
 
-    private static readonly Option<bool> s_readOnly = new("--read-only") { Description = "Take no writes" };
+    private static readonly Option<bool> s_readOnly = new("--read-only") { Description = "Reject writes" };
 
     private static readonly Option<int> s_blockSize = new("--block-size")
     {
-        Description = "Minimum block in bytes: 512, 1024, 2048 or 4096; without it the image's own",
+        Description = "Minimum block size in bytes: 512, 1024, 2048 or 4096 (default: the image's own)",
     };
 
     private static readonly Option<DirectMode> s_direct = new("--direct")
     {
-        Description = "Go past the page cache (O_DIRECT)",
+        Description = "Bypass the page cache (O_DIRECT)",
         DefaultValueFactory = _ => DirectMode.Auto,
     };
 
     private static readonly Option<long> s_memory = AttachOptions.SizeOption("--memory",
-        "Payload memory, locked where that is allowed: 2M to 1G (a mirror 8M); without it 64M");
+        "Memory for I/O data, locked if permitted: 2M (8M for a mirror) to 1G (default: 64M)");
 
     private static readonly Option<int?> s_processor = new("--cpu")
     {
@@ -60,8 +60,8 @@ internal static class ExportCommand
     {
         var command = new Command("export",
             "Serve raw images, or a mirror, to NBD clients (QEMU, libnbd, the kernel's nbd) until Ctrl-C. " +
-            "Needs no privileges beyond those for the images. Without TLS whoever reaches the address has " +
-            "the images: a unix socket is protected by its directory, TCP by nothing");
+            "Needs no privileges except access to the images. Without TLS, anyone who can connect can " +
+            "access the images: a unix socket is protected by its directory, a TCP port is not protected");
         command.Arguments.Add(s_images);
         s_nbd.AddTo(command);
         Option[] options =
@@ -127,7 +127,7 @@ internal static class ExportCommand
         }
         else if (names.Distinct(StringComparer.Ordinal).Count() < names.Length)
         {
-            result.AddError($"{s_names.Name}: two exports have one name");
+            result.AddError($"{s_names.Name}: two exports have the same name");
         }
         else if (exports > NbdServer.MaxExports)
         {
@@ -147,7 +147,7 @@ internal static class ExportCommand
             if (result.GetResult(s_quorum) is { Implicit: false } ||
                 result.GetResult(s_scrub) is { Implicit: false })
             {
-                result.AddError($"{s_quorum.Name} and {s_scrub.Name} go only with {s_mirror.Name}");
+                result.AddError($"{s_quorum.Name} and {s_scrub.Name} require {s_mirror.Name}");
             }
 
             return;
@@ -157,7 +157,7 @@ internal static class ExportCommand
         if (result.GetValue(s_readOnly) || result.GetResult(s_blockSize) is { Implicit: false })
         {
             result.AddError(
-                $"{s_readOnly.Name} and {s_blockSize.Name} go only with images, not with a mirror");
+                $"{s_readOnly.Name} and {s_blockSize.Name} can only be used with images, not with a mirror");
         }
 
         if (AttachOptions.TryGet(() => result.GetValue(s_memory), out long memory) &&

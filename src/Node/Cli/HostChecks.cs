@@ -8,8 +8,7 @@ using static Ublk.Node.Daemon.CheckReport;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// Looks at this host as the program will meet it: tries things, and asks the kernel, instead of
-/// comparing version numbers.
+/// Checks this host by trying operations and querying the kernel, not by comparing version numbers.
 /// </summary>
 internal static class HostChecks
 {
@@ -109,7 +108,7 @@ internal static class HostChecks
                 "before Linux 7.0 only mounts and exclusive opens are noticed");
             check = "ublk device";
             UblkDataPath path = await DeviceProbe.RunAsync(driver, time).ConfigureAwait(false);
-            checks.Add(new(check, Ok, "one was made and removed", null));
+            checks.Add(new(check, Ok, "a test device was created and removed", null));
             return path;
         }
         catch (UblkException exception)

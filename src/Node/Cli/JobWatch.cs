@@ -5,16 +5,16 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>Follows long work of the daemon until it ends, or the operator has seen enough.</summary>
+/// <summary>Watches a job of the daemon until it ends or the operator stops waiting.</summary>
 internal static class JobWatch
 {
-    /// <summary>Answers at once.</summary>
+    /// <summary>Returns without waiting for the job.</summary>
     public static Option<bool> NoWait { get; } = new("--no-wait")
     {
-        Description = "Do not wait for the end; watch it with 'qublk job ID'",
+        Description = "Do not wait for the job to finish; watch it with 'qublk job ID'",
     };
 
-    /// <summary>Adds what verbs have that begin long work.</summary>
+    /// <summary>Adds the options of commands that start a job.</summary>
     /// <param name="command">The verb.</param>
     public static Command BeginsWork(this Command command)
     {
@@ -22,9 +22,9 @@ internal static class JobWatch
         return command;
     }
 
-    /// <summary>Shows how work goes on, and how it ended.</summary>
+    /// <summary>Shows a job's progress and result.</summary>
     /// <param name="session">The run of the verb.</param>
-    /// <param name="job">The work.</param>
+    /// <param name="job">The job.</param>
     /// <returns>The exit code.</returns>
     public static async Task<int> FollowAsync(this AdminSession session, JobView job)
     {
@@ -43,7 +43,7 @@ internal static class JobWatch
         catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
         {
             return session.Output.Fail(ExitCode.Interrupted,
-                $"stopped waiting; the work goes on, watch it with 'qublk job {job.Id}'");
+                $"stopped waiting; the job continues, watch it with 'qublk job {job.Id}'");
         }
     }
 
@@ -64,7 +64,7 @@ internal static class JobWatch
         }).ConfigureAwait(false);
     }
 
-    // A line for each step; the last one is told as the answer.
+    // Prints a line per step; the caller prints the last step as the result.
     private static Task<JobView> TellAsync(AdminSession session, JobView job)
     {
         string said = "";

@@ -10,12 +10,12 @@ internal static class LocalCommands
 {
     private static readonly Argument<string> s_device = new("DEVICE")
     {
-        Description = "Number, /dev/ublkbN, or the path of an attached image, in a mirror of any of them",
+        Description = "Device number, /dev/ublkbN, or the path of an attached image (any image of a mirror)",
     };
 
     private static readonly Option<bool> s_background = new("--background")
     {
-        Description = "Serve in a process of its own and return once the device is there",
+        Description = "Serve in a background process and return once the device is ready",
     };
 
     private static readonly TimeProvider s_time = TimeProvider.System;
@@ -24,7 +24,7 @@ internal static class LocalCommands
     public static Command Build()
     {
         var local = new Command("local",
-            "Images of this host as block devices, or over NBD: single ones, or mirrors");
+            "Serve single images or mirrors on this host, as block devices or over NBD");
         local.Subcommands.Add(Attach());
         local.Subcommands.Add(Mirror());
         local.Subcommands.Add(ExportCommand.Build());
@@ -41,7 +41,7 @@ internal static class LocalCommands
         var options = new AttachOptions();
         var takeOver = new Option<bool>("--take-over")
         {
-            Description = "Where a device waits for this image, take it over (for services)",
+            Description = "If a device of this image is waiting for a server, take it over (for services)",
         };
         var command = new Command("attach",
             "Serve raw images (files or block devices) as /dev/ublkbN until Ctrl-C or detach");
@@ -74,17 +74,17 @@ internal static class LocalCommands
         var options = new MirrorOptions();
         var takeOver = new Option<bool>("--take-over")
         {
-            Description = "Where a device waits for this mirror, take it over (for services)",
+            Description = "If a device of this mirror is waiting for a server, take it over (for services)",
         };
         var wait = new Option<bool>("--wait")
         {
-            Description = "Where too few of the images are there, wait until they are (for services)",
+            Description = "If too few of the images exist, wait for them (for services)",
         };
         var command = new Command("mirror",
-            "Serve a volume over several replicas of this host as /dev/ublkbN until Ctrl-C or detach; " +
-            "each is made by 'qublk replica format' with the same cluster and volume, and a number of its " +
-            "own. The volume goes on while a quorum of them is there, and one that comes back is brought " +
-            "up to date");
+            "Serve a volume with several replicas on this host as /dev/ublkbN until Ctrl-C or detach. " +
+            "Create each replica with 'qublk replica format', using the same cluster and volume ids and a " +
+            "different replica number. The volume keeps running while a quorum of replicas is available, " +
+            "and a replica that comes back is brought up to date");
         options.AddTo(command);
         command.Options.Add(takeOver);
         command.Options.Add(wait);
@@ -112,13 +112,13 @@ internal static class LocalCommands
     {
         var devices = new Argument<string[]>("DEVICE")
         {
-            Description = "Number, /dev/ublkbN, or image; without it, every device that waits",
+            Description = "Device number, /dev/ublkbN, or image (default: all devices waiting for a server)",
             Arity = ArgumentArity.ZeroOrMore,
         };
         var image = new Option<string[]>("--image")
         {
-            Description = "Image behind the device, where nothing is known about it any more; for a mirror " +
-                "once for each of its images",
+            Description = "The device's image, if its state file is lost; for a mirror, repeat " +
+                "for each image",
         };
         var command = new Command("recover",
             "Take over devices whose serving process died or was stopped while they were in use")
@@ -141,7 +141,7 @@ internal static class LocalCommands
             string[] paths = parse.GetValue(image) ?? [];
             if (paths.Length > 0 && ids.Count > 1)
             {
-                throw new CommandException(ExitCode.Usage, "--image goes with one device");
+                throw new CommandException(ExitCode.Usage, "--image can only be used with one device");
             }
 
             List<LocalOrder> orders =
@@ -160,7 +160,7 @@ internal static class LocalCommands
 
     private static Command List()
     {
-        var command = new Command("list", "All ublk devices of this host");
+        var command = new Command("list", "List all ublk devices of this host");
         command.Run((_, output) => Offline(operations =>
         {
             output.Devices(operations.List());
@@ -171,7 +171,7 @@ internal static class LocalCommands
 
     private static Command Show()
     {
-        var command = new Command("show", "One device, with its counters") { s_device };
+        var command = new Command("show", "Show one device and its counters") { s_device };
         command.Run((parse, output) => Offline(operations =>
         {
             output.Device(operations.Show(operations.Resolve(parse.GetValue(s_device)!)));
@@ -189,7 +189,7 @@ internal static class LocalCommands
         };
         var shrink = new Option<bool>("--shrink")
         {
-            Description = "Allow a smaller size; what lies behind the new end is lost",
+            Description = "Allow a smaller size; data beyond the new end is lost",
         };
         var command = new Command("resize",
             "Change the size of an attached image, or make a mirror larger, while it is in use")
@@ -213,14 +213,15 @@ internal static class LocalCommands
     {
         var force = new Option<bool>("--force")
         {
-            Description = "Also while it is in use (its users get errors), and devices of others",
+            Description = "Detach even if the device is in use (its users get errors) or was created " +
+                "by another program",
         };
         var devices = new Argument<string[]>("DEVICE")
         {
             Description = s_device.Description,
             Arity = ArgumentArity.OneOrMore,
         };
-        var command = new Command("detach", "Remove devices, whoever serves them") { devices, force };
+        var command = new Command("detach", "Remove devices served by any process") { devices, force };
         command.Run(async (parse, output) =>
         {
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);

@@ -17,7 +17,7 @@ internal sealed record MetadataReport
     public required int Volumes { get; init; }
     /// <summary>Addresses of the voters that it knows.</summary>
     public required IReadOnlyList<string> Voters { get; init; }
-    /// <summary>Term of the last entry of its log; null where it is no voter, as with the rest.</summary>
+    /// <summary>Term of the last log entry. Null, like the indexes, if the node is not a voter.</summary>
     public long? LastTerm { get; init; }
     public long? LastIndex { get; init; }
     public long? CommittedIndex { get; init; }
@@ -38,7 +38,7 @@ internal static class MetadataCommands
 
     /// <summary>The command.</summary>
     public static Command Build() => new(
-        "metadata", "The cluster's metadata as a stopped node keeps them; for a lost majority")
+        "metadata", "Inspect or recover the metadata on a stopped node, after most voters are lost")
     {
         BuildShow(), BuildRecover(),
     };
@@ -46,8 +46,8 @@ internal static class MetadataCommands
     private static Command BuildShow()
     {
         var command = new Command("show",
-            "Tell how much of the cluster's metadata a stopped node has; of several voters, the one with " +
-            "the highest last term, and of these with the highest last index, has the most")
+            "Show how up to date a stopped node's metadata is. The most up-to-date voter has the highest " +
+            "last term or, if terms are equal, the highest last index")
         {
             s_data,
         };
@@ -73,8 +73,8 @@ internal static class MetadataCommands
     private static Command BuildRecover()
     {
         var command = new Command("recover",
-            "Make a stopped node the only voter of the metadata, because most of the voters are lost for " +
-            "good; what the lost ones alone knew is forgotten")
+            "Make a stopped node the only metadata voter after most voters are permanently lost; changes " +
+            "stored only on the lost voters are lost")
         {
             s_data, s_yes,
         };
@@ -86,8 +86,8 @@ internal static class MetadataCommands
             if (found.Log is not { LastIndex: > 0 })
             {
                 throw new CommandException(ExitCode.BadImage,
-                    $"node {identity.Name} is no voter of the metadata, and has only heard of them; " +
-                    $"recover on one that is: {Text(found.Voters)}");
+                    $"node {identity.Name} is not a metadata voter and has only a cached copy; recover on " +
+                    $"one of the voters: {Text(found.Voters)}");
             }
 
             MetadataReport report = Report(identity, found);
@@ -104,17 +104,17 @@ internal static class MetadataCommands
         return command;
     }
 
-    // A directory that is not there is not made.
+    // Does not create a missing directory.
     private static NodeDirectory Open(string path, out NodeIdentity identity)
     {
         if (!Directory.Exists(path))
         {
-            throw new CommandException(ExitCode.NotFound, $"{path} is not there");
+            throw new CommandException(ExitCode.NotFound, $"{path} does not exist");
         }
 
         if (!NodeDirectory.IsNodes(path))
         {
-            throw new CommandException(ExitCode.BadImage, $"{path} belongs to no node of a cluster");
+            throw new CommandException(ExitCode.BadImage, $"{path} is not a cluster node's data directory");
         }
 
         NodeDirectory directory = NodeDirectory.Open(path);
@@ -145,7 +145,7 @@ internal static class MetadataCommands
         Row("nodes", $"{report.Nodes}");
         Row("volumes", $"{report.Volumes}");
         Row("voters", Text(report.Voters));
-        Row("last term", report.LastTerm is { } term ? $"{term}" : "no voter: has only heard of them");
+        Row("last term", report.LastTerm is { } term ? $"{term}" : "not a voter: cached copy only");
         if (report.LastIndex is { } last)
         {
             Row("last index", $"{last}, of which {report.CommittedIndex} are known to be committed");
@@ -160,13 +160,13 @@ internal static class MetadataCommands
         if (Console.IsInputRedirected)
         {
             throw new CommandException(ExitCode.Usage,
-                "this cannot be undone: with --yes, or on a terminal, which asks");
+                "this cannot be undone: confirm with --yes, or run it on a terminal");
         }
 
         Print(report);
         Console.Out.Write(
-            "Other voters than this node are lost for good, or will never be started with what they have " +
-            "now. Type 'yes' to make it the only one: ");
+            "Continue only if all other voters are permanently lost, or will never be started with their " +
+            "current data. Type 'yes' to make this node the only voter: ");
         if (Console.In.ReadLine()?.Trim() != "yes")
         {
             throw new CommandException(ExitCode.Failure, "not confirmed; nothing was changed");
@@ -191,13 +191,13 @@ internal static class MetadataCommands
         if (others.Length > 0)
         {
             output.Say(
-                $"Start this node first. Where another voter was ({Text(others)}), it gives up its part " +
-                "by itself when it can reach this node as it starts; otherwise remove " +
-                "DATA/metadata/raft there before. Nodes that were lost for good are to be removed from the " +
-                "cluster; with three nodes there come to be three voters again.");
+                $"Start this node first. A former voter ({Text(others)}) gives up its role automatically " +
+                "if it can reach this node when it starts; otherwise remove its DATA/metadata/raft before " +
+                "starting it. Remove permanently lost nodes from the cluster. Once the cluster has three " +
+                "nodes, it gets three voters again.");
         }
 
         output.Say(
-            "What was changed last may be forgotten: look whether nodes and volumes are as they should be.");
+            "The latest changes may be lost: check that the nodes and volumes are as you expect.");
     }
 }

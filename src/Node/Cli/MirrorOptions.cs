@@ -7,7 +7,7 @@ namespace Ublk.Node.Cli;
 /// <summary>The options of 'local mirror': how they are written and what they mean.</summary>
 internal sealed class MirrorOptions
 {
-    /// <summary>Least payload memory in bytes: the write window is a quarter of it.</summary>
+    /// <summary>Minimum payload memory in bytes; the write window is a quarter of it.</summary>
     public const long MinMemory = 8 << 20;
 
     private const int MaxReplicas = 7;
@@ -21,16 +21,16 @@ internal sealed class MirrorOptions
     private readonly Option<int> _quorum = QuorumOption();
 
     private readonly DeviceOptions _device = new(
-        "Number of the device; without it the kernel chooses", "Requests at once, 1 to 4096");
+        "Number of the device; by default the kernel chooses", "Requests at once, 1 to 4096");
 
     private readonly Option<long> _memory = AttachOptions.SizeOption("--memory",
-        "Payload memory, locked: 8M to 1G; without it 64M. A quarter of it is the write window");
+        "Locked memory for I/O data: 8M to 1G (default: 64M). A quarter of it is the write window");
 
     private readonly Option<double> _scrub = ScrubOption();
 
     private readonly NbdOptions _nbd = NbdOptions.BesideDevice();
 
-    /// <summary>Adds them to a command.</summary>
+    /// <summary>Adds the options to a command.</summary>
     public void AddTo(Command command)
     {
         command.Arguments.Add(_images);
@@ -64,8 +64,8 @@ internal sealed class MirrorOptions
     /// <summary>The option that names W.</summary>
     public static Option<int> QuorumOption() => new("--quorum")
     {
-        Description = "Replicas that must have a write before it is acknowledged; without it what the " +
-            "replicas were served with before, at first a majority",
+        Description = "Number of replicas that must have a write before it is acknowledged (default: the " +
+            "value last used, initially a majority)",
     };
 
     /// <summary>The option that tells how often replicas are compared.</summary>
@@ -73,15 +73,15 @@ internal sealed class MirrorOptions
     {
         var scrub = new Option<double>("--scrub-every")
         {
-            Description = "Hours after which all replicas are compared, again and again, and what differs " +
-                "is repaired from the majority; 0 for never",
+            Description = "Hours between scrubs, which compare all replicas and repair differences from " +
+                "the majority; 0 for never",
             DefaultValueFactory = _ => LocalOptions.MirrorDefaults.ScrubHours,
         };
         AttachOptions.Range(scrub, value => value is 0 or (>= 0.0001 and <= 1000), "0, or 0.0001 to 1000");
         return scrub;
     }
 
-    /// <summary>Whether the images can be the replicas of a volume, and the quorum one of theirs.</summary>
+    /// <summary>Checks the number of images, that they are distinct, and that the quorum fits.</summary>
     public static void CheckImages(
         CommandResult result, Argument<string[]> imagesArgument, Option<int> quorumOption)
     {
@@ -99,7 +99,7 @@ internal sealed class MirrorOptions
 
         if (images.Select(Path.GetFullPath).Distinct(StringComparer.Ordinal).Count() < images.Length)
         {
-            result.AddError("an image is named twice; each replica has one of its own");
+            result.AddError("an image is named twice; each replica needs its own image");
         }
     }
 }

@@ -6,18 +6,18 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The options of whatever serves NBD clients: where, and with which certificates.</summary>
+/// <summary>Options for serving NBD clients: address and certificates.</summary>
 internal sealed class NbdOptions
 {
     private const string Place = "the path of a unix socket, or HOST:PORT";
 
-    // Beside a device; where NBD is the only way, exports have a name each.
+    // Only for an export beside a device; 'local export' has its own option for names.
     private readonly Option<string>? _name;
     private readonly TlsFileOptions _tls = new();
 
-    /// <summary>Makes them.</summary>
-    /// <param name="description">What --nbd says of itself.</param>
-    /// <param name="isRequired">Whether there is no other way to what is served.</param>
+    /// <summary>Creates the options.</summary>
+    /// <param name="description">Help text of --nbd.</param>
+    /// <param name="isRequired">Whether NBD is the only frontend.</param>
     private NbdOptions(string description, bool isRequired)
     {
         Address = new Option<string?>("--nbd")
@@ -35,16 +35,16 @@ internal sealed class NbdOptions
         });
     }
 
-    /// <summary>For what is served to NBD clients only.</summary>
+    /// <summary>For commands that serve NBD clients only.</summary>
     public static NbdOptions Alone() => new($"Where to listen: {Place}", isRequired: true);
 
-    /// <summary>For what is a device, too.</summary>
+    /// <summary>For commands that also serve a device.</summary>
     public static NbdOptions BesideDevice() =>
-        new($"Serve the same to NBD clients, too, in the same order of writes: {Place}", isRequired: false);
+        new($"Also serve NBD clients, in one write order with the device: {Place}", isRequired: false);
 
     public Option<string?> Address { get; }
 
-    /// <summary>Adds them to a command.</summary>
+    /// <summary>Adds the options to a command.</summary>
     public void AddTo(Command command)
     {
         command.Options.Add(Address);
@@ -55,7 +55,7 @@ internal sealed class NbdOptions
             {
                 if (result.GetResult(_name) is { Implicit: false } && !IsGiven(result))
                 {
-                    result.AddError($"{_name.Name} goes only with {Address.Name}");
+                    result.AddError($"{_name.Name} requires {Address.Name}");
                 }
             });
         }
@@ -66,7 +66,7 @@ internal sealed class NbdOptions
     /// <summary>Whether an address was named.</summary>
     public bool IsGiven(CommandResult result) => result.GetResult(Address) is not null;
 
-    /// <summary>What the user asked for; null when nothing.</summary>
+    /// <summary>The parsed options; null without --nbd.</summary>
     /// <param name="parse">The command line.</param>
     public NbdOffer? Read(ParseResult parse)
     {
@@ -84,14 +84,14 @@ internal sealed class NbdOptions
         };
     }
 
-    /// <summary>Whether an export can be called so.</summary>
+    /// <summary>Whether this is a valid export name.</summary>
     public static bool IsName(string name) => Encoding.UTF8.GetByteCount(name) <= NbdExport.MaxTextBytes;
 
     private static Option<string> NameOption()
     {
         var name = new Option<string>("--nbd-name")
         {
-            Description = "Name of the export; clients get it by an empty name, too",
+            Description = "Export name; clients can also use an empty name",
             DefaultValueFactory = _ => "",
         };
         AttachOptions.Range(name, value => IsName(value ?? ""), $"at most {NbdExport.MaxTextBytes} bytes");

@@ -5,12 +5,13 @@ using Ublk.Node.Identity;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>What the daemon of this host says of its node, where there is one.</summary>
+/// <summary>Checks this host's node through its daemon, if one is running.</summary>
 internal static class NodeCheck
 {
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
 
-    /// <summary>Whether the node's certificate is renewed; null where no daemon answers that has a node.
+    /// <summary>
+    /// Checks the renewal of the node's certificate; null if no daemon replies or it has no node.
     /// </summary>
     /// <param name="daemon">The daemon.</param>
     /// <param name="time">Clock.</param>
@@ -24,10 +25,12 @@ internal static class NodeCheck
             return own?.CertificateExpiresAt is not { } end ? null
                 : own.CertificateProblem is { } problem
                 ? new CheckReport("certificate", CheckReport.Warning,
-                    $"that of node {own.Name} ends on {ClockGap.Text(end)} and cannot be renewed: {problem}",
-                    "see which nodes keep the metadata and whether they answer: qublk node list")
+                    $"the certificate of node {own.Name} expires on {ClockGap.Text(end)} and cannot " +
+                    $"be renewed: {problem}",
+                    "check that the metadata voters are reachable: qublk node list")
                 : new CheckReport("certificate", CheckReport.Ok,
-                    $"that of node {own.Name} is good until {ClockGap.Text(end)}, and renewed before", null);
+                    $"the certificate of node {own.Name} is valid until {ClockGap.Text(end)} and " +
+                    "is renewed automatically", null);
         }
         catch (Exception failure) when (
             failure is OperationCanceledException || ExitCodes.Of(failure) is not null)

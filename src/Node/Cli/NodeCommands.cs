@@ -10,20 +10,20 @@ internal sealed class NodeCommands(CompletionNames names)
 {
     private readonly Option<string> _address = new("--address")
     {
-        Description = $"Where other nodes reach this one; the port, and the two after it, are " +
-            $"{NodePorts.Default} unless it is given",
+        Description = "Address at which other nodes reach this node. It uses PORT (default: " +
+            $"{NodePorts.Default}) and the next two ports",
         HelpName = "HOST[:PORT]",
         Required = true,
     };
 
     private readonly Option<string?> _name = new("--name")
     {
-        Description = "What people call it; without it, the host's name",
+        Description = "Name of the node (default: the host name)",
     };
 
     private readonly Option<string> _domain = new("--domain")
     {
-        Description = "What fails together with it, such as a rack; without it, nothing else does",
+        Description = "Failure domain: a name for nodes that can fail together, such as a rack",
         DefaultValueFactory = _ => "",
     };
 
@@ -31,7 +31,7 @@ internal sealed class NodeCommands(CompletionNames names)
     public Command Build()
     {
         var node = new Command("node",
-            "Nodes: make a cluster, join one, look at nodes, empty and remove them")
+            "Nodes: create or join a cluster; list, drain and remove nodes")
         {
             Init(), Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(), Remove(),
             Rotate(),
@@ -39,7 +39,7 @@ internal sealed class NodeCommands(CompletionNames names)
         return node.AsksDaemon();
     }
 
-    private Command Init() => new Command("init", "Make a cluster, with this node as its first")
+    private Command Init() => new Command("init", "Create a cluster with this node as its first node")
     {
         _address, _name, _domain,
     }.Runs(session => BeginAsync(session, null));
@@ -48,14 +48,14 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         var token = new Argument<string>("TOKEN")
         {
-            Description = "The join token, from 'qublk token create'; - reads it from standard input, " +
-                "where no list of processes shows it",
+            Description = "Join token from 'qublk token create'; - reads it from standard input, which " +
+                "keeps it out of the process list",
         };
-        return new Command("join", "Have this node join a cluster") { token, _address, _name, _domain }
+        return new Command("join", "Join this node to a cluster") { token, _address, _name, _domain }
             .Runs(session => BeginAsync(session, ReadToken(session, session.Value(token))));
     }
 
-    private static Command List() => new Command("list", "All nodes").Runs(async session =>
+    private static Command List() => new Command("list", "List all nodes").Runs(async session =>
         session.Answer(
             await session.Cluster.NodesAsync(session.Ended).ConfigureAwait(false),
             AdminJson.Default.IReadOnlyListNodeView, AdminTables.Nodes));
@@ -63,7 +63,7 @@ internal sealed class NodeCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> name = Name();
-        return new Command("show", "One node") { name }.Runs(async session => session.Answer(
+        return new Command("show", "Show one node") { name }.Runs(async session => session.Answer(
             await session.Cluster.NodeAsync(session.Value(name), session.Ended).ConfigureAwait(false),
             AdminJson.Default.NodeView, AdminTables.Node));
     }
@@ -73,11 +73,11 @@ internal sealed class NodeCommands(CompletionNames names)
         Argument<string> name = Name();
         var domain = new Option<string>("--domain")
         {
-            Description = "What fails together with it, such as a rack; '' where nothing else does",
+            Description = "Failure domain, such as a rack; '' for none",
             Required = true,
         };
         return new Command("set",
-            "Say where a node is. Replicas stay where they are; 'volume explain' tells which should move")
+            "Set a node's failure domain. Replicas are not moved; 'volume explain' shows which should move")
         {
             name, domain,
         }.Runs(async session => session.Answer(
@@ -90,20 +90,20 @@ internal sealed class NodeCommands(CompletionNames names)
     }
 
     private Command Cordon() => Order("cordon",
-        "Have new replicas and attachments go to other nodes; what is there stays",
+        "Stop placing new replicas and attachments on a node; existing ones stay",
         (session, node) => session.Cluster.CordonAsync(node, true, session.Ended),
-        node => $"{node.Name} is cordoned; take it back with 'qublk node uncordon {node.Name}'");
+        node => $"{node.Name} is cordoned; undo this with 'qublk node uncordon {node.Name}'");
 
     private Command Uncordon() => Order("uncordon",
-        "Have new replicas and attachments come to a node again",
+        "Allow new replicas and attachments on a node again",
         (session, node) => session.Cluster.CordonAsync(node, false, session.Ended),
-        node => $"{node.Name} is used again");
+        node => $"{node.Name} accepts new replicas and attachments again");
 
     private Command Drain()
     {
         Argument<string> name = Name();
         return new Command("drain",
-            "Move away what a node has, its attached volumes and its replicas, and give it nothing new")
+            "Move all attached volumes and replicas off a node, and place no new ones on it")
         {
             name,
         }.BeginsWork().Runs(async session => await session.FollowAsync(
@@ -113,10 +113,10 @@ internal sealed class NodeCommands(CompletionNames names)
 
     private static Command Balance()
     {
-        var plan = new Option<bool>("--plan") { Description = "Only tell which replicas would move" };
+        var plan = new Option<bool>("--plan") { Description = "Only show which replicas would move" };
         return new Command("balance",
-            "Move replicas, one after the other, from nodes with little room to nodes with more, while " +
-            "their volumes are used")
+            "Move replicas, one at a time, from nodes with little free space to nodes with more; their " +
+            "volumes stay in use")
         {
             plan,
         }.BeginsWork().Runs(async session => session.Value(plan)
@@ -132,13 +132,13 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         Argument<string> name = Name();
         return new Command("remove",
-            "Make a node that has nothing left a stranger; it cannot come back but as a new one")
+            "Remove an empty node from the cluster; it can only join again as a new node")
         {
             name, AdminVerb.Yes,
         }.Runs(async session =>
         {
             string node = RequestRules.Node(session.Value(name));
-            session.Confirm($"node {node} becomes a stranger to the cluster", "node", node);
+            session.Confirm($"node {node} will be removed from the cluster permanently", "node", node);
             return session.Answer(
                 await session.Cluster.RemoveNodeAsync(node, session.Ended).ConfigureAwait(false),
                 AdminJson.Default.NodeView, (_, output) => output.Say($"{node} is removed"));
@@ -149,7 +149,7 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         Argument<string?> name = new("NAME")
         {
-            Description = "Name of the node; without it, this one",
+            Description = "Name of the node (default: this node)",
             Arity = ArgumentArity.ZeroOrOne,
         };
         name.CompletionSources.Add(_ => names.Nodes);
@@ -164,7 +164,7 @@ internal sealed class NodeCommands(CompletionNames names)
                 await session.Cluster.RotateAsync(node, session.Ended).ConfigureAwait(false),
                 AdminJson.Default.NodeView, (view, output) => output.Say(
                     $"{view.Name} has a new key and certificate" +
-                    (view.CertificateExpiresAt is { } end ? $", good until {end:u}" : "")));
+                    (view.CertificateExpiresAt is { } end ? $", valid until {end:u}" : "")));
         });
     }
 
@@ -189,8 +189,8 @@ internal sealed class NodeCommands(CompletionNames names)
         };
         NodeView node = await session.Cluster.BeginNodeAsync(request, session.Ended).ConfigureAwait(false);
         return session.Answer(node, AdminJson.Default.NodeView, (_, output) => output.Say(token is null
-            ? $"{node.Name} ({node.Address}) is the first node of a new cluster; for others make a token " +
-            "with 'qublk token create'"
+            ? $"{node.Name} ({node.Address}) is the first node of a new cluster; to add nodes, create a " +
+            "token with 'qublk token create'"
             : $"{node.Name} ({node.Address}) is node {node.Id} of the cluster"));
     }
 

@@ -17,8 +17,8 @@ internal static class Program
             .ConfigureAwait(false);
     }
 
-    // Certificates are held against the authority of the cluster, or the one that was named. The runtime
-    // would read all of the host's before it shows the first one, while I/O waits for the restart.
+    // Certificates are verified only against the cluster's CA or a configured one. The runtime would load all
+    // system CAs before it presents the first certificate, while I/O waits for the restart.
     private static void TrustNoAuthorityOfTheHost()
     {
         const string Nothing = "/dev/null";

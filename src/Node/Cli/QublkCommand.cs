@@ -16,8 +16,8 @@ internal sealed class QublkCommand
     public QublkCommand()
     {
         _root = new RootCommand(
-            "Replicated block devices for Linux: of a cluster ('node', 'token', 'volume'), or of this host " +
-            "alone ('local', 'replica')");
+            "Replicated block devices for Linux: in a cluster ('node', 'token', 'volume'), or on a single " +
+            "host ('local', 'replica')");
         _root.Options.Add(CommandRunner.Json);
         Command[] verbs =
         [
@@ -41,7 +41,7 @@ internal sealed class QublkCommand
             _root.Subcommands.Add(verb);
         }
 
-        // Not of this system, and noise among what shells complete.
+        // These aliases are unusual on Linux and clutter shell completion.
         ICollection<string> aliases = _root.Options.OfType<HelpOption>().First().Aliases;
         foreach (string alias in (string[])["/?", "/h", "-?"])
         {
@@ -49,9 +49,9 @@ internal sealed class QublkCommand
         }
     }
 
-    /// <summary>Carries a command line out.</summary>
+    /// <summary>Runs a command line.</summary>
     /// <param name="arguments">Its words, without the program's name.</param>
-    /// <param name="around">What is around it.</param>
+    /// <param name="around">Standard streams and clock.</param>
     /// <param name="ended">Ends the wait, as a signal does.</param>
     /// <returns>The exit code.</returns>
     public async Task<int> InvokeAsync(
@@ -82,7 +82,7 @@ internal sealed class QublkCommand
         return await parse.InvokeAsync(around, ended).ConfigureAwait(false);
     }
 
-    // What was typed in the wrong place is repeated to who typed it, and to logs; a token is not.
+    // Errors echo misplaced arguments to the user and to logs, so tokens must be masked.
     private static string WithoutSecrets(string text, string[] arguments) => arguments
         .Where(argument => argument.Contains(JoinToken.Prefix, StringComparison.Ordinal))
         .Aggregate(text, (current, secret) => current.Replace(secret, "TOKEN", StringComparison.Ordinal));

@@ -4,13 +4,13 @@ using Ublk.Replication.Store;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The image of a replica against its checksums, for 'replica check --checksums'.</summary>
+/// <summary>Verifies a replica's image against its checksums, for 'replica check --checksums'.</summary>
 internal static class ReplicaChecksums
 {
     /// <summary>Reads the image of a replica that is not in use.</summary>
-    /// <param name="verdict">What is known of it already.</param>
-    /// <param name="output">Progress is for people at a terminal.</param>
-    /// <returns>The verdict on both.</returns>
+    /// <param name="verdict">The verdict on its metadata.</param>
+    /// <param name="output">Progress is shown only for text output on a terminal.</param>
+    /// <returns>The verdict on the metadata and the image.</returns>
     /// <exception cref="ReplicaStoreException">It keeps no checksums, or they cannot be read.</exception>
     public static ReplicaVerdict Compared(ReplicaVerdict verdict, Output output)
     {
@@ -34,14 +34,14 @@ internal static class ReplicaChecksums
         return report.Damaged == 0 ? compared : compared with
         {
             Verdict = nameof(ReplicaStoreError.Damaged),
-            Message = $"blocks of 4 KiB that are not what was written: {report.Damaged}; the volume reads " +
-                "them from other replicas, and a scrub repairs them",
+            Message = $"corrupt blocks of 4 KiB: {report.Damaged}; the volume reads them from other " +
+                "replicas, and a scrub repairs them",
             OffsetBytes = null,
         };
     }
 
-    /// <summary>What was found, for people.</summary>
-    /// <param name="verdict">It; null where nobody asked.</param>
+    /// <summary>The result as lines of text.</summary>
+    /// <param name="verdict">The result; null without --checksums.</param>
     public static IEnumerable<string> Lines(ChecksumVerdict? verdict)
     {
         if (verdict is null)

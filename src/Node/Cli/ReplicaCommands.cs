@@ -9,18 +9,18 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for the replicas that lie on this host: their files, in use or not.</summary>
+/// <summary>Commands for the replica files on this host, in use or not.</summary>
 internal static class ReplicaCommands
 {
     private static readonly Argument<string> s_image = new("IMAGE")
     {
-        Description = "Path of the replica's image; its metadata lies next to it",
+        Description = "Path of the replica's image; its metadata file is next to it",
     };
 
     /// <summary>The command group.</summary>
     public static Command Build()
     {
-        var replica = new Command("replica", "Replicas on this host: make one, look at one");
+        var replica = new Command("replica", "Replicas on this host: create, inspect, check");
         replica.Subcommands.Add(Inspect());
         replica.Subcommands.Add(Check());
         replica.Subcommands.Add(Format());
@@ -29,7 +29,7 @@ internal static class ReplicaCommands
 
     private static Command Inspect()
     {
-        var command = new Command("inspect", "Tell what a replica durably knows of itself") { s_image };
+        var command = new Command("inspect", "Show a replica's durable state") { s_image };
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
@@ -52,12 +52,12 @@ internal static class ReplicaCommands
     {
         var checksums = new Option<bool>("--checksums")
         {
-            Description = "Also read the whole image and compare it with its checksums; the replica must " +
-                "not be in use. Blocks that are not what was written: exit code 7",
+            Description = "Also read the whole image and verify its checksums; the replica must not be in " +
+                "use. Exit code 7 if blocks are corrupt",
         };
         var command = new Command("check",
-            "Read every record of a replica's metadata and tell whether it can be used (exit code 0), " +
-            "or what is wrong, where, and what mends it (exit code 7)")
+            "Read every record of a replica's metadata and report that it is usable (exit code 0), or what " +
+            "is wrong, where, and how to fix it (exit code 7)")
         {
             s_image, checksums,
         };
@@ -87,21 +87,21 @@ internal static class ReplicaCommands
     private static Command Format()
     {
         Option<bool> import = Flag("--import",
-            "The image's bytes are the volume's; the other replicas are made equal to it");
+            "Use the image's data as the volume's data; the other replicas are synced from it");
         Option<bool> replacement = Flag("--replacement",
-            "The image's bytes are worth nothing; they come from the other replicas");
+            "Ignore the image's data; the replica is rebuilt from the other replicas");
         Option<bool> checksums = Flag("--checksums",
-            "Keep a checksum of every 4 KiB and compare what is read; all replicas of a volume do, or " +
-            "none. Where it is not given, --overwrite keeps the choice of the replica that is there");
-        Option<bool> overwrite = Flag("--overwrite", "Overwrite the metadata of the replica that is there");
+            "Keep a checksum of every 4 KiB and verify reads; use it on all replicas of a volume or on " +
+            "none. If omitted, --overwrite keeps the existing replica's setting");
+        Option<bool> overwrite = Flag("--overwrite", "Overwrite the metadata of an existing replica");
         var size = new Option<long>("--size")
         {
-            Description = "Size of the volume; without it, that of the image",
+            Description = "Size of the volume (default: the size of the image)",
             CustomParser = ArgumentParsers.Size,
         };
         var maxSize = new Option<long>("--max-size")
         {
-            Description = "Size that the volume may grow to; without it, four times its size",
+            Description = "Size that the volume may grow to (default: four times its size)",
             CustomParser = ArgumentParsers.Size,
         };
         Option<UInt128> cluster = Id("--cluster"), volume = Id("--volume");
@@ -111,8 +111,8 @@ internal static class ReplicaCommands
             CustomParser = ParseReplica,
         };
         var command = new Command("format",
-            "Make a replica; without --import or --replacement a new one that reads as zeros. " +
-            "With --overwrite the ids of the replica that is there are kept where none are given")
+            "Create a replica. Without --import or --replacement, it reads as zeros. With --overwrite, ids " +
+            "that are not given are kept from the existing replica")
         {
             s_image, import, replacement, overwrite, checksums, size, maxSize, cluster, volume, replica,
         };
@@ -162,7 +162,7 @@ internal static class ReplicaCommands
         CustomParser = ParseId,
     };
 
-    // With or without the hyphens of a UUID; all zero is no id.
+    // With or without the hyphens of a UUID; all zeros is invalid.
     private static UInt128 ParseId(ArgumentResult result)
     {
         const int Digits = 32;
@@ -172,7 +172,7 @@ internal static class ReplicaCommands
             digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out UInt128 id);
         if (!isId || digits.Length != Digits || id == 0)
         {
-            result.AddError($"'{text}' is no id; write {Digits} hexadecimal digits, not all of them 0");
+            result.AddError($"'{text}' is not a valid id; write {Digits} hexadecimal digits, not all 0");
         }
 
         return id;
@@ -185,13 +185,13 @@ internal static class ReplicaCommands
             text, NumberStyles.None, CultureInfo.InvariantCulture, out uint number);
         if (!isNumber || number == 0)
         {
-            result.AddError($"'{text}' is no replica; write a number of 1 to {uint.MaxValue}");
+            result.AddError($"'{text}' is not a replica number; write a number from 1 to {uint.MaxValue}");
         }
 
         return number;
     }
 
-    // What was not given, which is 0, is kept from the replica that is there.
+    // Ids that were not given (0) are kept from the existing replica.
     private static ReplicaIdentity Completed(ReplicaIdentity asked, ReplicaIdentity? old) => asked with
     {
         Cluster = asked.Cluster != default ? asked.Cluster : old?.Cluster ?? throw NoId("--cluster"),
@@ -200,7 +200,7 @@ internal static class ReplicaCommands
     };
 
     private static CommandException NoId(string option) =>
-        new(ExitCode.Usage, $"there is no replica whose ids could be kept; give {option}");
+        new(ExitCode.Usage, $"there is no existing replica to take the ids from; give {option}");
 
     private static long SizeOf(string image, Superblock? old)
     {
@@ -211,7 +211,7 @@ internal static class ReplicaCommands
         }
 
         return old?.SizeBytes ??
-            throw new CommandException(ExitCode.Usage, $"{image} is not there; give --size");
+            throw new CommandException(ExitCode.Usage, $"{image} does not exist; give --size");
     }
 
     private static void Answer(Output output, ReplicaVerdict verdict)

@@ -3,33 +3,33 @@ using Ublk.Replication.Store;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>A place in a volume's history as JSON.</summary>
+/// <summary>A point in a volume's history as JSON.</summary>
 /// <param name="Epoch">Epoch.</param>
 /// <param name="Sequence">Sequence.</param>
 internal sealed record HistoryReport(ulong Epoch, ulong Sequence);
 
-/// <summary>What should be known of a replica.</summary>
-/// <param name="Text">What.</param>
-/// <param name="OffsetBytes">Where, in its metadata file.</param>
+/// <summary>A finding about a replica.</summary>
+/// <param name="Text">Its description.</param>
+/// <param name="OffsetBytes">Offset in the metadata file.</param>
 internal sealed record FindingReport(string Text, long OffsetBytes);
 
 /// <summary>The verdict on a replica as JSON.</summary>
 /// <param name="Image">Path of the image.</param>
 /// <param name="Verdict">ok, or the kind of error.</param>
-/// <param name="Message">What is wrong and what mends it; null when nothing is.</param>
-/// <param name="OffsetBytes">Where, in the metadata file; null where that makes no sense.</param>
-/// <param name="Findings">What should be known.</param>
-/// <param name="Checksums">How the image compares with its checksums; null where that was not asked.</param>
+/// <param name="Message">What is wrong and how to fix it; null if nothing is wrong.</param>
+/// <param name="OffsetBytes">Offset in the metadata file; null if not applicable.</param>
+/// <param name="Findings">Findings about the replica.</param>
+/// <param name="Checksums">Result of verifying the image's checksums; null if not requested.</param>
 internal sealed record ReplicaVerdict(
     string Image, string Verdict, string? Message, long? OffsetBytes, IReadOnlyList<FindingReport> Findings,
     ChecksumVerdict? Checksums = null);
 
 /// <summary>How an image compares with its checksums, in blocks of 4 KiB.</summary>
-/// <param name="Sound">Blocks that are what was written.</param>
-/// <param name="Unknown">Blocks of which nothing is known yet.</param>
-/// <param name="InDoubt">Blocks that were being written at the last end, or are missing.</param>
-/// <param name="Damaged">Blocks that are not what was written, or cannot be read.</param>
-/// <param name="Ranges">Where these are: the first 100 ranges.</param>
+/// <param name="Sound">Blocks that match their checksums.</param>
+/// <param name="Unknown">Blocks without a checksum yet.</param>
+/// <param name="InDoubt">Blocks that were being written when the replica stopped, or are missing.</param>
+/// <param name="Damaged">Blocks that are corrupt or unreadable.</param>
+/// <param name="Ranges">The first 100 damaged ranges.</param>
 internal sealed record ChecksumVerdict(
     long Sound, long Unknown, long InDoubt, long Damaged, IReadOnlyList<RangeReport> Ranges)
 {
@@ -38,12 +38,12 @@ internal sealed record ChecksumVerdict(
         [.. report.Ranges.Select(range => new RangeReport(range.OffsetBytes, range.LengthBytes))]);
 }
 
-/// <summary>Bytes of a volume.</summary>
+/// <summary>A byte range of a volume.</summary>
 /// <param name="OffsetBytes">Start.</param>
 /// <param name="LengthBytes">Length.</param>
 internal sealed record RangeReport(long OffsetBytes, long LengthBytes);
 
-/// <summary>A replica as JSON: what inspect answers.</summary>
+/// <summary>A replica as JSON: the output of 'replica inspect'.</summary>
 internal sealed record ReplicaReport
 {
     public required string Image { get; init; }
@@ -57,7 +57,7 @@ internal sealed record ReplicaReport
     public required string Condition { get; init; }
     /// <summary>Epoch of the history in which memory was lost; 0 unless voided.</summary>
     public required ulong VoidedIn { get; init; }
-    /// <summary>Whether the live page counts, and why not.</summary>
+    /// <summary>Whether the live page is trusted, and if not, why.</summary>
     public required string LivePage { get; init; }
     /// <summary>Whether the next start makes the replica voided.</summary>
     public required bool WillBeVoided { get; init; }

@@ -16,36 +16,40 @@ internal static class ServeCommand
 
     private static readonly Option<string?> s_config = new("--config")
     {
-        Description = $"Configuration file, JSON; {NodeSettings.DefaultConfiguration} where there is one",
+        Description = $"JSON configuration file (default: {NodeSettings.DefaultConfiguration}, if it exists)",
     };
 
     // Named as in the configuration file.
     private static readonly Option<string?>[] s_settings =
     [
-        Setting("data", "The node's directory, this daemon's alone; /var/lib/qublk"),
-        Setting("run", "Where sockets are and what does not outlive the boot; /run/qublk"),
-        Setting("listen", "IP address to listen at; 0.0.0.0"),
-        Setting("window", "Memory for writes under way, for each attached volume; 32M"),
-        Setting("direct", "Whether images go past the page cache: auto, on or off"),
-        Setting("loops", "Threads that do the I/O, each for some of the volumes; half as many as processors"),
-        Setting("processor", "Processor of the first of these threads, the others have those behind it; any"),
-        Setting("log", "How the log looks: text, journal or json"),
-        Setting("hook", "Program that is told when a volume can be used here, and when no more; none"),
-        Setting("silence", "How long a node may be silent before its volumes are attached elsewhere, of " +
-            "those that are by themselves; a little less than a lease, 1.8s"),
-        Setting("rebuild", "How long it may be before its replicas are made anew elsewhere, or never; 10m"),
-        Setting("certificates", "How long the certificates of nodes are good for that this one issues; " +
-            "each node has its own renewed after two thirds of that; 90d"),
+        Setting("data", "The node's data directory, for this daemon only (default: /var/lib/qublk)"),
+        Setting("run", "Directory for sockets and files that last until reboot (default: /run/qublk)"),
+        Setting("listen", "IP address to listen on (default: 0.0.0.0)"),
+        Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
+        Setting("direct", "Whether image I/O bypasses the page cache: auto, on or off"),
+        Setting("loops", "Number of I/O threads; each serves some of the volumes (default: half the " +
+            "number of processors)"),
+        Setting("processor", "Processor for the first I/O thread; the other threads use the following " +
+            "processors (default: any)"),
+        Setting("log", "Log format: text, journal or json"),
+        Setting("hook", "Program to run when a volume becomes usable on this node, and when it stops being " +
+            "usable (default: none)"),
+        Setting("silence", "How long a node may be silent before its volumes with automatic failover are " +
+            "attached elsewhere (default: 1.8s, a little less than a lease)"),
+        Setting("rebuild", "How long a node may be silent before its replicas are rebuilt elsewhere, or " +
+            "'never' (default: 10m)"),
+        Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
+            "its certificate after two thirds of it (default: 90d)"),
     ];
 
-    /// <summary>Builds it.</summary>
+    /// <summary>Builds the command.</summary>
     public static Command Build()
     {
         var command = new Command("serve",
-            "Run the daemon of this host. It waits for 'qublk node init' or 'qublk node join' where its " +
-            "directory belongs to no node yet. Every setting can also stand in the configuration file, or " +
-            "in a variable of the environment (QUBLK_DATA, and so on); options count before variables, " +
-            "these before the file")
+            "Run the daemon of this host. If its data directory belongs to no node yet, it waits for " +
+            "'qublk node init' or 'qublk node join'. Every setting can also be given in the configuration " +
+            "file or in an environment variable (QUBLK_DATA, and so on); options override variables, and " +
+            "variables override the file")
         {
             s_config,
         };
@@ -81,7 +85,7 @@ internal static class ServeCommand
         using var report = new ServiceReport(
             manager, "recovers: opens the node's metadata and replicas", time);
 
-        // A daemon that was killed has the lock until the kernel has finished what it had asked for.
+        // A killed daemon holds the lock until the kernel has finished its I/O.
         using NodeDirectory directory = await Polling.TryAsync(
             () => NodeDirectory.Open(settings.Data),
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
@@ -98,10 +102,10 @@ internal static class ServeCommand
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
         string? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time)
             .ConfigureAwait(false);
-        report.End("drains: finishes what its volumes have in hand");
+        report.End("drains: finishes the requests in flight");
         if (failed is not null)
         {
-            // What is left could wait for what has died.
+            // No orderly stop: the remaining components could hang waiting for the failed one.
             HostLog.Failed(log, failed);
             return output.Fail(ExitCode.Failure, failed);
         }
@@ -111,8 +115,8 @@ internal static class ServeCommand
         if (await Task.WhenAny(stopped, again).ConfigureAwait(false) == again)
         {
             return output.Fail(ExitCode.Failure,
-                "ended at the second signal, with work in hand; the next daemon of this node recovers its " +
-                "volumes");
+                "stopped by the second signal with requests in flight; the daemon will recover its volumes " +
+                "at the next start");
         }
 
         await stopped.ConfigureAwait(false);
@@ -127,7 +131,7 @@ internal static class ServeCommand
         }
     }
 
-    // Ends with the signal, or with what is wrong.
+    // Returns null on a signal, or a description of the failure.
     private static async Task<string?> WatchAsync(
         NodeLifecycle host, ServiceNotifier manager, Task<Exception> fault, Task<PosixSignal> signal,
         TimeProvider time)
@@ -146,10 +150,10 @@ internal static class ServeCommand
             if (fault.IsCompleted || metadata.IsCompleted)
             {
                 Exception failure = await (fault.IsCompleted ? fault : metadata).ConfigureAwait(false);
-                return $"the daemon has to end, and is to be started again: {failure.Message}";
+                return $"the daemon cannot continue and must be restarted: {failure.Message}";
             }
 
-            // A loop that stands still is not told to be well: the manager then starts the daemon anew.
+            // No watchdog ping while a loop is stalled, so the service manager restarts the daemon.
             if (host.Runtime is null ||
                 await host.Runtime.IsAliveAsync(period, time).ConfigureAwait(false))
             {
@@ -163,7 +167,7 @@ internal static class ServeCommand
         : "no node yet: waits for 'qublk node init' or 'qublk node join'";
 }
 
-/// <summary>What is logged of the daemon.</summary>
+/// <summary>The daemon's log messages.</summary>
 internal static partial class HostLog
 {
     [LoggerMessage(30, LogLevel.Information, "qublk {Version} is ready: {Standing}; admin API at {Socket}")]

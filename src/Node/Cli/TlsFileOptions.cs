@@ -8,23 +8,23 @@ internal sealed class TlsFileOptions
 {
     private readonly Option<string?> _certificate = new("--tls-cert")
     {
-        Description = "Certificate of this server, PEM: NBD clients have to use TLS, and to show one, too",
+        Description = "Server certificate (PEM); NBD clients must then use TLS and present a certificate",
         HelpName = "FILE",
     };
 
     private readonly Option<string?> _key = new("--tls-key")
     {
-        Description = "Key of that certificate, PEM", HelpName = "FILE",
+        Description = "Private key of the server certificate (PEM)", HelpName = "FILE",
     };
 
     private readonly Option<string?> _authority = new("--tls-ca")
     {
-        Description = "Certificates of the authority that issues those of clients, PEM", HelpName = "FILE",
+        Description = "Certificates of the CA that issues client certificates (PEM)", HelpName = "FILE",
     };
 
-    /// <summary>Adds them to a command.</summary>
+    /// <summary>Adds the options to a command.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="address">Its option without which they make no sense.</param>
+    /// <param name="address">The address option that they require.</param>
     public void AddTo(Command command, Option address)
     {
         Option<string?>[] files = [_certificate, _key, _authority];
@@ -39,17 +39,17 @@ internal sealed class TlsFileOptions
             Option[] given = [.. files.Where(file => result.GetResult(file) is not null)];
             if (given.Length is 1 or 2)
             {
-                result.AddError($"{_certificate.Name}, {_key.Name} and {_authority.Name} go together");
+                result.AddError($"{_certificate.Name}, {_key.Name} and {_authority.Name} are used together");
             }
 
             if (given.Length > 0 && result.GetResult(address) is null)
             {
-                result.AddError($"{given[0].Name} goes only with {address.Name}");
+                result.AddError($"{given[0].Name} requires {address.Name}");
             }
         });
     }
 
-    /// <summary>What the user named, as whole paths; null when nothing.</summary>
+    /// <summary>The files as absolute paths; null if none were given.</summary>
     /// <param name="parse">The command line.</param>
     public ExportTlsFiles? Read(ParseResult parse) => parse.GetValue(_certificate) is { } certificate
         ? new ExportTlsFiles(

@@ -4,11 +4,11 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for leaves to join the cluster.</summary>
+/// <summary>Commands for join tokens.</summary>
 internal static class TokenCommands
 {
     /// <summary>The command group.</summary>
-    public static Command Build() => new Command("token", "Join tokens: what a new node is let in by")
+    public static Command Build() => new Command("token", "Tokens that let new nodes join the cluster")
     {
         Create(), List(), Revoke(),
     }.AsksDaemon();
@@ -17,17 +17,18 @@ internal static class TokenCommands
     {
         var ttl = new Option<long>("--ttl")
         {
-            Description = "How long it is good for, up to 30d; without it 1h",
+            Description = "Time until the token expires, up to 30d (default: 1h)",
             HelpName = "DURATION",
             CustomParser = ArgumentParsers.Duration,
             DefaultValueFactory = _ => TokenRequest.UsualTtlSeconds,
         };
         var uses = new Option<int>("--uses")
         {
-            Description = "How many nodes it lets in", DefaultValueFactory = _ => 1,
+            Description = "How many nodes can join with the token", DefaultValueFactory = _ => 1,
         };
         return new Command("create",
-            "Make a join token and print it: whoever has it can join; it is shown this once") { ttl, uses }
+            "Create a join token and print it, only this once. Anyone with this token can join " +
+            "until it expires") { ttl, uses }
             .Runs(async session => session.Answer(
                 await session.Cluster.CreateTokenAsync(
                     new TokenRequest(session.Value(ttl), session.Value(uses)), session.Ended)
@@ -35,23 +36,23 @@ internal static class TokenCommands
                 AdminJson.Default.TokenView, (token, output) =>
                 {
                     output.Say(token.Token!);
-                    output.Remark($"token {token.Id} lets {Nodes(token.UsesLeft)} in until " +
+                    output.Remark($"token {token.Id} lets {Nodes(token.UsesLeft)} join until " +
                         $"{token.ExpiresAt:u}; on a new node: qublk node join - --address HOST");
                 }));
     }
 
-    private static Command List() => new Command("list", "All tokens, without their secrets").Runs(
+    private static Command List() => new Command("list", "List all tokens, without their secrets").Runs(
         async session => session.Answer(
             await session.Cluster.TokensAsync(session.Ended).ConfigureAwait(false),
             AdminJson.Default.IReadOnlyListTokenView, AdminTables.Tokens));
 
     private static Command Revoke()
     {
-        var id = new Argument<string>("ID") { Description = "The token's name, as 'token list' has it" };
-        return new Command("revoke", "Make a token void") { id }.Runs(async session =>
+        var id = new Argument<string>("ID") { Description = "Token id, as shown by 'token list'" };
+        return new Command("revoke", "Revoke a token") { id }.Runs(async session =>
         {
             await session.Cluster.RevokeTokenAsync(session.Value(id), session.Ended).ConfigureAwait(false);
-            session.Output.Say($"token {session.Value(id)} is void");
+            session.Output.Say($"token {session.Value(id)} is revoked");
             return (int)ExitCode.Success;
         });
     }

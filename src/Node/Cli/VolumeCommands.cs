@@ -5,7 +5,7 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for volumes: what they are, and where they are used.</summary>
+/// <summary>Commands that manage volumes and their attachments.</summary>
 /// <param name="names">Names that can be completed.</param>
 internal sealed class VolumeCommands(CompletionNames names)
 {
@@ -14,7 +14,7 @@ internal sealed class VolumeCommands(CompletionNames names)
     /// <summary>The command group.</summary>
     public Command Build()
     {
-        var volume = new Command("volume", "Replicated volumes: make, attach, move, grow, look at, delete")
+        var volume = new Command("volume", "Replicated volumes: create, attach, move, grow, show, delete")
         {
             Create(), List(), Show(), Explain(), Delete(),
             Attach(), Detach(), Move(), Resize(), Set(),
@@ -32,7 +32,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         var name = new Argument<string>("NAME") { Description = "Name of the new volume" };
         var options = new VolumeCreateOptions(names);
         var command = new Command("create",
-            "Make a volume that reads as zeros; its block size and checksums are for good")
+            "Create a volume that reads as zeros; its block size and checksum setting cannot " +
+            "be changed later")
         {
             name,
         };
@@ -44,7 +45,7 @@ internal sealed class VolumeCommands(CompletionNames names)
                 $"{AdminTables.Summary(volume)}; attach it with 'qublk volume attach {volume.Name}'")));
     }
 
-    private static Command List() => new Command("list", "All volumes").Runs(async session =>
+    private static Command List() => new Command("list", "List all volumes").Runs(async session =>
         session.Answer(
             await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false),
             AdminJson.Default.IReadOnlyListVolumeView, AdminTables.Volumes));
@@ -52,7 +53,7 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> name = names.Volume();
-        return new Command("show", "One volume, its replicas, and where it is attached") { name }.Runs(
+        return new Command("show", "Show a volume, its replicas, and where it is attached") { name }.Runs(
             async session => session.Answer(
                 await session.Cluster.VolumeAsync(session.Value(name), session.Ended).ConfigureAwait(false),
                 AdminJson.Default.VolumeView, AdminTables.Volume));
@@ -61,7 +62,7 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Explain()
     {
         Argument<string> name = names.Volume();
-        return new Command("explain", "Tell how a volume is, why, and what to do about it") { name }.Runs(
+        return new Command("explain", "Explain a volume's health and what to do about it") { name }.Runs(
             async session => session.Answer(
                 await session.Cluster.ExplainAsync(session.Value(name), session.Ended)
                     .ConfigureAwait(false),
@@ -71,13 +72,13 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Delete()
     {
         Argument<string> name = names.Volume();
-        return new Command("delete", "Delete a volume that is attached nowhere, with all of its data")
+        return new Command("delete", "Delete a detached volume and all of its data")
         {
             name, AdminVerb.Yes,
         }.Runs(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            session.Confirm($"volume {volume} is deleted, with all of its data", "volume", volume);
+            session.Confirm($"volume {volume} will be deleted, with all of its data", "volume", volume);
             await session.Cluster.DeleteVolumeAsync(volume, session.Ended).ConfigureAwait(false);
             session.Output.Say($"{volume} is deleted");
             return (int)ExitCode.Success;
@@ -87,22 +88,22 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Attach()
     {
         Argument<string> name = names.Volume();
-        Option<string?> node = names.NodeOption("Node that is to have it; without it, this one");
+        Option<string?> node = names.NodeOption("Node to attach the volume to (default: this node)");
         var ublk = new Option<bool>("--ublk")
         {
-            Description = "As a block device of that node; also where neither this nor --nbd is given",
+            Description = "Attach as a block device (the default unless --nbd is given)",
         };
         var nbd = new Option<string?>("--nbd")
         {
-            Description = "For NBD clients, at a socket of that node or a port; without either at the " +
-                "usual socket (write the option behind NAME then)",
+            Description = "Serve NBD clients on a unix socket or TCP port of that node. Without a value, " +
+                "use the default socket (then put this option after NAME)",
             HelpName = "SOCKET|HOST:PORT",
             Arity = ArgumentArity.ZeroOrOne,
         };
         var takeOver = new Option<bool>("--takeover")
         {
-            Description = "Even if it is attached to a node that is gone; if that node lives, it is cut " +
-                "off, and users of the volume there get errors",
+            Description = "Take the volume over from a failed node; if that node is still running, it is " +
+                "cut off, and users of the volume there get errors",
         };
         var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
         {
@@ -127,7 +128,7 @@ internal sealed class VolumeCommands(CompletionNames names)
             });
             if (request.TakesOver)
             {
-                session.Confirm($"volume {volume} is taken from the node that has it", "volume", volume);
+                session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
             }
 
             return await ServedAsync(session, await session.Cluster.AttachAsync(
@@ -140,10 +141,10 @@ internal sealed class VolumeCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         var force = new Option<bool>("--force")
         {
-            Description = "Even while it is in use (its users get errors), or the node that has it does " +
-                "not answer",
+            Description = "Detach even if the volume is in use (its users get errors) or its " +
+                "node is unreachable",
         };
-        return new Command("detach", "Have a volume used nowhere") { name, force, AdminVerb.Yes }.Runs(
+        return new Command("detach", "Detach a volume from its node") { name, force, AdminVerb.Yes }.Runs(
             async session =>
             {
                 string volume = RequestRules.Volume(session.Value(name));
@@ -151,7 +152,7 @@ internal sealed class VolumeCommands(CompletionNames names)
                 if (isForced)
                 {
                     session.Confirm(
-                        $"volume {volume} is taken from whoever uses it; they get errors", "volume", volume);
+                        $"volume {volume} will be detached by force; its users get errors", "volume", volume);
                 }
 
                 return session.Answer(
@@ -164,10 +165,10 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Move()
     {
         Argument<string> name = names.Volume();
-        var node = new Argument<string>("NODE") { Description = "Node that is to have it" };
+        var node = new Argument<string>("NODE") { Description = "Node to move the volume to" };
         node.CompletionSources.Add(_ => names.Nodes);
         return new Command("move",
-            "Give a volume back where it is attached, and attach it to another node in the same way")
+            "Detach a volume and attach it to another node with the same options")
         {
             name, node,
         }.Runs(async session => await ServedAsync(session, await session.Cluster.MoveAsync(
@@ -175,7 +176,7 @@ internal sealed class VolumeCommands(CompletionNames names)
             .ConfigureAwait(false)).ConfigureAwait(false));
     }
 
-    // Where much has to be copied first, the node goes on by itself, and who asked waits with it.
+    // If much data must be copied first, the node continues in the background, and this command polls.
     private static async Task<int> ServedAsync(AdminSession session, VolumeView view)
     {
         bool IsAwaited() => view.Attachment is { } now && !AdminTables.IsServed(now);
@@ -199,7 +200,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         var size = new Argument<long>("SIZE")
         {
-            Description = "New size, not below what it is: bytes, or with K, M, G, T",
+            Description = "New size, at least the current size: bytes, or with K, M, G, T",
             CustomParser = ArgumentParsers.Size,
         };
         return new Command("resize", "Make a volume larger, while it is in use") { name, size }.Runs(
@@ -219,8 +220,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         Option<FailoverPolicy?> failover = VolumeCreateOptions.Failover();
         var quorum = new Option<int?>("--quorum") { Description = "Replicas that a write waits for" };
         return new Command("set",
-            "Change how a volume works; what is not named stays. --ack and --on-quorum-loss count from the " +
-            "next attachment on, --failover and --quorum at once")
+            "Change a volume's settings; omitted settings stay. --ack and --on-quorum-loss take effect at " +
+            "the next attach, --failover and --quorum immediately")
         {
             name, ack, loss, failover, quorum,
         }.Runs(async session => session.Answer(

@@ -21,27 +21,27 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<int> _replicas = new("--replicas")
     {
-        Description = $"Number of replicas, 1 to {QuorumRule.MaxReplicas}; without it 3, or as many as " +
-            "there are nodes",
+        Description = $"Number of replicas, 1 to {QuorumRule.MaxReplicas} (default: 3, or the number of " +
+            "nodes if there are fewer)",
         HelpName = "N",
     };
 
     private readonly Option<int> _quorum = new("--quorum")
     {
-        Description = "Replicas that a write waits for; without it a majority",
+        Description = "Number of replicas that a write waits for (default: a majority)",
         HelpName = "W",
     };
 
     private readonly Option<int> _blockSize = new("--block-size")
     {
-        Description = "Logical block in bytes",
+        Description = "Logical block size in bytes",
         HelpName = "512|4096",
         DefaultValueFactory = _ => new VolumeRequest { Name = "", SizeBytes = 0 }.BlockBytes,
     };
 
     private readonly Option<bool> _checksums = new("--checksums")
     {
-        Description = "Keep a checksum of every 4 KiB of each replica, and compare what is read",
+        Description = "Keep a checksum of every 4 KiB of each replica, and verify reads",
     };
 
     private readonly Option<Acknowledgement?> _ack = Ack();
@@ -54,27 +54,28 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<string[]> _nodes = new("--node")
     {
-        Description = "Node that is to have a replica, once for each; without it the cluster chooses",
+        Description = "Node for a replica; repeat for each replica (default: the cluster chooses)",
         HelpName = "NAME",
         Arity = ArgumentArity.OneOrMore,
     };
 
     /// <summary>When a write is acknowledged.</summary>
     public static Option<Acknowledgement?> Ack() => AdminVerb.WordOption<Acknowledgement>("--ack",
-        "When a write is acknowledged: W replicas have applied it, or it is durable on W (without it " +
-        "applied)");
+        "Acknowledge a write once W replicas have applied it, or once it is durable on W replicas (default " +
+        "for new volumes: applied)");
 
     /// <summary>What happens without a quorum.</summary>
     public static Option<QuorumLossPolicy?> QuorumLoss() => AdminVerb.WordOption<QuorumLossPolicy>(
         "--on-quorum-loss",
-        "While fewer than W replicas are there: requests wait, or writes fail (without it suspend)");
+        "While fewer than W replicas are reachable, requests wait (suspend, the default for new volumes) " +
+        "or writes fail (error)");
 
-    /// <summary>Who attaches it elsewhere.</summary>
+    /// <summary>Whether failover is manual or automatic.</summary>
     public static Option<FailoverPolicy?> Failover() => AdminVerb.WordOption<FailoverPolicy>("--failover",
-        "When the node is gone that has the volume: an operator attaches it elsewhere, or the cluster does " +
-        "by itself (without it manual)");
+        "If the volume's node fails, an operator attaches the volume elsewhere (manual, the default for " +
+        "new volumes) or the cluster does (auto)");
 
-    /// <summary>Adds them to a command.</summary>
+    /// <summary>Adds the options to a command.</summary>
     /// <param name="command">The command.</param>
     public void AddTo(Command command)
     {
@@ -109,7 +110,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
     {
         var option = new Option<string>("--failure-domain")
         {
-            Description = "Replicas in different failure domains: where possible, or not at all otherwise",
+            Description = "Place replicas in different failure domains: 'prefer' does so if possible, " +
+                "'require' fails if it is not possible",
             DefaultValueFactory = _ => "prefer",
         };
         option.AcceptOnlyFromAmong("prefer", Require);

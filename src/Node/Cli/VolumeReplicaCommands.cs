@@ -3,15 +3,15 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for the replicas of a volume; they begin work that takes its time.</summary>
+/// <summary>Commands for the replicas of a volume; each starts a job.</summary>
 /// <param name="names">Names that can be completed.</param>
 internal sealed class VolumeReplicaCommands(CompletionNames names)
 {
-    private const string AnyNode = "Node that is to have it; without it the cluster chooses";
+    private const string AnyNode = "Node for the new replica (default: the cluster chooses)";
 
     private readonly Option<int> _quorum = new("--quorum")
     {
-        Description = "Replicas that a write waits for from then on; without it a majority",
+        Description = "Number of replicas that a write waits for after the change (default: a majority)",
         HelpName = "W",
     };
 
@@ -33,7 +33,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         Option<string?> node = names.NodeOption(AnyNode);
-        return new Command("add-replica", "Give a volume one more replica, and wait until it counts")
+        return new Command("add-replica", "Add a replica, and wait until it counts toward the quorum")
         {
             name, node, _quorum,
         }.BeginsWork().Runs(async session =>
@@ -48,14 +48,14 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         Argument<uint> id = Id();
-        return new Command("remove-replica", "Give up one replica of a volume; its data there is deleted")
+        return new Command("remove-replica", "Remove one replica of a volume and delete that replica's data")
         {
             name, id, _quorum, AdminVerb.Yes,
         }.BeginsWork().Runs(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
             session.Confirm(
-                $"replica {session.Value(id)} of volume {volume} is given up, and deleted", "volume", volume);
+                $"replica {session.Value(id)} of volume {volume} will be deleted", "volume", volume);
             return await session.FollowAsync(await session.Cluster.RemoveReplicaAsync(
                 volume, session.Value(id), new ReplicaRequest(null, session.Value(_quorum)), session.Ended)
                 .ConfigureAwait(false)).ConfigureAwait(false);
@@ -68,7 +68,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Argument<uint> id = Id();
         Option<string?> node = names.NodeOption(AnyNode);
         return new Command("replace-replica",
-            "Put a new replica in the place of another, which is given up when the new one counts")
+            "Replace a replica; the old one is removed once the new one counts toward the quorum")
         {
             name, id, node,
         }.BeginsWork().Runs(async session => await session.FollowAsync(
@@ -79,6 +79,6 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
 
     private static Argument<uint> Id() => new("ID")
     {
-        Description = "Number of the replica, as 'volume show' has it",
+        Description = "Number of the replica, as shown by 'volume show'",
     };
 }

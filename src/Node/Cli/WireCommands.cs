@@ -4,7 +4,7 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>The verbs for what nodes say to each other.</summary>
+/// <summary>Commands for the protocol between nodes.</summary>
 internal static class WireCommands
 {
     private const int OutputBytes = 64 << 10;
@@ -25,9 +25,9 @@ internal static class WireCommands
     private static Command Decode()
     {
         var command = new Command("decode",
-            "Print the messages of a captured stream, one a line: offset, kind, fields, length of the " +
-            "payload and whether its checksum matches (exit code 7: no message, or cut off; what is " +
-            "before is printed)");
+            "Print the messages of a captured stream, one per line: offset, kind, fields, payload length " +
+            "and whether its checksum matches (exit code 7: invalid or truncated message; earlier " +
+            "messages are printed)");
         command.Arguments.Add(s_file);
         command.Run((parse, output) =>
         {
@@ -43,7 +43,7 @@ internal static class WireCommands
     }
 
     /// <summary>Opens a captured stream.</summary>
-    /// <exception cref="CommandException">It is not there, is a directory, or may not be read.</exception>
+    /// <exception cref="CommandException">The file is missing, a directory, or not readable.</exception>
     internal static Stream Open(string file)
     {
         if (Directory.Exists(file))
@@ -57,11 +57,11 @@ internal static class WireCommands
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
-            throw new CommandException(ExitCode.NotFound, $"{file} is not there");
+            throw new CommandException(ExitCode.NotFound, $"{file} does not exist");
         }
         catch (UnauthorizedAccessException)
         {
-            throw new CommandException(ExitCode.NoPermission, $"{file} may not be read by this user");
+            throw new CommandException(ExitCode.NoPermission, $"this user has no permission to read {file}");
         }
     }
 }

@@ -1,13 +1,12 @@
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// A symbolic link to a device, for who needs a path that stays the same: the kernel chooses the numbers of
-/// devices anew at each boot.
+/// A symbolic link that gives a device a stable path; device numbers can change at each boot.
 /// </summary>
 internal static class DeviceLink
 {
-    /// <summary>Makes it, in the place of an older one.</summary>
-    /// <param name="path">Its path; the directory is made, too.</param>
+    /// <summary>Creates the link, replacing an existing one.</summary>
+    /// <param name="path">Its path; the directory is created if needed.</param>
     /// <param name="device">Number of the device.</param>
     public static void Make(string path, int device)
     {
@@ -18,7 +17,7 @@ internal static class DeviceLink
         File.Move(fresh, path, overwrite: true);
     }
 
-    /// <summary>Removes it with the device; one that is another device's by now stays.</summary>
+    /// <summary>Removes the link, unless it now points to another device.</summary>
     /// <param name="path">Its path.</param>
     /// <param name="device">Number of the device.</param>
     public static void Remove(string path, int device)

@@ -2,14 +2,14 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Node.Common;
 
-/// <summary>Small files that are there as a whole, as before or as after, whatever happens.</summary>
+/// <summary>Replaces small files atomically and durably.</summary>
 internal static class DurableFile
 {
-    /// <summary>Writes bytes beside a file, makes them durable, and puts them in its place.</summary>
-    /// <param name="path">The file, or where it is to be.</param>
-    /// <param name="bytes">What it is to hold.</param>
-    /// <param name="mode">Who may do what with it.</param>
-    /// <exception cref="IOException">It is as before.</exception>
+    /// <summary>Writes a temporary file, syncs it, and renames it over the target.</summary>
+    /// <param name="path">The target file; it need not exist.</param>
+    /// <param name="bytes">The new content.</param>
+    /// <param name="mode">The file's permissions.</param>
+    /// <exception cref="IOException">The new content was not stored durably.</exception>
     public static void Replace(string path, ReadOnlySpan<byte> bytes, UnixFileMode mode)
     {
         string fresh = path + ".new";
@@ -29,7 +29,7 @@ internal static class DurableFile
 
     /// <summary>Makes the names in a directory durable.</summary>
     /// <param name="directory">Its path.</param>
-    /// <exception cref="IOException">They may not be.</exception>
+    /// <exception cref="IOException">The sync failed.</exception>
     public static void SyncDirectory(string directory)
     {
         using FileHandle handle = FileHandle.Open(directory, FileAccess.Read);

@@ -5,7 +5,7 @@ namespace Ublk.Node.Common;
 /// <summary>Durations as people write them: 90s, 15m, 1h, 7d; whole seconds.</summary>
 internal static class Durations
 {
-    /// <summary>Reads one; false when it is none, below 1 s or too long.</summary>
+    /// <summary>Parses a duration; false if it is invalid, below 1 s or too long.</summary>
     public static bool TryParse(string text, out long seconds)
     {
         seconds = 0;
@@ -35,7 +35,7 @@ internal static class Durations
         return true;
     }
 
-    /// <summary>A duration for people, in the unit that tells enough of it.</summary>
+    /// <summary>Formats a duration in a suitable unit.</summary>
     public static string Format(long seconds) => seconds switch
     {
         < 120 => $"{seconds} s",

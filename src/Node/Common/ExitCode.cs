@@ -11,11 +11,11 @@ internal enum ExitCode
 {
     /// <summary>Done.</summary>
     Success = 0,
-    /// <summary>Failed for another reason; the message tells.</summary>
+    /// <summary>Any other failure; see the message.</summary>
     Failure = 1,
-    /// <summary>Wrong use: unknown verb, option or value.</summary>
+    /// <summary>Usage error: unknown command, option or value.</summary>
     Usage = 2,
-    /// <summary>The kernel cannot: no ublk, or a feature is missing.</summary>
+    /// <summary>The kernel lacks ublk or a required feature.</summary>
     Unsupported = 3,
     /// <summary>Not allowed.</summary>
     NoPermission = 4,
@@ -29,11 +29,11 @@ internal enum ExitCode
     /// </summary>
     BadImage = 7,
     /// <summary>
-    /// The driver, the process that serves, or the cluster's metadata did not answer in time; what was asked
-    /// may have been done.
+    /// The driver, the serving process or the cluster's metadata did not reply in time; the request may have
+    /// been carried out.
     /// </summary>
     TimedOut = 8,
-    /// <summary>Stopped by a signal while it waited; what was asked may still be done.</summary>
+    /// <summary>A signal interrupted the wait; the request may still be carried out.</summary>
     Interrupted = 130,
 }
 
@@ -45,7 +45,7 @@ internal interface IHasExitCode
 
 /// <summary>A command fails with a message for people and a code for scripts.</summary>
 /// <param name="code">Exit code.</param>
-/// <param name="message">What is wrong, where, and what mends it.</param>
+/// <param name="message">What is wrong, where, and how to fix it.</param>
 internal sealed class CommandException(ExitCode code, string message) : Exception(message), IHasExitCode
 {
     public ExitCode Code { get; } = code;

@@ -11,8 +11,8 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// TLS of an export: clients show a certificate that the given authority has issued, or get nothing. Who of
-/// them it is makes no difference here. When the files are renewed, new connections use them; others go on.
+/// TLS for an export. Clients must present a certificate issued by the given CA; all such clients have the
+/// same access. When the files are renewed, new connections use them and existing connections continue.
 /// </summary>
 internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
 {
@@ -29,8 +29,8 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
         _time = time;
         _files = files;
 
-        // Clients that know only the older one have to be served, too. Source: doc/proto.md of the nbd
-        // project, "TLS versions".
+        // Clients that support only TLS 1.2 must be served too. Source: doc/proto.md of the nbd project, "TLS
+        // versions".
         _options = new TlsOptions
         {
             Certificate = () => _files.Now.Own,
@@ -40,24 +40,24 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
     }
 
     /// <summary>Reads the files.</summary>
-    /// <param name="files">Which.</param>
+    /// <param name="files">Their paths.</param>
     /// <param name="loop">The loop of the connections.</param>
-    /// <param name="time">The clock of handshakes.</param>
-    /// <exception cref="CommandException">One is missing, or not what it should be.</exception>
+    /// <param name="time">Clock for handshake timeouts.</param>
+    /// <exception cref="CommandException">A file is missing or invalid.</exception>
     public static ExportTls Load(ExportTlsFiles files, Loop loop, TimeProvider time) => new(
         loop, time, new FollowedFiles<Certificates>(
             [files.Certificate, files.Key, files.Authority], () => Read(files),
             text => Output.Note($"qublk: {text}"), time));
 
-    /// <summary>Looks whether <see cref="Load"/> would work.</summary>
-    /// <param name="files">Which.</param>
-    /// <exception cref="CommandException">One is missing, or not what it should be.</exception>
+    /// <summary>Checks that <see cref="Load"/> would succeed.</summary>
+    /// <param name="files">Paths of the files.</param>
+    /// <exception cref="CommandException">A file is missing or invalid.</exception>
     public static void Check(ExportTlsFiles files) => _ = Read(files);
 
     /// <inheritdoc/>
     public async ValueTask<ConnectionContext> SecureAsync(ConnectionContext connection)
     {
-        // The handshake ends on the thread pool; who waits for it goes on here.
+        // The handshake completes on the thread pool; the caller must continue on the loop.
         var isDone = new Signal();
         Task<TlsConnection> handshake = TlsConnection.AcceptAsync(connection, _options, _time);
         _ = handshake.ContinueWith(
@@ -81,8 +81,8 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
         using var path = new X509Chain { ChainPolicy = ChainPolicies.Only(authority, chain) };
         path.ChainPolicy.ApplicationPolicy.Add(new Oid(ClientAuthentication));
 
-        // Where the file has an intermediate certificate only, the path need not lead to a root: what it has
-        // to pass is a certificate of the file.
+        // The CA file may hold only an intermediate certificate, so the chain need not reach a root. It must
+        // include a certificate from that file.
         path.ChainPolicy.VerificationFlags = X509VerificationFlags.AllowUnknownCertificateAuthority;
         bool isTrusted = path.Build(certificate) &&
             path.ChainElements.Any(element => authority.Contains(element.Certificate));

@@ -3,11 +3,11 @@ using System.Security.Cryptography;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// What some files hold together, read again when they change. They are compared by what is in them, so it
-/// does not matter how they are replaced: written anew, renamed, or reached by links that lead elsewhere now.
-/// While they cannot be read, or do not go together, what was read last stays. Any thread.
+/// A value loaded from a set of files and reloaded when they change. Changes are detected by content, so the
+/// files may be rewritten, renamed or relinked. While they are unreadable or inconsistent, the previous value
+/// stays. Any thread.
 /// </summary>
-/// <typeparam name="T">What is made of them; not disposed of, because it may be in use.</typeparam>
+/// <typeparam name="T">The loaded value; never disposed, because it may be in use.</typeparam>
 internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
 {
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(5);
@@ -21,10 +21,10 @@ internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
     private volatile T _now;
     private string _seen;
 
-    /// <summary>Reads them, and follows them from then on.</summary>
+    /// <summary>Loads the files and starts to watch them.</summary>
     /// <param name="paths">The files.</param>
-    /// <param name="read">Makes something of them; may throw whatever.</param>
-    /// <param name="tell">Hears, for people, that others are used now, or why they are not.</param>
+    /// <param name="read">Loads the value; may throw any exception.</param>
+    /// <param name="tell">Receives a message when a reload succeeds or fails.</param>
     /// <param name="time">Clock.</param>
     public FollowedFiles(
         IReadOnlyList<string> paths, Func<T> read, Action<string> tell, TimeProvider time)
@@ -38,13 +38,13 @@ internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
         _following = Task.Run(FollowAsync);
     }
 
-    /// <summary>What was read last, and made sense.</summary>
+    /// <summary>The last value that loaded successfully.</summary>
     public T Now => _now;
 
-    /// <summary>Looks whether they have changed. One call at a time.</summary>
+    /// <summary>Reloads the files if they have changed. One call at a time.</summary>
     public void LookAgain()
     {
-        // Looked at before they are read: what changes in between is seen the next time.
+        // Hash before loading, so that the next check detects a change in between.
         string found = Look();
         if (found == _seen)
         {
@@ -59,7 +59,7 @@ internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
         }
         catch (Exception failure)
         {
-            _tell($"{_paths[0]} has changed, and what was read before stays in use: {failure.Message}");
+            _tell($"{_paths[0]} has changed, but the previous version stays in use: {failure.Message}");
         }
     }
 

@@ -4,23 +4,23 @@ using System.Security.Cryptography;
 
 namespace Ublk.Node.Common;
 
-/// <summary>Identifiers of 128 bits, and of lives of processes: new ones, and as text.</summary>
+/// <summary>Generates, formats and parses 128-bit identifiers; generates process nonces.</summary>
 internal static class HexIds
 {
     private const int IdBytes = 16;
 
-    /// <summary>128 random bits, which nobody chooses twice; not all of them zero.</summary>
+    /// <summary>A random, nonzero 128-bit identifier, unique in practice.</summary>
     public static UInt128 Next() =>
         BinaryPrimitives.ReadUInt128BigEndian(RandomNumberGenerator.GetBytes(IdBytes)) | 1;
 
-    /// <summary>The same as 32 hexadecimal digits.</summary>
+    /// <summary>A new identifier as 32 hexadecimal digits.</summary>
     public static string NextText() => Next().ToString("x32");
 
-    /// <summary>A random number of a process's life: 1 to 2^63 − 1.</summary>
+    /// <summary>A random number that identifies one run of a process: 1 to 2^63 − 1.</summary>
     public static ulong NextNonce() =>
         BinaryPrimitives.ReadUInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(ulong))) >> 1 | 1;
 
-    /// <summary>The bits of an identifier.</summary>
+    /// <summary>Parses an identifier.</summary>
     /// <param name="text">32 hexadecimal digits, checked by the caller.</param>
     public static UInt128 Parse(string text) =>
         UInt128.Parse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);

@@ -5,25 +5,25 @@ using System.Net;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// The text of a voter's address, HOST:PORT, with [ADDRESS]:PORT for IPv6: what files and log entries hold.
-/// A voter is known by this text, so one address has one text.
+/// A voter's address as stored in files and log entries: HOST:PORT, or [ADDRESS]:PORT for IPv6. This text
+/// identifies the voter, so each address has one canonical form.
 /// </summary>
 internal static class HostPort
 {
-    /// <summary>As text.</summary>
+    /// <summary>Formats an address.</summary>
     /// <param name="endPoint">An <see cref="IPEndPoint"/> or <see cref="DnsEndPoint"/>.</param>
-    /// <exception cref="ArgumentException">Another kind, or without a port.</exception>
+    /// <exception cref="ArgumentException">The endpoint is of another type, or has no port.</exception>
     public static string Format(EndPoint endPoint) => endPoint switch
     {
         IPEndPoint { Port: > 0 } ip => ip.ToString(),
         DnsEndPoint { Port: > 0 } dns => string.Create(
             CultureInfo.InvariantCulture, $"{dns.Host.ToLowerInvariant()}:{dns.Port}"),
-        _ => throw new ArgumentException($"{endPoint} is no HOST:PORT", nameof(endPoint)),
+        _ => throw new ArgumentException($"{endPoint} is not a valid HOST:PORT", nameof(endPoint)),
     };
 
-    /// <summary>From text.</summary>
+    /// <summary>Parses an address.</summary>
     /// <param name="text">HOST:PORT.</param>
-    /// <param name="endPoint">Equal for equal text.</param>
+    /// <param name="endPoint">The result; equal texts give equal endpoints.</param>
     public static bool TryParse(string text, [NotNullWhen(true)] out EndPoint? endPoint)
     {
         endPoint = null;
@@ -51,10 +51,10 @@ internal static class HostPort
         return endPoint is not null;
     }
 
-    /// <summary>The one object form of an address, so that equal ones compare equal.</summary>
-    /// <param name="endPoint">As it was given.</param>
+    /// <summary>The canonical endpoint of an address, so that equal addresses compare equal.</summary>
+    /// <param name="endPoint">The endpoint in any form.</param>
     /// <exception cref="ArgumentException">Not a HOST:PORT.</exception>
     public static EndPoint Normalize(EndPoint endPoint) =>
         TryParse(Format(endPoint), out EndPoint? normal) ? normal
-            : throw new ArgumentException($"{endPoint} is no HOST:PORT", nameof(endPoint));
+            : throw new ArgumentException($"{endPoint} is not a valid HOST:PORT", nameof(endPoint));
 }

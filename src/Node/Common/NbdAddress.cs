@@ -15,11 +15,11 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
     private const int MaxPathBytes = 107;
 
     /// <summary>
-    /// Reads what the user wrote: HOST:PORT or [IPV6]:PORT where it has a colon and no slash, else a path.
+    /// Parses HOST:PORT or [IPV6]:PORT if the text has a colon and no slash, otherwise a path.
     /// </summary>
     /// <param name="text">The text.</param>
     /// <param name="address">The address.</param>
-    /// <param name="problem">What is wrong with it, for people; null when it was read.</param>
+    /// <param name="problem">The error message; null on success.</param>
     public static bool TryParse(string text, out NbdAddress? address, out string? problem)
     {
         address = null;
@@ -31,7 +31,7 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
             string path = isPath ? Path.GetFullPath(text) : "";
             if (path.Length == 0 || Encoding.UTF8.GetByteCount(path) > MaxPathBytes)
             {
-                problem = $"the path of a socket has 1 to {MaxPathBytes} bytes: '{path}'";
+                problem = $"the path of a socket must have 1 to {MaxPathBytes} bytes: '{path}'";
                 return false;
             }
 
@@ -52,19 +52,19 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
         return true;
     }
 
-    /// <summary>What to bind.</summary>
+    /// <summary>The endpoint to bind.</summary>
     /// <exception cref="SocketException">The host is not known.</exception>
     public EndPoint Resolve() => SocketPath is { } path
         ? new UnixDomainSocketEndPoint(path)
         : new IPEndPoint(
             IPAddress.TryParse(Host, out var number) ? number : Dns.GetHostAddresses(Host)[0], Port);
 
-    /// <summary>The same, with the port where the system chose it.</summary>
-    /// <param name="bound">What was bound.</param>
+    /// <summary>This address with the port that was actually bound.</summary>
+    /// <param name="bound">The bound endpoint.</param>
     public NbdAddress At(EndPoint bound) => bound is IPEndPoint ip ? this with { Port = ip.Port } : this;
 
     /// <summary>
-    /// How clients name an export. Source: the NBD URI specification (uri.md of the nbd project).
+    /// The URI of an export. Source: the NBD URI specification (uri.md of the nbd project).
     /// </summary>
     /// <param name="exportName">The export's name.</param>
     /// <param name="hasTls">Whether clients have to use TLS.</param>

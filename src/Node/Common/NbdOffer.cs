@@ -2,13 +2,13 @@ using System.Text.Json.Serialization;
 
 namespace Ublk.Node.Common;
 
-/// <summary>Files with what an export needs for TLS, each PEM.</summary>
-/// <param name="Certificate">The server's certificate, and what leads to its authority.</param>
+/// <summary>The PEM files that an export needs for TLS.</summary>
+/// <param name="Certificate">The server's certificate and its chain.</param>
 /// <param name="Key">The key of that certificate, without a password.</param>
-/// <param name="Authority">Certificates of those whose clients may connect.</param>
+/// <param name="Authority">Certificates of the CAs whose clients may connect.</param>
 internal sealed record ExportTlsFiles(string Certificate, string Key, string Authority);
 
-/// <summary>Where NBD clients find something, and what they must show; kept beside a device, too.</summary>
+/// <summary>Address, name and TLS files of an export; also stored in a device's state file.</summary>
 internal sealed record NbdOffer
 {
     /// <summary>Where to listen.</summary>
@@ -17,10 +17,10 @@ internal sealed record NbdOffer
     /// <summary>The export's name; may be empty.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>What TLS needs; null without.</summary>
+    /// <summary>The TLS files; null without TLS.</summary>
     public ExportTlsFiles? Tls { get; init; }
 
-    /// <summary>How clients name the export.</summary>
+    /// <summary>The export's URI.</summary>
     [JsonIgnore]
     public string Uri => Address.UriOf(Name, Tls is not null);
 }

@@ -10,16 +10,16 @@ namespace Ublk.Node.Common;
 /// <summary>The NBD server of a process: its listener, its connections, and what TLS needs.</summary>
 internal sealed class NbdService
 {
-    /// <summary>Requests of all clients of an export that its target is given at once.</summary>
+    /// <summary>Maximum requests in flight to an export's target, over all clients.</summary>
     public const int TargetRequests = 256;
 
     /// <summary>Longest wait for clients and the medium at an orderly end.</summary>
     public static readonly TimeSpan StopLimit = TimeSpan.FromSeconds(30);
 
-    /// <summary>Connections that are there for as long as it takes to refuse them.</summary>
+    /// <summary>Extra connections, accepted only in order to refuse them.</summary>
     private const int RefusedConnections = 16;
 
-    // The server decides who stalls, and says so; the kernel only after it.
+    // The kernel's timeout is longer, so that the server detects and reports a stalled client first.
     private static readonly TimeSpan s_stallMargin = TimeSpan.FromSeconds(5);
 
     private readonly RingTransport _transport;
@@ -43,20 +43,20 @@ internal sealed class NbdService
     /// <summary>Where it listens, with the port that the system chose.</summary>
     public NbdAddress Address => _address.At(_listener.EndPoint);
 
-    /// <summary>Number of its buffers on the loop, as it was given.</summary>
+    /// <summary>Its buffer group number on the loop.</summary>
     public ushort Number => (ushort)_transport.Options.BufferGroup;
 
     /// <summary>Clients that are connected.</summary>
     public Task<int> ConnectionCountAsync() => _transport.Loop.InvokeAsync(() => _server.ConnectionCount);
 
-    /// <summary>Takes the address; clients wait until <see cref="Open"/>.</summary>
+    /// <summary>Binds the address; clients wait until <see cref="Open"/>.</summary>
     /// <param name="loop">The loop of the targets.</param>
     /// <param name="pool">Payload memory, 2 MiB or more; for a mirror its own.</param>
     /// <param name="exports">What is served; the first is the default.</param>
     /// <param name="offer">Address and TLS; the name is that of the export.</param>
-    /// <param name="number">Its number among those of the loop, 1 and up.</param>
+    /// <param name="number">Buffer group number, unique on the loop, from 1.</param>
     /// <param name="time">Clock.</param>
-    /// <exception cref="CommandException">The address cannot be had, or a file of TLS is no use.</exception>
+    /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
         TimeProvider time)
@@ -99,8 +99,8 @@ internal sealed class NbdService
     public Task BeginStopAsync() => _server.BeginStopAsync();
 
     /// <summary>
-    /// Nobody new is taken, what is in hand is finished and answered, then all are hung up on. The targets
-    /// stay.
+    /// Stops accepting clients, completes the requests in flight, then closes all connections. The targets
+    /// stay open.
     /// </summary>
     /// <param name="limit">Longest wait for clients.</param>
     public async Task StopAsync(TimeSpan limit)
@@ -147,7 +147,7 @@ internal sealed class NbdService
         if (Path.Exists(address.SocketPath) && !PathStatus.IsSocket(address.SocketPath))
         {
             throw new CommandException(ExitCode.Busy,
-                $"{address} exists and is no socket; give --nbd another path, or HOST:PORT");
+                $"{address} exists and is not a socket; give --nbd another path, or HOST:PORT");
         }
 
         try
@@ -179,7 +179,7 @@ internal sealed class NbdService
         }
     }
 
-    // The socket of a server that was killed stays in the filesystem, and nobody answers there.
+    // A killed server leaves its socket file behind, and connections to it are refused.
     private static bool IsLeftBehind(EndPoint endPoint)
     {
         if (endPoint is not UnixDomainSocketEndPoint)

@@ -4,12 +4,12 @@ using System.Net;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// Where things of a node are, by its address HOST:PORT: sessions with its replicas at that port, what nodes
-/// say to each other over HTTP at the next one, the log of the metadata at the one after that.
+/// The ports of a node with the address HOST:PORT: replica sessions use PORT, HTTP between nodes PORT + 1,
+/// and the metadata log PORT + 2.
 /// </summary>
 internal static class NodePorts
 {
-    /// <summary>Port of a node for whom none was chosen.</summary>
+    /// <summary>The default port of a node.</summary>
     public const int Default = 7450;
 
     /// <summary>Highest port that leaves room for the others.</summary>
@@ -18,29 +18,29 @@ internal static class NodePorts
     private const int HttpStep = 1;
     private const int LogStep = 2;
 
-    /// <summary>Where its replicas are.</summary>
+    /// <summary>The endpoint for replica sessions.</summary>
     /// <param name="address">The node's address, checked.</param>
     public static EndPoint Sessions(string address) => At(address, 0);
 
-    /// <summary>Where it speaks HTTP with other nodes.</summary>
+    /// <summary>The endpoint for HTTP between nodes.</summary>
     /// <param name="address">The node's address, checked.</param>
     public static EndPoint Http(string address) => At(address, HttpStep);
 
-    /// <summary>Where its part of the log is, if it has one.</summary>
+    /// <summary>The endpoint of the metadata log, if the node keeps one.</summary>
     /// <param name="address">The node's address, checked.</param>
     public static EndPoint Log(string address) => At(address, LogStep);
 
-    /// <summary>The node's address, by that of its part of the log.</summary>
-    /// <param name="log">An answer of <see cref="Log"/>.</param>
+    /// <summary>The node's address, derived from its log endpoint.</summary>
+    /// <param name="log">A result of <see cref="Log"/>.</param>
     public static string OfLog(EndPoint log) => HostPort.Format(log switch
     {
         IPEndPoint ip => new IPEndPoint(ip.Address, ip.Port - LogStep),
         DnsEndPoint name => new DnsEndPoint(name.Host, name.Port - LogStep),
-        _ => throw new ArgumentException($"{log} is no HOST:PORT", nameof(log)),
+        _ => throw new ArgumentException($"{log} is not a valid HOST:PORT", nameof(log)),
     });
 
     /// <summary>
-    /// An address in its one form, with the default port where none is given; null for one that is none.
+    /// The canonical form of an address, with the default port if none is given; null if it is invalid.
     /// </summary>
     /// <param name="text">HOST or HOST:PORT.</param>
     public static string? Normalize(string text)
@@ -58,7 +58,7 @@ internal static class NodePorts
     {
         if (!HostPort.TryParse(address, out EndPoint? endPoint))
         {
-            throw new ArgumentException($"{address} is no HOST:PORT", nameof(address));
+            throw new ArgumentException($"{address} is not a valid HOST:PORT", nameof(address));
         }
 
         return endPoint switch

@@ -14,7 +14,7 @@ internal sealed record ErrorReport(string Code, int ExitCode, string Message);
 internal sealed partial class ErrorJson : JsonSerializerContext;
 
 /// <summary>Where commands write: text for people or JSON for programs; errors to standard error.</summary>
-/// <param name="isJson">Whether it is for programs.</param>
+/// <param name="isJson">Whether to write JSON.</param>
 /// <param name="standard">Standard output.</param>
 /// <param name="error">Standard error.</param>
 internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
@@ -38,7 +38,7 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
     public void Row(string name, string value) => Say($"{name,-14} {value}");
 
     /// <summary>A table for people, its columns as wide as they have to be.</summary>
-    /// <param name="columns">Heads.</param>
+    /// <param name="columns">Column headings.</param>
     /// <param name="rows">Cells.</param>
     public void Table(string[] columns, IEnumerable<string[]> rows)
     {
@@ -55,17 +55,17 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
     /// <summary>A remark that does not belong to the answer.</summary>
     public void Remark(string text) => error.WriteLine(text);
 
-    /// <summary>What a process that serves has to say meanwhile.</summary>
+    /// <summary>Writes a serving process's message to standard error.</summary>
     public static void Note(string text) => Console.Error.WriteLine(text);
 
-    /// <summary>A part of a question to people; their answer stands behind it.</summary>
+    /// <summary>Writes a prompt; the user answers on the same line.</summary>
     public void Ask(string text)
     {
         error.Write(text);
         error.Flush();
     }
 
-    /// <summary>Shows how far work is, for people; without a terminal there is nothing to draw on.</summary>
+    /// <summary>A progress display; null with --json or without a terminal.</summary>
     /// <param name="time">Clock.</param>
     public Progress? Progress(TimeProvider time)
     {
@@ -73,7 +73,7 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
         return IsJson || !console.Profile.Out.IsTerminal ? null : new Progress(console, time);
     }
 
-    /// <summary>An answer as it is: JSON, or a script.</summary>
+    /// <summary>Writes text unchanged: JSON, or a script.</summary>
     public void Text(string text)
     {
         standard.WriteLine(text);

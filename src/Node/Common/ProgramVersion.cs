@@ -2,7 +2,7 @@ using System.Reflection;
 
 namespace Ublk.Node.Common;
 
-/// <summary>Which program this is.</summary>
+/// <summary>The version of this program.</summary>
 internal static class ProgramVersion
 {
     private const int CommitDigits = 9;

@@ -6,16 +6,16 @@ using Microsoft.Extensions.Logging;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// An empty host for HTTP: neither files nor variables of the surroundings configure it, signals are the
-/// daemon's own business, and its warnings go where the daemon's go.
+/// A minimal HTTP host. It ignores configuration files and environment variables, leaves signals to the
+/// daemon, and writes its warnings to the daemon's log.
 /// </summary>
 internal static class QuietHost
 {
-    // How long who has asked waits for an answer while the daemon stops.
+    // How long requests in flight may take while the daemon stops.
     private static readonly TimeSpan s_stopLimit = TimeSpan.FromSeconds(10);
 
-    /// <summary>Begins to build one.</summary>
-    /// <param name="logs">The daemon's.</param>
+    /// <summary>Creates a builder for the host.</summary>
+    /// <param name="logs">The daemon's logger factory.</param>
     public static WebApplicationBuilder CreateBuilder(ILoggerFactory logs)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions
@@ -39,7 +39,7 @@ internal static class QuietHost
         }
     }
 
-    // The usual one takes the process's signals.
+    // The default lifetime would handle the process's signals.
     private sealed class SilentLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -1,15 +1,14 @@
 namespace Ublk.Node.Common;
 
-/// <summary>Lets one piece of work after the other be done, in the order in which they came. Any thread.
-/// </summary>
+/// <summary>Runs work items one at a time, in order of arrival. Any thread.</summary>
 internal sealed class SerialQueue
 {
     private readonly Lock _lock = new();
     private Task _last = Task.CompletedTask;
 
-    /// <summary>Does work when all that came before has ended, in whatever way.</summary>
+    /// <summary>Runs work after all earlier work has completed or failed.</summary>
     /// <param name="work">The work.</param>
-    /// <typeparam name="T">What it answers.</typeparam>
+    /// <typeparam name="T">Its result type.</typeparam>
     public async Task<T> RunAsync<T>(Func<Task<T>> work)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -31,7 +30,7 @@ internal sealed class SerialQueue
         }
     }
 
-    /// <summary>As the other, for work that answers nothing.</summary>
+    /// <summary>The overload for work without a result.</summary>
     /// <param name="work">The work.</param>
     public Task RunAsync(Func<Task> work) => RunAsync(async () =>
     {

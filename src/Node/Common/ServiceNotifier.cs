@@ -5,38 +5,38 @@ using System.Text;
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// Tells a service manager how the daemon stands. Source: sd_notify(3): datagrams to the socket in
-/// NOTIFY_SOCKET, '@' standing for a zero byte; sd_watchdog_enabled(3): WATCHDOG_USEC, and WATCHDOG_PID
-/// where it is not for everybody. Without one, nothing is done. Any thread.
+/// Reports the daemon's state to the service manager, if there is one. Source: sd_notify(3): datagrams to the
+/// socket in NOTIFY_SOCKET, '@' standing for a zero byte; sd_watchdog_enabled(3): WATCHDOG_USEC, and
+/// WATCHDOG_PID if the watchdog applies to one process only. Any thread.
 /// </summary>
-/// <param name="address">Where the manager listens; null for nobody.</param>
+/// <param name="address">The manager's socket; null if there is no manager.</param>
 internal sealed class ServiceNotifier(string? address)
 {
-    /// <summary>Tells whoever has started this process, if it wants to hear.</summary>
+    /// <summary>Reports to the manager that started this process, if it set NOTIFY_SOCKET.</summary>
     public ServiceNotifier()
         : this(Environment.GetEnvironmentVariable("NOTIFY_SOCKET"))
     {
     }
 
-    /// <summary>How often the manager wants to hear that all is well; null for never.</summary>
+    /// <summary>How often the manager expects a watchdog ping; null for never.</summary>
     public TimeSpan? WatchdogPeriod { get; } = ReadPeriod();
 
-    /// <summary>All is up.</summary>
+    /// <summary>Reports that startup is complete.</summary>
     public void Ready() => Tell("READY=1", mustArrive: true);
 
-    /// <summary>The end has begun.</summary>
+    /// <summary>Reports that shutdown has begun.</summary>
     public void Stopping() => Tell("STOPPING=1");
 
-    /// <summary>All is well.</summary>
+    /// <summary>Sends a watchdog ping.</summary>
     public void Alive() => Tell("WATCHDOG=1");
 
     /// <summary>What the process does now.</summary>
     /// <param name="text">One line, for people.</param>
-    /// <returns>False where the manager is too busy to hear it.</returns>
+    /// <returns>False if the message could not be sent, such as to a busy manager.</returns>
     public bool Status(string text) => Tell($"STATUS={text}");
 
-    /// <summary>The start or the end goes on: the manager waits so long for the next word.</summary>
-    /// <param name="time">How long.</param>
+    /// <summary>Extends the manager's startup or shutdown timeout.</summary>
+    /// <param name="time">How long the manager should wait for the next message.</param>
     public void AskForTime(TimeSpan time) => Tell(string.Create(
         CultureInfo.InvariantCulture, $"EXTEND_TIMEOUT_USEC={(long)time.TotalMicroseconds}"));
 
@@ -70,7 +70,7 @@ internal sealed class ServiceNotifier(string? address)
         }
         catch (SocketException)
         {
-            // A manager that is gone, or busy, is not our trouble.
+            // A missing or busy manager must not make this process fail.
             return false;
         }
     }

@@ -1,15 +1,15 @@
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// Keeps a service manager told of what the process does, from its start to its end, and asks for more time
-/// than the unit gives while it starts and ends (sd_notify(3), EXTEND_TIMEOUT_USEC). Any thread.
+/// Reports the process's status to the service manager, and extends the unit's timeouts during startup and
+/// shutdown (sd_notify(3), EXTEND_TIMEOUT_USEC). Any thread.
 /// </summary>
 internal sealed class ServiceReport : IDisposable
 {
-    /// <summary>An end that takes longer, 10 min, is cut off by the manager: hosts have to go down.</summary>
+    /// <summary>After 10 min the manager may kill a stopping process, so the host can shut down.</summary>
     public static readonly TimeSpan LongestEnd = TimeSpan.FromMinutes(10);
 
-    // On a busy host many words may be late before the time asked for is over.
+    // The extension is much longer than the period, because messages can be late on a busy host.
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_asked = TimeSpan.FromSeconds(30);
 
@@ -22,9 +22,9 @@ internal sealed class ServiceReport : IDisposable
     private long _began;
     private string? _told;
 
-    /// <summary>The process starts, and is not cut off however long that takes.</summary>
-    /// <param name="manager">Hears it.</param>
-    /// <param name="status">What it does first, for people.</param>
+    /// <summary>Reports that the process is starting; startup has no time limit.</summary>
+    /// <param name="manager">Receives the reports.</param>
+    /// <param name="status">The initial status text.</param>
     /// <param name="time">Clock.</param>
     public ServiceReport(ServiceNotifier manager, string status, TimeProvider time)
     {
@@ -36,19 +36,19 @@ internal sealed class ServiceReport : IDisposable
         _timer = time.CreateTimer(_ => Tell(), null, s_period, s_period);
     }
 
-    /// <summary>The start goes on with something else.</summary>
+    /// <summary>Reports the next step of startup.</summary>
     /// <param name="status">What it does now.</param>
     public void Recover(string status) => Change(() => status, TimeSpan.MaxValue);
 
-    /// <summary>All is up.</summary>
-    /// <param name="status">What it does; asked every second.</param>
+    /// <summary>Reports that startup is complete.</summary>
+    /// <param name="status">Returns the status text; called every second.</param>
     public void Serve(Func<string> status)
     {
         Change(status, needs: TimeSpan.Zero);
         _manager.Ready();
     }
 
-    /// <summary>The process ends in order.</summary>
+    /// <summary>Reports that an orderly shutdown has begun.</summary>
     /// <param name="status">What is left to do.</param>
     public void End(string status)
     {

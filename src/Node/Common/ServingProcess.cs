@@ -5,16 +5,16 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Common;
 
-/// <summary>What every process needs that serves block devices or volumes.</summary>
+/// <summary>Setup for every process that serves block devices or volumes.</summary>
 internal static class ServingProcess
 {
     private const int OomScore = -1000;
 
     /// <summary>
-    /// Memory that is paged out, or a process that is killed to free memory, could make the write-back that
-    /// needs us wait for itself; and pauses are to be short.
+    /// Protects the process from paging and the OOM killer, either of which could deadlock write-back to its
+    /// devices. Also selects short GC pauses.
     /// </summary>
-    /// <returns>Whether all of that could be had.</returns>
+    /// <returns>Whether all protections are in place.</returns>
     public static bool Protect()
     {
         GCSettings.LatencyMode = GCLatencyMode.SustainedLowLatency;
@@ -24,9 +24,7 @@ internal static class ServingProcess
     }
 }
 
-/// <summary>
-/// Signals that do not end the process by themselves, but are answered one after the other.
-/// </summary>
+/// <summary>Queues signals for handling one at a time, instead of letting them end the process.</summary>
 internal sealed class SignalInbox : IDisposable
 {
     private const int MaxWaiting = 4;
@@ -35,7 +33,7 @@ internal sealed class SignalInbox : IDisposable
     private readonly PosixSignalRegistration[] _registrations;
 
     /// <summary>Catches signals from now on.</summary>
-    /// <param name="signals">Which.</param>
+    /// <param name="signals">The signals to catch.</param>
     public SignalInbox(params ReadOnlySpan<PosixSignal> signals)
     {
         _registrations = new PosixSignalRegistration[signals.Length];
@@ -52,6 +50,6 @@ internal sealed class SignalInbox : IDisposable
     /// <summary>The next signal.</summary>
     public Task<PosixSignal> NextAsync() => _signals.Reader.ReadAsync().AsTask();
 
-    /// <summary>Signals do again what they usually do.</summary>
+    /// <summary>Restores the default signal handling.</summary>
     public void Dispose() => Array.ForEach(_registrations, registration => registration.Dispose());
 }

@@ -11,8 +11,8 @@ internal static class Sizes
     private const int Block = 4096;
 
     /// <summary>
-    /// Reads a size in bytes; false when it is none, below 1 or too large. A fraction of a unit that is no
-    /// whole number of blocks of 4 KiB is the next one that is.
+    /// Parses a size in bytes; false if it is invalid, below 1 or too large. A fraction of a unit that does
+    /// not give a whole number of bytes is rounded up to a multiple of 4 KiB.
     /// </summary>
     public static bool TryParse(string text, out long bytes)
     {
@@ -49,7 +49,7 @@ internal static class Sizes
         return true;
     }
 
-    /// <summary>A size for people: the largest unit, one decimal where it is not whole.</summary>
+    /// <summary>Formats a size in the largest unit that fits, with one decimal if needed.</summary>
     public static string Format(long bytes)
     {
         decimal value = bytes;

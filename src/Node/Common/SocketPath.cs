@@ -5,7 +5,7 @@ namespace Ublk.Node.Common;
 /// <summary>Paths of unix sockets.</summary>
 internal static class SocketPath
 {
-    /// <summary>What to bind, or to connect to.</summary>
+    /// <summary>The endpoint to bind or connect to.</summary>
     /// <param name="path">Path of the socket.</param>
     /// <exception cref="CommandException">The path is too long for a socket, or empty.</exception>
     public static UnixDomainSocketEndPoint EndPointOf(string path)

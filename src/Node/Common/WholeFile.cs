@@ -1,14 +1,14 @@
 namespace Ublk.Node.Common;
 
 /// <summary>
-/// Files of a memory filesystem that a reader sees as they were or as they are, never a part. Those that have
-/// to outlive a loss of power are <see cref="DurableFile"/>s.
+/// Replaces files on a memory filesystem atomically. For files that must survive a power loss, use
+/// <see cref="DurableFile"/>.
 /// </summary>
 internal static class WholeFile
 {
-    /// <summary>Puts a file in the place of another, or where there is none.</summary>
+    /// <summary>Creates or replaces a file.</summary>
     /// <param name="path">Its path.</param>
-    /// <param name="text">What it is to hold.</param>
+    /// <param name="text">The new content.</param>
     public static void Write(string path, string text)
     {
         File.WriteAllText($"{path}.new", text);

@@ -7,7 +7,7 @@ namespace Ublk.Node.Local;
 /// <summary>What to export, and where.</summary>
 internal sealed record LocalExportOptions
 {
-    /// <summary>What is served, each under its name; the first is the default. Several are images.</summary>
+    /// <summary>The exports by name; the first is the default. A mirror is always the only export.</summary>
     public required IReadOnlyList<(string Name, LocalOptions Served)> Exports { get; init; }
 
     /// <summary>Address and TLS, for all of them.</summary>
@@ -20,10 +20,10 @@ internal sealed record LocalExportOptions
     public int? Processor { get; init; }
 }
 
-/// <summary>One loop thread with what is exported, payload memory, and an NBD server before it.</summary>
+/// <summary>One loop thread with its export targets, payload memory and NBD server.</summary>
 internal sealed class ExportServer
 {
-    // Who has an image now may be about to let it go.
+    // A process that holds an image's lock may be about to release it.
     private static readonly TimeSpan s_lockLimit = TimeSpan.FromMilliseconds(500);
 
     private readonly LoopThread _thread;
@@ -39,11 +39,11 @@ internal sealed class ExportServer
     /// <summary>Where it listens.</summary>
     public NbdAddress Address => _nbd!.Address;
 
-    /// <summary>Opens what is exported, starts the loop, and takes clients.</summary>
+    /// <summary>Opens the targets, starts the loop, and accepts clients.</summary>
     /// <param name="options">What to export.</param>
     /// <param name="run">The run directory, for mirrors.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="onFault">The loop died: the process must end.</param>
+    /// <param name="onFault">Called if the loop fails; the process must then exit.</param>
     public static async Task<ExportServer> StartAsync(
         LocalExportOptions options, RunDirectory run, TimeProvider time, Action<Exception> onFault)
     {
@@ -63,7 +63,7 @@ internal sealed class ExportServer
         }
     }
 
-    /// <summary>Ends connections in order, closes what was exported, ends the loop.</summary>
+    /// <summary>Closes the connections gracefully, closes the targets, and stops the loop.</summary>
     /// <param name="limit">Longest wait for clients.</param>
     public async Task StopAsync(TimeSpan limit)
     {

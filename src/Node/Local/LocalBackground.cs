@@ -65,7 +65,7 @@ internal static class LocalBackground
         return (int)ExitCode.Success;
     }
 
-    // It ended with the reason on its standard error, or it hangs.
+    // The child either exited, with the reason on its standard error, or hangs.
     private static async Task<int> FailAsync(Process child, Task<string> errors)
     {
         if (!child.HasExited)

@@ -4,7 +4,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Local;
 
-/// <summary>What requests go to, whoever takes them: an image, a mirror, memory, or nothing.</summary>
+/// <summary>The target behind any frontend: an image, a mirror, memory, or the null target.</summary>
 internal sealed class LocalBacking
 {
     private readonly Loop _loop;
@@ -20,19 +20,19 @@ internal sealed class LocalBacking
     /// <summary>Where requests go.</summary>
     public IBlockTarget Target { get; }
 
-    /// <summary>Memory of their payload.</summary>
+    /// <summary>Payload memory for requests.</summary>
     public PayloadPool Pool { get; }
 
     /// <summary>The replicated volume; null for other targets.</summary>
     public LocalMirror? Mirror { get; }
 
-    /// <summary>Opens it; of a mirror, answers when the volume is served.</summary>
+    /// <summary>Opens the target; for a mirror, completes when the volume is served.</summary>
     /// <param name="options">What is served and how.</param>
     /// <param name="loop">The loop it will live on.</param>
-    /// <param name="pool">Memory for whatever brings none of its own.</param>
+    /// <param name="pool">Payload memory for targets that have no pool of their own.</param>
     /// <param name="run">The run directory.</param>
-    /// <param name="requests">Requests at once.</param>
-    /// <param name="lockLimit">How long images that are locked are waited for.</param>
+    /// <param name="requests">Maximum requests in flight.</param>
+    /// <param name="lockLimit">How long to wait for locked images.</param>
     /// <param name="time">Clock.</param>
     public static async Task<LocalBacking> StartAsync(
         LocalOptions options, Loop loop, PayloadPool pool, RunDirectory run, int requests,
@@ -55,7 +55,7 @@ internal sealed class LocalBacking
         return new LocalBacking(loop, target, pool, mirror: null);
     }
 
-    /// <summary>Finishes what was asked for, and closes it. The frontends are gone by now.</summary>
+    /// <summary>Finishes requests in flight and closes the target. Stop the frontends first.</summary>
     public async Task StopAsync()
     {
         if (Mirror is not null)

@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 
 namespace Ublk.Node.Local;
 
-/// <summary>A local device as its server leaves word of it.</summary>
+/// <summary>The state file that a server writes for a local device.</summary>
 internal sealed record LocalDeviceState
 {
     public required int DeviceId { get; init; }

@@ -4,15 +4,15 @@ using Ublk.Node.Common;
 namespace Ublk.Node.Local;
 
 /// <summary>
-/// The life of a process that exports images or a mirror over NBD: it listens, says so, serves until a
-/// signal, finishes what it has in hand, and goes. A second signal ends it at once.
+/// Runs a process that exports images or a mirror over NBD: it listens, prints the exports, serves until a
+/// signal, finishes the requests in flight, and exits. A second signal ends it immediately.
 /// </summary>
 internal sealed class LocalExport(Output output, RunDirectory run, TimeProvider time)
 {
     private readonly TaskCompletionSource<Exception> _fault =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Serves, and answers the exit code.</summary>
+    /// <summary>Serves, and returns the exit code.</summary>
     /// <param name="options">What to export and where.</param>
     public async Task<int> RunAsync(LocalExportOptions options)
     {
@@ -27,9 +27,9 @@ internal sealed class LocalExport(Output output, RunDirectory run, TimeProvider 
         await Task.WhenAny(signals.NextAsync(), _fault.Task).ConfigureAwait(false);
         if (!_fault.Task.IsCompleted)
         {
-            report.End("drains: answers what is in hand");
+            report.End("drains: finishes the requests in flight");
 
-            // Both go on in the background when another signal comes; the process ends with them.
+            // A second signal ends the process without waiting for the stop to finish.
             Task stopped = server.StopAsync(NbdService.StopLimit);
             await Task.WhenAny(stopped, signals.NextAsync(), _fault.Task).ConfigureAwait(false);
             if (stopped.IsCompleted)
@@ -46,7 +46,7 @@ internal sealed class LocalExport(Output output, RunDirectory run, TimeProvider 
 
         return output.Fail(ExitCode.Failure, _fault.Task.IsCompleted
             ? $"serving failed: {(await _fault.Task.ConfigureAwait(false)).Message}"
-            : "ended with requests in hand; their clients have no answer");
+            : "stopped with requests in flight; their clients got no reply");
     }
 
     private void Announce(ExportServer server, LocalExportOptions options)

@@ -10,27 +10,27 @@ namespace Ublk.Node.Local;
 /// <summary>One device to bring up.</summary>
 /// <param name="Options">What to serve.</param>
 /// <param name="RecoverId">Device to take over; null makes a new one.</param>
-/// <param name="Waits">Whether images that are not there are waited for.</param>
+/// <param name="Waits">Whether to wait for missing images.</param>
 internal readonly record struct LocalOrder(LocalOptions Options, int? RecoverId, bool Waits = false);
 
 /// <summary>
-/// The life of a serving process: it brings its devices up, says so, serves until a signal or the end of
-/// the last device, and goes in a way that loses nothing. A device that is in use is never torn away by a
-/// signal: it is left waiting for its next server.
+/// Runs a serving process: it starts its devices, prints them, serves until a signal or until the last device
+/// is removed, and exits without losing data. A signal never removes a device that is in use: the device is
+/// left waiting for its next server.
 /// </summary>
 internal sealed class LocalForeground(
     Output output, IUblkDriver driver, RunDirectory run, TimeProvider time)
 {
-    /// <summary>Set by a starter that waits for our report (see <see cref="LocalBackground"/>).</summary>
+    /// <summary>Set by a parent that waits for the report (see <see cref="LocalBackground"/>).</summary>
     public const string ReportVariable = "QUBLK_START_REPORT";
 
-    // Disks come late after a boot, or come back.
+    // Disks can appear late after boot, or be reconnected.
     private static readonly TimeSpan s_imagesPause = TimeSpan.FromMilliseconds(500);
 
     private readonly TaskCompletionSource<Exception> _fault =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Brings devices up, all or none, serves them, and answers the exit code.</summary>
+    /// <summary>Starts all devices or none, serves them, and returns the exit code.</summary>
     /// <param name="orders">The devices; they share one loop.</param>
     public async Task<int> RunAsync(IReadOnlyList<LocalOrder> orders)
     {
@@ -60,7 +60,7 @@ internal sealed class LocalForeground(
         return await ServeAsync(server, signals, signal, report).ConfigureAwait(false);
     }
 
-    // False where it was told to end while it waited.
+    // False if a signal arrived while waiting for images.
     private async Task<bool> BringUpAsync(
         LocalServer server, IReadOnlyList<LocalOrder> orders, ServiceReport report, Task signal)
     {
@@ -82,7 +82,7 @@ internal sealed class LocalForeground(
         }
         catch
         {
-            // New devices go again; those taken over stay for the next attempt.
+            // Remove new devices; those that were taken over stay for the next attempt.
             foreach (LocalDevice local in server.Devices.ToArray())
             {
                 bool isNew = orders.Any(order => order.RecoverId is null);
@@ -145,7 +145,7 @@ internal sealed class LocalForeground(
 
             bool isInterrupt = await signal.ConfigureAwait(false) == PosixSignal.SIGINT;
             signal = signals.NextAsync();
-            report.End($"drains: finishes what {Names(server)} has in hand");
+            report.End($"drains: finishes the requests in flight on {Names(server)}");
             if (await TryStopAllAsync(server).ConfigureAwait(false))
             {
                 break;
@@ -165,7 +165,7 @@ internal sealed class LocalForeground(
         return (int)ExitCode.Success;
     }
 
-    // Devices that ended without us: stopped from outside, or given up by the driver.
+    // Cleans up devices that another process stopped or the driver aborted.
     private async Task<int?> ReapEndedAsync(LocalServer server)
     {
         foreach (LocalDevice local in server.Devices.Where(l => l.Device.Ended.IsCompleted).ToArray())
@@ -227,7 +227,7 @@ internal sealed class LocalForeground(
         }
 
         Output.Note($"qublk: {Names(server)} waits for the next server" +
-            (isQuiet ? "" : ", which will get the requests in hand again") +
+            (isQuiet ? "" : ", which will receive the unfinished requests again") +
             "; take over with 'qublk local recover'");
         return (int)ExitCode.Success;
     }

@@ -6,8 +6,8 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Local;
 
 /// <summary>
-/// A replicated volume behind a device, all replicas of which this process serves, with its memory and the
-/// file that tells others how far the replicas are.
+/// A replicated volume whose replicas are all served by this process, with its payload memory and the file
+/// that publishes the replicas' status.
 /// </summary>
 internal sealed class LocalMirror
 {
@@ -40,15 +40,17 @@ internal sealed class LocalMirror
     /// <summary>The volume.</summary>
     public MirrorTarget Target { get; }
 
-    /// <summary>Opens the replicas, gets the volume in a new epoch, and answers when it is served.</summary>
+    /// <summary>
+    /// Opens the replicas, acquires the volume in a new epoch, and waits until it is served.
+    /// </summary>
     /// <param name="options">Images, quorum, memory.</param>
     /// <param name="loop">The loop it will live on.</param>
     /// <param name="run">The run directory.</param>
-    /// <param name="requests">Requests at once.</param>
-    /// <param name="lockLimit">How long images that are locked are waited for.</param>
+    /// <param name="requests">Maximum requests in flight.</param>
+    /// <param name="lockLimit">How long to wait for locked images.</param>
     /// <param name="time">Clock.</param>
-    /// <exception cref="IOException">Too few replicas can be opened, or they do not fit.</exception>
-    /// <exception cref="CommandException">The volume could not be had in time.</exception>
+    /// <exception cref="IOException">Too few replicas can be opened, or they do not match.</exception>
+    /// <exception cref="CommandException">The volume was not ready in time.</exception>
     public static async Task<LocalMirror> StartAsync(
         LocalOptions options, Loop loop, RunDirectory run, int requests, TimeSpan lockLimit,
         TimeProvider time)
@@ -81,13 +83,13 @@ internal sealed class LocalMirror
             string status = await mirror.DescribeAsync().ConfigureAwait(false);
             await mirror.StopAsync().ConfigureAwait(false);
             throw new CommandException(ExitCode.TimedOut,
-                $"the volume could not be had within {s_serveLimit.TotalSeconds} s: {status}");
+                $"the volume was not ready within {s_serveLimit.TotalSeconds} s: {status}");
         }
     }
 
     /// <summary>
-    /// From now on the run directory tells how far the replicas are, they are compared now and then, and the
-    /// volume can be made larger.
+    /// Starts to publish replica status in the run directory, to run periodic scrubs, and to accept resize
+    /// requests.
     /// </summary>
     /// <param name="deviceId">The device.</param>
     public async Task ReportAsync(int deviceId)
@@ -101,16 +103,16 @@ internal sealed class LocalMirror
         }).ConfigureAwait(false);
     }
 
-    /// <summary>The replicas are compared now and then, as often as the options say.</summary>
-    /// <param name="name">What the volume is called in notes.</param>
-    /// <param name="leaveWord">Where the result of a scrub goes; null for nowhere but the notes.</param>
+    /// <summary>Starts periodic scrubs at the configured interval.</summary>
+    /// <param name="name">The volume's name in messages.</param>
+    /// <param name="leaveWord">Receives each scrub's result; if null, differences are only printed.</param>
     public void StartScrubs(string name, Action<ScrubLine>? leaveWord)
     {
         _scrubs = new LocalScrubs(Target, _options, name, leaveWord, _time);
         _scrubs.Start();
     }
 
-    /// <summary>Finishes what was asked for, closes the replicas and frees the memory.</summary>
+    /// <summary>Finishes requests in flight, closes the replicas and frees the memory.</summary>
     public async Task StopAsync()
     {
         await _loop.InvokeAsync(() => Target.OnChanged = null).ConfigureAwait(false);
@@ -126,7 +128,7 @@ internal sealed class LocalMirror
         await _loop.InvokeAsync(Pool.Dispose).ConfigureAwait(false);
     }
 
-    // The loop does not wait for a file; whoever writes, writes the latest.
+    // The loop must not block on file I/O. Each task writes the latest status, so their order is irrelevant.
     private void Report(int deviceId)
     {
         _latest = Lines(Target.Status());

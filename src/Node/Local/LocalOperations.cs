@@ -6,7 +6,7 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Node.Local;
 
-/// <summary>What operators do with devices of this host that another process serves.</summary>
+/// <summary>Operations on local devices that another process serves.</summary>
 internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, TimeProvider time)
 {
     private static readonly TimeSpan s_goneLimit = TimeSpan.FromSeconds(10);
@@ -17,7 +17,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         var reports = new List<DeviceReport>();
         foreach (int id in driver.ListDevices())
         {
-            // A device may go while we look.
+            // A device may be removed during the listing.
             if (driver.GetInfo(id, out UblkDeviceInfo info) == 0)
             {
                 reports.Add(Report(info, withCounters: false));
@@ -30,8 +30,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     public DeviceReport Show(int deviceId) =>
         Report(UblkSupport.Inspect(driver, deviceId), withCounters: true);
 
-    /// <summary>From what the user wrote: a number, a node's path, or an attached image.</summary>
-    /// <exception cref="CommandException">Nothing is known under it.</exception>
+    /// <summary>Finds a device by its number, its path, or an attached image.</summary>
+    /// <exception cref="CommandException">No device matches.</exception>
     public int Resolve(string text)
     {
         const string Node = "ublkb";
@@ -57,19 +57,19 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             $"{text} is neither a device number nor an attached image; see 'qublk local list'");
     }
 
-    /// <summary>Stops a device whoever serves it, and waits until it is gone.</summary>
+    /// <summary>Stops a device, whichever process serves it, and waits until it is removed.</summary>
     public async Task DetachAsync(int deviceId, bool force)
     {
         UblkDeviceInfo info = UblkSupport.Inspect(driver, deviceId);
         if (info.ServerFlags != UblkDeviceOptions.Mark && !force)
         {
             throw new UblkException(UblkError.Foreign,
-                $"device {deviceId} was not made by this program; use --force to remove it all the same");
+                $"device {deviceId} was not made by this program; use --force to remove it anyway");
         }
 
         UblkSupport.Stop(driver, deviceId, force);
-        // A living server sees its last tag come back and removes the device itself.
-        bool hasServer = info.State == UblkDeviceState.Live; // In another PID namespace it has no number.
+        // A running server removes the device itself when its last tag completes.
+        bool hasServer = info.State == UblkDeviceState.Live; // In another PID namespace it has no PID.
         if (!hasServer || !await IsGoneAsync(deviceId).ConfigureAwait(false))
         {
             int result = UblkSupport.Delete(driver, deviceId);
@@ -104,24 +104,25 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         if (sizeBytes % device.BlockBytes != 0)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{sizeBytes} bytes is no whole number of blocks of {device.BlockBytes}");
+                $"{sizeBytes} bytes is not a whole number of blocks of {device.BlockBytes} bytes");
         }
 
         if (sizeBytes < device.SizeBytes && isMirror)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{Sizes.Format(sizeBytes)} is smaller than now ({Sizes.Format(device.SizeBytes)}): " +
-                "a mirror only grows");
+                $"{Sizes.Format(sizeBytes)} is smaller than the current size " +
+                $"({Sizes.Format(device.SizeBytes)}): a mirror only grows");
         }
 
         if (sizeBytes < device.SizeBytes && !mayShrink)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{Sizes.Format(sizeBytes)} is smaller than now ({Sizes.Format(device.SizeBytes)}): " +
-                "what lies behind the new end is lost; shrink the filesystem first, then use --shrink");
+                $"{Sizes.Format(sizeBytes)} is smaller than the current size " +
+                $"({Sizes.Format(device.SizeBytes)}): data beyond the new end would be lost; shrink the " +
+                "filesystem first, then use --shrink");
         }
 
-        // Growing: first the bytes, then their announcement. Shrinking: the other way round.
+        // To grow, resize the backing store first, then the device. To shrink, do the reverse.
         UblkSupport.RequireResizable(driver, deviceId);
         bool isFile = device.Image is { } path && BlockImage.IsRegularFile(path);
         if (isFile && sizeBytes > device.SizeBytes)
@@ -143,8 +144,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
 
     /// <summary>The options to take a device over with.</summary>
     /// <param name="deviceId">Device.</param>
-    /// <param name="images">What stands behind it, where that was named: an image, or a mirror's.</param>
-    /// <exception cref="CommandException">Nothing is known of it, or something else.</exception>
+    /// <param name="images">The image or mirror images that the operator named; may be empty.</param>
+    /// <exception cref="CommandException">The device's state is unknown or does not match.</exception>
     public LocalOptions OptionsForRecovery(int deviceId, IReadOnlyList<string> images)
     {
         if (images.Count > 0)
@@ -153,8 +154,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         }
 
         LocalDeviceState state = run.Read(deviceId) ?? throw new CommandException(ExitCode.NotFound,
-            $"nothing is known about what device {deviceId} served; name it: " +
-            $"qublk local recover {deviceId} --image PATH, for a mirror once for each of its images");
+            $"nothing is known about what device {deviceId} served; name the image: qublk local recover " +
+            $"{deviceId} --image PATH (for a mirror, once for each of its images)");
         return state.Options.Target != LocalTargetKind.Memory
             ? state.Options
             : throw new CommandException(ExitCode.Failure,
@@ -180,14 +181,13 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     }
 
     /// <summary>
-    /// The device that waits for a server of what is wanted, if it may be taken over; null when there is
-    /// none.
+    /// The device of this image or mirror that waits for a server, if it may be taken over; otherwise null.
     /// </summary>
     /// <param name="wanted">What is to be served.</param>
-    /// <param name="mayTakeOver">Whether that was asked for.</param>
+    /// <param name="mayTakeOver">Whether --take-over was given.</param>
     /// <exception cref="CommandException">
-    /// A mirror waits for one of these images: what is written to it elsewhere would be overwritten by what
-    /// the mirror's users still have under way.
+    /// One of the images belongs to a mirror that waits for a server. The mirror's pending requests would
+    /// overwrite data written to the image in the meantime.
     /// </exception>
     public int? OrphanOf(LocalOptions wanted, bool mayTakeOver)
     {

@@ -4,7 +4,7 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Local;
 
-/// <summary>What stands behind a local device.</summary>
+/// <summary>The kind of target behind a local device.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<LocalTargetKind>))]
 internal enum LocalTargetKind
 {
@@ -14,11 +14,11 @@ internal enum LocalTargetKind
     Memory,
     /// <summary>Nothing: reads zeros.</summary>
     Null,
-    /// <summary>A replicated volume, all replicas of which lie on this host.</summary>
+    /// <summary>A replicated volume with all replicas on this host.</summary>
     Mirror,
 }
 
-/// <summary>How a local device is served; kept beside it so that another process can take it over.</summary>
+/// <summary>How a local device is served; stored so that another process can take it over.</summary>
 internal sealed record LocalOptions
 {
     /// <summary>The options of a mirror unless the operator sets others.</summary>
@@ -34,16 +34,16 @@ internal sealed record LocalOptions
 
     public LocalTargetKind Target { get; init; }
 
-    /// <summary>Absolute paths of the images of a mirror, one a replica.</summary>
+    /// <summary>Absolute paths of a mirror's images, one per replica.</summary>
     public IReadOnlyList<string> Images { get; init; } = [];
 
     /// <summary>Replicas of a mirror that must have a write before it is answered; 0: a majority.</summary>
     public int WriteQuorum { get; init; }
 
-    /// <summary>The replicas of a mirror are compared every so many hours; 0 for never.</summary>
+    /// <summary>Hours between scrubs of a mirror; 0 for never.</summary>
     public double ScrubHours { get; init; }
 
-    /// <summary>Wanted number; −1 for any.</summary>
+    /// <summary>Requested device number; −1 for any.</summary>
     public int DeviceId { get; init; } = -1;
 
     /// <summary>Size of a memory or null target.</summary>
@@ -64,7 +64,7 @@ internal sealed record LocalOptions
     /// <summary>Whether writes are copied before they go to the image.</summary>
     public bool WriteCopy { get; init; } = true;
 
-    /// <summary>Whether registered request pages are used where the kernel has them.</summary>
+    /// <summary>Whether to use registered request pages if the kernel supports them.</summary>
     public bool AutoBuffers { get; init; } = true;
 
     /// <summary>Payload memory in bytes.</summary>
@@ -79,10 +79,10 @@ internal sealed record LocalOptions
     /// <summary>Absolute path of a symbolic link to the device; null for none.</summary>
     public string? Link { get; init; }
 
-    /// <summary>Where NBD clients are served the same; null for nowhere.</summary>
+    /// <summary>An additional NBD export of the target; null for none.</summary>
     public NbdOffer? Nbd { get; init; }
 
-    /// <summary>What is served, for people.</summary>
+    /// <summary>A human-readable description of the target.</summary>
     [JsonIgnore]
     public string Subject => Target switch
     {

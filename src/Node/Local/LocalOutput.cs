@@ -31,7 +31,7 @@ internal static class LocalOutput
     /// <summary>Devices that came up: one line each, or a list in JSON.</summary>
     /// <param name="output">Where to write.</param>
     /// <param name="devices">The devices.</param>
-    /// <param name="remark">Added for people.</param>
+    /// <param name="remark">Appended to each line of text output.</param>
     public static void Attached(this Output output, List<DeviceReport> devices, string remark)
     {
         if (output.IsJson)
@@ -96,7 +96,7 @@ internal static class LocalOutput
         Row("flags", string.Join(' ', device.Flags));
         if (device.Replicas is [{ HasChecksums: true }, ..])
         {
-            Row("checksums", "of every 4 KiB of each replica, compared with what is read");
+            Row("checksums", "of every 4 KiB of each replica, verified on read");
         }
 
         foreach (ReplicaLine replica in device.Replicas ?? [])
@@ -131,5 +131,5 @@ internal static class LocalOutput
     private static string Describe(ScrubLine scrub) =>
         $"{scrub.EndedAt:u}: {scrub.RegionsCompared} regions compared, {scrub.RegionsNotCompared} not, " +
         $"{scrub.BlocksRepaired} blocks repaired, {scrub.BlocksNotRepaired} not" +
-        (scrub.IsBrokenOff ? ", broken off" : "");
+        (scrub.IsBrokenOff ? ", interrupted" : "");
 }

@@ -3,7 +3,7 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Local;
 
-/// <summary>A device as JSON: what attach, list and show answer.</summary>
+/// <summary>A device as JSON: the output of attach, list and show.</summary>
 internal sealed record DeviceReport
 {
     public required int Id { get; init; }
@@ -25,7 +25,7 @@ internal sealed record DeviceReport
     public IReadOnlyList<ReplicaLine>? Replicas { get; init; }
     /// <summary>The last scrub of a mirror; null before any, and for other targets.</summary>
     public ScrubLine? Scrub { get; init; }
-    /// <summary>How NBD clients reach the same; null where nobody asked for that.</summary>
+    /// <summary>URI of the device's NBD export; null if it has none.</summary>
     public string? Nbd { get; init; }
     public required IReadOnlyList<string> Flags { get; init; }
     public bool HasVolatileCache { get; init; }
@@ -33,7 +33,7 @@ internal sealed record DeviceReport
     public IReadOnlyDictionary<string, long>? Counters { get; init; }
 }
 
-/// <summary>An export as JSON: 'local export' answers a list of them once it listens.</summary>
+/// <summary>An export as JSON: 'local export' prints a list of them once it listens.</summary>
 internal sealed record ExportReport
 {
     public required string Uri { get; init; }
@@ -47,11 +47,11 @@ internal sealed record ExportReport
 
 /// <summary>One replica of a mirror, as its server sees it.</summary>
 /// <param name="Image">Path of its image.</param>
-/// <param name="Stage">Null where the server has not reported it.</param>
+/// <param name="Stage">Null if the server has not reported it.</param>
 /// <param name="MissingRegions">Regions of 1 MiB that it misses.</param>
 /// <param name="HasChecksums">Whether it keeps checksums.</param>
 /// <param name="Problem">Why it is not in sync; null when it is, or nothing is known.</param>
-/// <param name="Damage">What its disk did to its bytes; null when nothing is known.</param>
+/// <param name="Damage">Corruption found on its disk; null if none is known.</param>
 internal sealed record ReplicaLine(
     string Image,
     [property: JsonConverter(typeof(MirrorStageConverter))]
@@ -73,10 +73,10 @@ internal sealed record ScrubLine
 
     public required long BlocksNotRepaired { get; init; }
 
-    /// <summary>The volume was given up before the scrub was through.</summary>
+    /// <summary>The volume was released before the scrub finished.</summary>
     public bool IsBrokenOff { get; init; }
 
-    /// <summary>Where replicas differed, and how that ended: the first 100.</summary>
+    /// <summary>The first 100 differences between replicas, with their outcomes.</summary>
     public required IReadOnlyList<string> Differences { get; init; }
 }
 

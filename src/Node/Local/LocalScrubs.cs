@@ -5,11 +5,11 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Local;
 
-/// <summary>Compares the replicas of a mirror from time to time, and leaves word of what was found.</summary>
+/// <summary>Scrubs a mirror periodically and reports the results.</summary>
 /// <param name="target">The volume.</param>
 /// <param name="options">How often, and which images.</param>
-/// <param name="name">What the volume is called.</param>
-/// <param name="leaveWord">Takes what was found; null for notes only.</param>
+/// <param name="name">The volume's name in messages.</param>
+/// <param name="leaveWord">Receives each result; if null, differences are only printed.</param>
 /// <param name="time">Clock.</param>
 internal sealed class LocalScrubs(
     MirrorTarget target, LocalOptions options, string name, Action<ScrubLine>? leaveWord,
@@ -21,7 +21,7 @@ internal sealed class LocalScrubs(
     private readonly ConcurrentQueue<ScrubDifference> _found = new();
     private Task _running = Task.CompletedTask;
 
-    /// <summary>Begins to wait for the first one.</summary>
+    /// <summary>Schedules the first scrub.</summary>
     public void Start()
     {
         if (options.ScrubHours > 0)
@@ -30,8 +30,8 @@ internal sealed class LocalScrubs(
         }
     }
 
-    /// <summary>No other one begins; one that is under way ends with the volume.</summary>
-    /// <returns>Ends with the last one.</returns>
+    /// <summary>Stops scheduling scrubs; a running scrub ends when the volume stops.</summary>
+    /// <returns>Completes when the last scrub has ended.</returns>
     public Task EndAsync()
     {
         _ = _end.TrySetResult();
@@ -57,7 +57,7 @@ internal sealed class LocalScrubs(
         }
         catch (InvalidOperationException)
         {
-            return; // The volume is not served now; the next one will do.
+            return; // The volume is not served now; wait for the next scrub.
         }
 
         List<string> lines = [.. _found.Take(MaxLines).Select(Describe)];
@@ -85,7 +85,7 @@ internal sealed class LocalScrubs(
         string outcome = difference.Outcome switch
         {
             ScrubOutcome.Repaired => "repaired from the others",
-            ScrubOutcome.NoMajority => "nobody knows which is right, nothing was changed",
+            ScrubOutcome.NoMajority => "no majority of replicas agrees, so nothing was changed",
             _ => "could not be repaired",
         };
         return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} differ in " +

@@ -39,11 +39,11 @@ internal sealed class LocalServer : IAsyncDisposable
     public int PoolLockResult => _pool.LockResult;
 
     /// <summary>Starts the loop.</summary>
-    /// <param name="driver">The driver; stays the caller's.</param>
+    /// <param name="driver">The driver; the caller keeps ownership.</param>
     /// <param name="run">The run directory.</param>
     /// <param name="options">Memory and processor.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="onFault">The loop died: the process must end.</param>
+    /// <param name="onFault">Called if the loop fails; the process must then exit.</param>
     public static async Task<LocalServer> StartAsync(
         IUblkDriver driver, RunDirectory run, LocalOptions options, TimeProvider time,
         Action<Exception> onFault)
@@ -116,7 +116,7 @@ internal sealed class LocalServer : IAsyncDisposable
         return local;
     }
 
-    /// <summary>NBD clients are served no more; what they asked for is answered.</summary>
+    /// <summary>Stops serving NBD clients after completing their requests in flight.</summary>
     public Task StopNbdAsync() => Task.WhenAll(_devices.Select(StopNbdAsync));
 
     /// <summary>Forgets a device that was stopped and removed.</summary>
@@ -156,7 +156,7 @@ internal sealed class LocalServer : IAsyncDisposable
             _thread.Loop, backing.Pool, [export], offer, ++_nbdServices, _time).ConfigureAwait(false);
     }
 
-    // Others, and whoever takes the device over, find it here.
+    // Writes the state that other commands and the device's next server read.
     private async Task LeaveWordAsync(LocalDevice local, LocalOptions options)
     {
         int id = local.Device.Id;
@@ -194,7 +194,7 @@ internal sealed class LocalServer : IAsyncDisposable
     {
         UblkDeviceInfo info = UblkSupport.Inspect(_driver, deviceId);
 
-        // In a container that was started anew, this process may have the number of the dead one.
+        // In a restarted container, this process may have the same PID as the dead server.
         if (info.State == UblkDeviceState.Live && info.ServerPid != Environment.ProcessId &&
             ServerProcess.IsAlive(info.ServerPid))
         {
@@ -209,15 +209,15 @@ internal sealed class LocalServer : IAsyncDisposable
         };
     }
 
-    // The lock of a server that was killed stays until the kernel has finished its requests; who takes
-    // over waits for that. Others get a moment only, for one that is just going.
+    // A killed server holds its lock until the kernel has finished its I/O, and a takeover waits for that.
+    // Other callers wait only briefly, for a server that is just exiting.
     private static TimeSpan LockLimit(bool isTakeOver) => isTakeOver ? s_takeOverLimit : s_leavingLimit;
 }
 
-/// <summary>One device of a server, with what stands behind it.</summary>
+/// <summary>One device of a server, with its target.</summary>
 /// <param name="Device">The device.</param>
 /// <param name="Backing">Where its requests go.</param>
-/// <param name="Counters">What it counts.</param>
-/// <param name="Nbd">Serves the same to NBD clients; null where nobody asked for that.</param>
+/// <param name="Counters">Its counters.</param>
+/// <param name="Nbd">Its NBD export; null if it has none.</param>
 internal sealed record LocalDevice(
     UblkDevice Device, LocalBacking Backing, UblkCounters Counters, NbdService? Nbd);

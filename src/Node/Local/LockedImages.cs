@@ -2,13 +2,13 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Local;
 
-/// <summary>Images that another process still holds, and is about to let go.</summary>
+/// <summary>Waits for images that another process is about to unlock.</summary>
 internal static class LockedImages
 {
-    /// <summary>Opens something as soon as its images are not locked any more.</summary>
+    /// <summary>Retries an open until its images are unlocked.</summary>
     /// <typeparam name="T">What is opened.</typeparam>
     /// <param name="open">Opens it.</param>
-    /// <param name="limit">How long locked images are waited for.</param>
+    /// <param name="limit">How long to wait for locked images.</param>
     /// <param name="time">Clock.</param>
     /// <exception cref="BlockImageException">They are still locked, or something else is wrong.</exception>
     public static Task<T> OpenAsync<T>(Func<T> open, TimeSpan limit, TimeProvider time) =>

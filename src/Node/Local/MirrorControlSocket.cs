@@ -6,18 +6,18 @@ using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Local;
 
-/// <summary>What is asked of the process that serves a mirror: one line of JSON.</summary>
-/// <param name="GrowTo">Size in bytes that the volume is to have.</param>
+/// <summary>A request to the process that serves a mirror: one line of JSON.</summary>
+/// <param name="GrowTo">The volume's new size in bytes.</param>
 internal sealed record ControlRequest(long GrowTo);
 
 /// <summary>The answer: one line of JSON.</summary>
-/// <param name="Code">How it went.</param>
-/// <param name="Message">What is wrong; null when all is well.</param>
+/// <param name="Code">The result.</param>
+/// <param name="Message">The error message; null on success.</param>
 internal sealed record ControlAnswer(ExitCode Code, string? Message);
 
 /// <summary>
-/// The door of the process that serves a mirror, for other processes of this host: a socket in the run
-/// directory, which belongs to root alone. One request and one answer for each connection.
+/// The control socket of the process that serves a mirror. It is in the run directory, which only root can
+/// access. Each connection carries one request and one reply.
 /// </summary>
 internal sealed class MirrorControlSocket : IAsyncDisposable
 {
@@ -26,8 +26,8 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
     private static readonly TimeSpan s_requestLimit = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Longest time that an operator waits. Growing takes moments, but for block devices that must be filled
-    /// with zeros; and it waits where replicas go away in the middle.
+    /// How long the command waits for a reply. Growing is quick, unless block devices must be zeroed or
+    /// replicas fail during the resize.
     /// </summary>
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(60);
 
@@ -47,7 +47,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         _running = Task.Run(AcceptAsync);
     }
 
-    /// <summary>Opens the door; what a process that died has left of one is replaced.</summary>
+    /// <summary>Starts listening; replaces a socket left by a dead process.</summary>
     /// <param name="path">Path of the socket.</param>
     /// <param name="target">The volume.</param>
     /// <param name="time">Clock.</param>
@@ -62,7 +62,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         return new MirrorControlSocket(path, listener, target, time);
     }
 
-    /// <summary>Closes the door; who has asked gets an answer, if there is one.</summary>
+    /// <summary>Stops listening; replies that are ready are still sent.</summary>
     public async ValueTask DisposeAsync()
     {
         await _end.CancelAsync().ConfigureAwait(false);
@@ -76,7 +76,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
     /// <param name="path">Path of its socket.</param>
     /// <param name="sizeBytes">The new size.</param>
     /// <param name="time">Clock.</param>
-    /// <exception cref="CommandException">It cannot, or there is nobody who answers.</exception>
+    /// <exception cref="CommandException">The mirror cannot grow, or its server does not reply.</exception>
     public static async Task GrowAsync(string path, long sizeBytes, TimeProvider time)
     {
         using var limit = new CancellationTokenSource(s_answerLimit, time);
@@ -93,8 +93,8 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         catch (OperationCanceledException)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"the mirror has not grown within {s_answerLimit.TotalSeconds} s, and will when it can; " +
-                "see 'qublk local show', and then ask for the same size once more");
+                $"the mirror has not grown within {s_answerLimit.TotalSeconds} s, and will grow when it " +
+                "can; check 'qublk local show', then repeat the resize with the same size");
         }
         catch (Exception failure) when (failure is SocketException or JsonException)
         {
@@ -105,7 +105,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         if (answer is not { Code: ExitCode.Success })
         {
             throw new CommandException(answer?.Code ?? ExitCode.Failure,
-                answer?.Message ?? "the process that serves the mirror has gone away without an answer");
+                answer?.Message ?? "the process that serves the mirror disconnected without a reply");
         }
     }
 
@@ -142,7 +142,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         catch (Exception failure) when (
             failure is SocketException or JsonException or OperationCanceledException)
         {
-            // Who asked has gone away, or speaks something else: the connection's end is the answer.
+            // The client disconnected or sent an invalid request: just close the connection.
         }
     }
 
@@ -168,7 +168,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         }
     }
 
-    // Up to the end of the line; an end of the connection is one as well.
+    // Reads until a newline or the end of the connection.
     private static async Task<byte[]> ReceiveAsync(Socket socket, CancellationToken limit)
     {
         byte[] bytes = new byte[MaxLineBytes];

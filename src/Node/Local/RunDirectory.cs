@@ -18,19 +18,19 @@ internal sealed class RunDirectory
         LiveDirectory = Path.Combine(root ?? RunRoot.Path, "live");
     }
 
-    /// <summary>Where the live pages of replicas lie.</summary>
+    /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; }
 
     public string CounterPath(int deviceId) => Path.Combine(_path, $"{deviceId}.counters");
 
-    /// <summary>Where the process that serves a mirror is spoken to.</summary>
+    /// <summary>The control socket of the process that serves a mirror.</summary>
     public string ControlPath(int deviceId) => Path.Combine(_path, $"{deviceId}.control");
 
     /// <summary>A counter page for a device that has no number yet.</summary>
     public string PendingCounterPath() =>
         Path.Combine(_path, $"pending-{ServerProcess.Own}.counters");
 
-    /// <summary>Where a background server tells its starter how it went.</summary>
+    /// <summary>The file in which a background server reports its startup to its parent.</summary>
     public string StartReportPath() => Path.Combine(_path, $"start-{ServerProcess.Own}.json");
 
     public void Create() => Directory.CreateDirectory(_path,
@@ -58,7 +58,7 @@ internal sealed class RunDirectory
 
         try
         {
-            // Its server removes it when the device ends, which may be now.
+            // The server may be removing the file right now, because the device has stopped.
             return ReadIfThere(path, LocalJson.Default.LocalDeviceState);
         }
         catch (JsonException exception)
@@ -69,11 +69,11 @@ internal sealed class RunDirectory
         }
     }
 
-    /// <summary>Writes how far the replicas of a mirror are.</summary>
+    /// <summary>Writes the status of a mirror's replicas.</summary>
     public void WriteReplicas(int deviceId, List<ReplicaLine> replicas) =>
         WriteWhole(ReplicasPath(deviceId), replicas, LocalJson.Default.ListReplicaLine);
 
-    /// <summary>How far the replicas of a mirror are, as its server said last; else null.</summary>
+    /// <summary>The last reported status of a mirror's replicas; null if there is none.</summary>
     public List<ReplicaLine>? ReadReplicas(int deviceId) =>
         ReadIfThere(ReplicasPath(deviceId), LocalJson.Default.ListReplicaLine);
 
@@ -106,7 +106,7 @@ internal sealed class RunDirectory
         return states;
     }
 
-    /// <summary>Removes what this process has left; the number may be another device's by now.</summary>
+    /// <summary>Removes this process's files only; another device may have reused the number.</summary>
     public void RemoveOwn(int deviceId)
     {
         if (!File.Exists(StatePath(deviceId)) || Read(deviceId)?.Server == ServerProcess.Own)

@@ -5,14 +5,14 @@ namespace Ublk.Node.Local;
 /// <summary>Tells serving processes apart.</summary>
 internal static class ServerProcess
 {
-    /// <summary>Names this process in the run directory; its number may be another container's too.</summary>
+    /// <summary>Identifies this process in the run directory; PIDs can repeat across containers.</summary>
     public static string Own { get; } = RandomNumberGenerator.GetHexString(16);
 
     /// <summary>
-    /// Whether a process runs; one that was killed and is still on its way out (zombie, dead) does not.
-    /// Source: proc_pid_stat(5): the state is the first word behind the name in parentheses.
+    /// Whether a process is running; false for a zombie or dead one. Source: proc_pid_stat(5): the state is
+    /// the first field after the name in parentheses.
     /// </summary>
-    /// <param name="pid">Process; below 1 is none.</param>
+    /// <param name="pid">The PID; below 1 means no process.</param>
     public static bool IsAlive(int pid)
     {
         if (pid < 1)

@@ -5,15 +5,15 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>Who may attach what, in words for who asks.</summary>
+/// <summary>Rules for attaching volumes, and the messages for refusals.</summary>
 internal static class AttachmentRules
 {
-    /// <summary>Looks whether a volume can be attached to a node.</summary>
-    /// <param name="state">What the cluster knows.</param>
-    /// <param name="order">What is asked for.</param>
+    /// <summary>Checks that a volume can be attached to a node.</summary>
+    /// <param name="state">The cluster metadata.</param>
+    /// <param name="order">The attach request.</param>
     /// <param name="node">The node.</param>
-    /// <param name="nonce">This life of it.</param>
-    /// <exception cref="CommandException">It cannot.</exception>
+    /// <param name="nonce">Identifies the current run of its daemon.</param>
+    /// <exception cref="CommandException">The volume cannot be attached.</exception>
     public static VolumeRecord Check(ClusterState state, AttachOrder order, NodeId node, ulong nonce)
     {
         VolumeRecord volume = state.Volume(order.Volume) ??
@@ -29,27 +29,29 @@ internal static class AttachmentRules
             : throw Elsewhere(volume, state, node);
     }
 
-    /// <summary>Whether a volume is attached to this life of a node, or to one that it follows.</summary>
-    /// <param name="now">Where it is attached; null for nowhere.</param>
+    /// <summary>
+    /// Whether a volume is attached to this run of the daemon, or to a run that it resumes.
+    /// </summary>
+    /// <param name="now">The current attachment; null if detached.</param>
     /// <param name="node">The node.</param>
-    /// <param name="nonce">This life of it.</param>
+    /// <param name="nonce">Identifies the current run of its daemon.</param>
     /// <param name="isRecorded">
-    /// Whether the metadata had this life. Before, what former ones have recorded may be heard of one after
-    /// the other, also late: all of them are over, because this one holds the node's directory.
+    /// Whether the metadata has recorded this run. Until then, records of earlier runs may still arrive, one
+    /// by one and late. All those runs have ended, because this one holds the node's directory.
     /// </param>
     public static bool IsOf(AttachmentRecord? now, NodeId node, ulong nonce, bool isRecorded) =>
         now?.Node == node.Value && (now.Nonce == nonce || !isRecorded);
 
     /// <summary>
-    /// Who had a volume on this node before, as far as its daemon is known to be dead: replicas need not wait
-    /// for what they have granted to it, and its epochs are used up to there.
+    /// The previous daemon run that served a volume on this node. If it is known to be dead, replicas need
+    /// not wait for its leases. The epochs up to its last one are used.
     /// </summary>
-    /// <param name="recorded">What the metadata have.</param>
+    /// <param name="recorded">The attachment in the metadata.</param>
     /// <param name="served">
-    /// What this node has: later than the metadata, where a life ended before they could be told of it.
+    /// The local record; newer than the metadata if a run ended before it was recorded there.
     /// </param>
-    /// <param name="isDead">Whether a life of the daemon is known to be over.</param>
-    /// <returns>The life, its nonce 0 where it may live; and the last epoch that it used.</returns>
+    /// <param name="isDead">Whether a run of the daemon is known to have ended.</param>
+    /// <returns>The run, with nonce 0 if it may still be alive, and the last epoch that it used.</returns>
     public static ServedLife FormerOf(AttachmentRecord recorded, ServedLife? served, Func<ulong, bool> isDead)
     {
         ServedLife last = served?.Epoch > recorded.Epoch && isDead(served.Nonce)
@@ -57,8 +59,8 @@ internal static class AttachmentRules
         return isDead(last.Nonce) ? last : last with { Nonce = 0 };
     }
 
-    /// <summary>What the metadata would not do.</summary>
-    /// <param name="answer">Their answer.</param>
+    /// <summary>The exception for a refused metadata command.</summary>
+    /// <param name="answer">The reply to that command.</param>
     public static CommandException Refusal(CommandAnswer answer) => new(
         answer.Status switch
         {
@@ -66,11 +68,11 @@ internal static class AttachmentRules
             CommandStatus.Invalid => ExitCode.Usage,
             _ => ExitCode.Busy,
         },
-        answer.Problem ?? $"the metadata answer {answer.Status}");
+        answer.Problem ?? $"the metadata change was refused: {answer.Status}");
 
-    /// <summary>Why a volume is not this node's any more, which had it.</summary>
+    /// <summary>Explains why this node has lost a volume.</summary>
     /// <param name="volume">Its name.</param>
-    /// <param name="state">What the cluster knows.</param>
+    /// <param name="state">The cluster metadata.</param>
     public static string LossOf(string volume, ClusterState state) => state.Volume(volume) is not { } record
         ? $"volume {volume} does not exist any more"
         : record.Attachment is not { } now ? $"volume {volume} was detached by force"

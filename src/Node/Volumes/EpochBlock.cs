@@ -8,8 +8,8 @@ internal sealed class EpochBlock
     private readonly Lock _lock = new();
     private ulong _used;
 
-    /// <summary>Epochs that were given just now.</summary>
-    /// <param name="first">The first.</param>
+    /// <summary>A newly granted block.</summary>
+    /// <param name="first">Its first epoch.</param>
     public EpochBlock(ulong first)
         : this(first, first - 1)
     {
@@ -21,20 +21,20 @@ internal sealed class EpochBlock
         _used = used;
     }
 
-    /// <summary>The first.</summary>
+    /// <summary>The first epoch.</summary>
     public ulong First { get; }
 
-    /// <summary>The last.</summary>
+    /// <summary>The last epoch.</summary>
     public ulong Last => First + ClusterRules.EpochsAtOnce - 1;
 
-    /// <summary>Those of a former life.</summary>
-    /// <param name="first">The first.</param>
-    /// <param name="used">The last that it is known to have used; it may have used more.</param>
+    /// <summary>The block of an earlier run of the daemon.</summary>
+    /// <param name="first">Its first epoch.</param>
+    /// <param name="used">The last epoch that run is known to have used; it may have used more.</param>
     public static EpochBlock OfFormerLife(ulong first, ulong used) => new(first, used);
 
-    /// <summary>The next one above another; false where none is left.</summary>
-    /// <param name="above">The other.</param>
-    /// <param name="epoch">The next one.</param>
+    /// <summary>Takes the next unused epoch above a bound; false if none is left.</summary>
+    /// <param name="above">The exclusive lower bound.</param>
+    /// <param name="epoch">The epoch taken.</param>
     public bool TryNext(ulong above, out ulong epoch)
     {
         lock (_lock)

@@ -11,10 +11,10 @@ namespace Ublk.Node.Volumes;
 /// <summary>One loop of a node: a thread that has replicas, their sessions, and attached volumes.</summary>
 internal sealed class NodeLoop
 {
-    // Of a replica 257, of a ublk device 128: for some hundred volumes.
+    // A replica needs 257 and a ublk device 128, so this is enough for several hundred volumes.
     private const int MaxOperations = 1 << 18;
 
-    // One for each volume at another node, and for each of their writers that has a replica here.
+    // One per remote replica of a volume attached here, and one per remote writer of a local replica.
     public const int MaxConnections = 8192;
 
     private readonly LoopThread _thread;
@@ -40,7 +40,7 @@ internal sealed class NodeLoop
     /// <summary>Serves replicas to other nodes.</summary>
     public ReplicaServer Replicas { get; }
 
-    /// <summary>What this node says of itself.</summary>
+    /// <summary>This node's session options.</summary>
     public SessionOptions Session => _options.Session;
 
     /// <summary>The connections that belong to it.</summary>
@@ -48,7 +48,7 @@ internal sealed class NodeLoop
 
     /// <summary>Starts the thread.</summary>
     /// <param name="number">Its number, from 0.</param>
-    /// <param name="options">How.</param>
+    /// <param name="options">The loop's settings.</param>
     /// <param name="time">Clock.</param>
     public static async Task<NodeLoop> StartAsync(int number, NodeLoopOptions options, TimeProvider time)
     {
@@ -83,8 +83,7 @@ internal sealed class NodeLoop
         }
     }
 
-    /// <summary>Connects to other nodes, for a volume that this loop has: to the loop that has it there.
-    /// </summary>
+    /// <summary>Creates connections from this loop to the volume's loop on other nodes.</summary>
     /// <param name="volume">The volume.</param>
     public IConnectionFactory FactoryFor(VolumeId volume) => new TlsConnectionFactory(
         _factory, _options.Tls with { ServerName = NodeLoops.NameOf(volume) }, _time);
@@ -93,8 +92,8 @@ internal sealed class NodeLoop
     public Task EndThreadAsync() => _thread.StopAsync();
 
     /// <summary>
-    /// Ends its sessions and closes its replicas. The thread goes on, for devices that wait for the next
-    /// server; the end of the process ends it.
+    /// Ends the sessions and closes the replicas. The thread runs until the process exits, for devices that
+    /// wait for the next server.
     /// </summary>
     public async Task StopAsync()
     {

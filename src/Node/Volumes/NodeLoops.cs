@@ -12,42 +12,42 @@ namespace Ublk.Node.Volumes;
 /// <summary>How the loops of a node run.</summary>
 internal sealed record NodeLoopOptions
 {
-    /// <summary>How many, at least 1.</summary>
+    /// <summary>Number of loops, at least 1.</summary>
     public required int Count { get; init; }
 
-    /// <summary>Where other nodes begin sessions.</summary>
+    /// <summary>The endpoint that accepts sessions from other nodes.</summary>
     public required IPEndPoint Listen { get; init; }
 
-    /// <summary>What this node says of itself.</summary>
+    /// <summary>This node's session options.</summary>
     public required SessionOptions Session { get; init; }
 
-    /// <summary>This life of the daemon.</summary>
+    /// <summary>Identifies this run of the daemon.</summary>
     public required ulong Nonce { get; init; }
 
-    /// <summary>Both sides of connections.</summary>
+    /// <summary>TLS for incoming and outgoing connections.</summary>
     public required TlsOptions Tls { get; init; }
 
-    /// <summary>Where live pages lie: a directory of a memory filesystem.</summary>
+    /// <summary>The directory of live pages, on a memory filesystem.</summary>
     public required string LiveDirectory { get; init; }
 
-    /// <summary>Whether images go past the page cache.</summary>
+    /// <summary>Whether image I/O bypasses the page cache.</summary>
     public DirectMode Direct { get; init; }
 
-    /// <summary>Processor of the first one's thread, the others have those behind it; null for any.</summary>
+    /// <summary>Processor of the first loop; the others use the following ones. Null for any.</summary>
     public int? Processor { get; init; }
 
-    /// <summary>Hears of peers that were refused: address, and why. Any thread.</summary>
+    /// <summary>Called with the address and the reason when a peer is refused. Any thread.</summary>
     public required Action<string, SessionEnd> OnRefused { get; init; }
 
-    /// <summary>A loop has died: the process must end.</summary>
+    /// <summary>Called if a loop fails; the process must then exit.</summary>
     public required Action<Exception> OnFault { get; init; }
 }
 
 /// <summary>
-/// The loops of a node. All that it has of a volume, replica and attachment, is on one of them: the one with
-/// the fewest volumes when the first of it came. Other nodes connect to one address, and name the volume in
-/// the first word of TLS; so the connection goes on at its loop, and nobody else knows how many there are.
-/// Any thread.
+/// The loops of a node. A volume's replica and attachment share one loop: the one with the fewest volumes
+/// when the first of them was assigned. Other nodes connect to a single address and name the volume in the
+/// TLS server name. The connection then moves to that volume's loop, so peers need not know the number of
+/// loops. Any thread.
 /// </summary>
 internal sealed class NodeLoops
 {
@@ -71,10 +71,10 @@ internal sealed class NodeLoops
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
 
-    /// <summary>Starts them, and has others wait at the address until <see cref="Open"/>.</summary>
-    /// <param name="options">How.</param>
+    /// <summary>Starts the loops and binds the address; peers wait until <see cref="Open"/>.</summary>
+    /// <param name="options">The loops' settings.</param>
     /// <param name="time">Clock.</param>
-    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be had.</exception>
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
     public static async Task<NodeLoops> StartAsync(NodeLoopOptions options, TimeProvider time)
     {
         var loops = new List<NodeLoop>();
@@ -85,7 +85,7 @@ internal sealed class NodeLoops
                 loops.Add(await NodeLoop.StartAsync(loops.Count, options, time).ConfigureAwait(false));
             }
 
-            // The last one lets others in, and is the last to get a volume.
+            // The last loop accepts connections, and is the last to be assigned a volume.
             var listeners = new RingConnectionListenerFactory(
                 loops[^1].Transport, new RingListenerOptions { MaxConnections = NodeLoop.MaxConnections });
             IConnectionListener listener = await listeners.BindAsync(options.Listen).ConfigureAwait(false);
@@ -98,16 +98,16 @@ internal sealed class NodeLoops
         }
     }
 
-    /// <summary>Lets others in, once replicas have their seats: nobody finds those that have none.</summary>
+    /// <summary>Accepts connections. Assign replicas to loops first, or peers will not find them.</summary>
     public void Open() => _accepting = _acceptor.ListenAsync(_listener);
 
-    /// <summary>What a connection asks for that is about a volume.</summary>
+    /// <summary>The TLS server name of connections for a volume.</summary>
     /// <param name="volume">The volume.</param>
     public static string NameOf(VolumeId volume) => $"{NamePrefix}{volume}";
 
     /// <summary>
-    /// A seat at the loop of a volume: the same for all who have one at a time, which they give back when
-    /// they have nothing there any more.
+    /// Assigns a volume to a loop. All seats held for a volume at the same time refer to the same loop. The
+    /// holder disposes its seat when it no longer uses the loop.
     /// </summary>
     /// <param name="volume">The volume.</param>
     public LoopSeat AssignLoop(VolumeId volume)
@@ -123,11 +123,11 @@ internal sealed class NodeLoops
         }
     }
 
-    /// <summary>Ends when all of them have turned.</summary>
+    /// <summary>Completes when every loop has run one iteration.</summary>
     public Task TurnAsync() =>
         Task.WhenAll(Array.ConvertAll(_loops, loop => loop.Loop.InvokeAsync(() => { })));
 
-    /// <summary>Takes no more sessions, and ends what there is (<see cref="NodeLoop.StopAsync"/>).</summary>
+    /// <summary>Stops accepting sessions and stops each loop (<see cref="NodeLoop.StopAsync"/>).</summary>
     public async Task StopAsync()
     {
         await _listener.UnbindAsync().ConfigureAwait(false);
@@ -135,7 +135,7 @@ internal sealed class NodeLoops
         await Task.WhenAll(Array.ConvertAll(_loops, loop => loop.StopAsync())).ConfigureAwait(false);
     }
 
-    // Who asks for something else, or for a volume of which nothing is here, is answered where it came.
+    // A connection that names no volume of this node stays on the accepting loop.
     private async Task<ConnectionContext> MoveHomeAsync(ConnectionContext connection, string name) =>
         FindByName(name) is { } home && home != _loops[^1]
             ? await ((RingConnection)connection).MoveAsync(home.Transport).ConfigureAwait(false)
@@ -165,7 +165,7 @@ internal sealed class NodeLoops
         }
     }
 
-    /// <summary>Has each session where its connection is.</summary>
+    /// <summary>Runs each session on the loop of its connection.</summary>
     private sealed class Host(NodeLoop[] loops) : ISessionHost
     {
         public Task<SessionEnd> RunAsync(ConnectionContext connection, Action onOpened)
@@ -176,10 +176,10 @@ internal sealed class NodeLoops
     }
 }
 
-/// <summary>What a replica, or an attachment, has of a loop.</summary>
+/// <summary>The assignment of a replica or an attachment to a loop.</summary>
 /// <param name="volume">Its volume.</param>
 /// <param name="home">The loop.</param>
-/// <param name="onReturn">Called when it is given back; the second time does nothing.</param>
+/// <param name="onReturn">Called on disposal; a second call does nothing.</param>
 internal sealed class LoopSeat(VolumeId volume, NodeLoop home, Action<LoopSeat> onReturn) : IDisposable
 {
     /// <summary>The volume.</summary>

@@ -10,8 +10,8 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// The replicas of a node: made, served and removed as the metadata have them. Files of which the metadata
-/// know nothing are never touched: what was forgotten may be the metadata's fault. Any thread.
+/// Creates, serves and removes a node's replicas according to the metadata. Files that the metadata does not
+/// list are never touched, because the metadata may be wrong. Any thread.
 /// </summary>
 internal sealed class NodeReplicas
 {
@@ -28,8 +28,8 @@ internal sealed class NodeReplicas
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, Served> _served = [];
 
-    /// <summary>Serves none yet.</summary>
-    /// <param name="directory">Where images lie.</param>
+    /// <summary>Starts with no replicas served.</summary>
+    /// <param name="directory">The directory that holds the images.</param>
     /// <param name="node">This node.</param>
     /// <param name="loops">Its loops.</param>
     /// <param name="time">Clock.</param>
@@ -43,8 +43,8 @@ internal sealed class NodeReplicas
             directory, node.Value, name => FindServed(name) is null ? null : ImageOf(name), time);
     }
 
-    /// <summary>Serves what the metadata have here and the disk has, too.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>Serves the replicas that the metadata assigns to this node and that exist on disk.</summary>
+    /// <param name="state">The cluster metadata.</param>
     public async Task ServeAsync(ClusterState state)
     {
         foreach (VolumeRecord volume in state.Volumes)
@@ -62,11 +62,11 @@ internal sealed class NodeReplicas
     }
 
     /// <summary>
-    /// The same whenever the metadata change: a node that was killed a moment after a replica was made here
-    /// does not know of it when it starts again.
+    /// Serves newly listed replicas whenever the metadata changes. A node that was killed just after creating
+    /// a replica does not yet know of it when it restarts.
     /// </summary>
-    /// <param name="metadata">What the cluster knows.</param>
-    /// <param name="ending">Ends it.</param>
+    /// <param name="metadata">The cluster metadata.</param>
+    /// <param name="ending">Stops following.</param>
     public async Task FollowAsync(IClusterMetadata metadata, CancellationToken ending)
     {
         while (!ending.IsCancellationRequested)
@@ -78,7 +78,7 @@ internal sealed class NodeReplicas
             }
             catch (LoopFullException)
             {
-                // There may be room when something has changed.
+                // The loop may have capacity after the next change.
             }
 
             _ = await metadata.ChangedAsync(state.Revision, ending).ConfigureAwait(false);
@@ -86,26 +86,27 @@ internal sealed class NodeReplicas
     }
 
     /// <summary>A replica that is served, on the loop of its volume; null for one that is not.</summary>
-    /// <param name="name">Which.</param>
+    /// <param name="name">The replica.</param>
     public ServedReplica? Find(ReplicaName name) => FindServed(name)?.Replica;
 
-    /// <summary>Makes a replica and serves it; one that is there as ordered changes nothing.</summary>
-    /// <param name="order">What is to be made.</param>
-    /// <param name="metadata">What the cluster knows, with the replica.</param>
-    /// <exception cref="CommandException">There is no room, or something else is there; nothing was changed.
+    /// <summary>Creates a replica and serves it; a matching existing replica is kept.</summary>
+    /// <param name="order">The replica to create.</param>
+    /// <param name="metadata">The cluster metadata, which already lists the replica.</param>
+    /// <exception cref="CommandException">
+    /// There is not enough free space, or a different replica is at that path; nothing was changed.
     /// </exception>
     public Task MakeAsync(ReplicaOrder order, IClusterMetadata metadata) =>
         _changes.RunAsync(() => MakeInTurnAsync(order, metadata));
 
-    /// <summary>Serves a replica no more, and removes its files.</summary>
-    /// <param name="name">Which; one that is not there changes nothing.</param>
+    /// <summary>Stops serving a replica and removes its files.</summary>
+    /// <param name="name">The replica; ignored if it does not exist.</param>
     /// <exception cref="InvalidOperationException">Its volume is attached here, and needs it.</exception>
     /// <exception cref="IOException">Files could not be removed.</exception>
     public Task RemoveAsync(ReplicaName name) => _changes.RunAsync(async () =>
     {
         if (FindServed(name) is var (seat, served))
         {
-            // The volume may be attached here, and about to hear that it goes on without it.
+            // The volume may be attached here, and its writer may not have seen the removal yet.
             _ = await Polling.AskAsync(
                 () => seat.Home.Loop.InvokeAsync(() => served.IsOfHost), static isOfHost => isOfHost,
                 s_leaveLimit, _time).ConfigureAwait(false);
@@ -121,11 +122,11 @@ internal sealed class NodeReplicas
         await Task.Run(() => ReplicaFormat.Remove(ImageOf(name))).ConfigureAwait(false);
     });
 
-    /// <summary>Makes room for a replica that is to grow.</summary>
-    /// <param name="order">Which, and how large.</param>
-    /// <param name="metadata">What the cluster knows.</param>
-    /// <exception cref="CommandException">What is free is promised to others.</exception>
-    /// <exception cref="VolumeGrowthException">There is none.</exception>
+    /// <summary>Reserves space for a replica to grow.</summary>
+    /// <param name="order">The replica and its new size.</param>
+    /// <param name="metadata">The cluster metadata.</param>
+    /// <exception cref="CommandException">The free space is promised to other replicas.</exception>
+    /// <exception cref="VolumeGrowthException">There is not enough space.</exception>
     public async Task MakeRoomAsync(RoomOrder order, IClusterMetadata metadata)
     {
         (LoopSeat seat, ServedReplica served) = FindServed(order.Name) ??
@@ -137,12 +138,12 @@ internal sealed class NodeReplicas
         await made.ConfigureAwait(false);
     }
 
-    /// <summary>Room on the disk, and what of it is promised to them. Blocks.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>Free disk space, and how much is promised to replicas. Blocks.</summary>
+    /// <param name="state">The cluster metadata.</param>
     public NodeRoom RoomIn(ClusterState state) => _room.Read(state);
 
-    /// <summary>How they stand: those that are served, and those that should be and are not there.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>The status of all replicas that are served or should be.</summary>
+    /// <param name="state">The cluster metadata.</param>
     public async Task<IReadOnlyList<ReplicaStatus>> ReportAsync(ClusterState state)
     {
         KeyValuePair<ReplicaName, Served>[] served;
@@ -174,8 +175,8 @@ internal sealed class NodeReplicas
         return reports;
     }
 
-    /// <summary>Images of which the metadata know nothing.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>Images that the metadata does not list.</summary>
+    /// <param name="state">The cluster metadata.</param>
     public IReadOnlyList<string> OrphansOf(ClusterState state)
     {
         var known = ExpectedIn(state).Select(ImageOf).ToHashSet(StringComparer.Ordinal);
@@ -183,8 +184,8 @@ internal sealed class NodeReplicas
             .Where(path => !known.Contains(path)).Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>How a replica stands. On its loop.</summary>
-    /// <param name="name">Which.</param>
+    /// <summary>The status of a replica. On its loop.</summary>
+    /// <param name="name">The replica's name.</param>
     /// <param name="served">The replica.</param>
     public static ReplicaStatus ReportOf(ReplicaName name, ServedReplica served)
     {
@@ -207,7 +208,7 @@ internal sealed class NodeReplicas
 
     private static void Format(string image, ReplicaOrder order, ReplicaIdentity identity)
     {
-        // What an attempt before has left is no replica yet.
+        // Files left by an earlier attempt are not a complete replica.
         ReplicaFormat.Remove(image);
         _ = ReplicaFormat.Create(image, new ReplicaFormatOptions
         {
@@ -261,7 +262,7 @@ internal sealed class NodeReplicas
         if (!isOpen)
         {
             throw new CommandException(
-                ExitCode.Failure, $"{image} was made and cannot be opened: {served.Problem}");
+                ExitCode.Failure, $"{image} was created but cannot be opened: {served.Problem}");
         }
     }
 

@@ -11,21 +11,21 @@ internal sealed class NodeVolumes(VolumeServices host)
 {
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(200);
 
-    // Of what is left of a volume; longer, only where nobody leads the metadata.
+    // Wait for the cleanup of an earlier attachment; it takes longer only if the metadata has no leader.
     private static readonly TimeSpan s_leftLimit = TimeSpan.FromSeconds(30);
 
     private readonly SerialQueue _changes = new();
     private readonly Lock _lock = new();
     private readonly Dictionary<string, ServedVolume> _attached = new(StringComparer.Ordinal);
 
-    // What was asked for and is not served yet; and the last epochs of what is attached no more.
+    // Attachments that are requested but not served yet, and the last epochs of ended attachments.
     private readonly Dictionary<string, ServedVolume?> _begun = new(StringComparer.Ordinal);
     private readonly Dictionary<string, ulong> _ended = new(StringComparer.Ordinal);
 
-    // What was lost, by its identifier, and why: a device of it may be in use here still.
+    // Why each lost volume was lost, by volume id; its device may still be in use here.
     private readonly SortedDictionary<string, string> _lost = new(StringComparer.Ordinal);
 
-    // What an earlier daemon has left of volumes that are not this node's, as far as is known here.
+    // Cleanup after an earlier daemon, for volumes that the local metadata does not assign to this node.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
 
     private ServedVolume[] All
@@ -40,7 +40,7 @@ internal sealed class NodeVolumes(VolumeServices host)
     }
 
     /// <summary>
-    /// Takes the volumes again that this node had before its daemon was started anew; each goes on by itself.
+    /// Resumes the volumes that were attached here before the daemon restarted, each in the background.
     /// </summary>
     /// <param name="ending">Ends the wait for the metadata.</param>
     public void Resume(CancellationToken ending)
@@ -60,10 +60,8 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    /// <summary>
-    /// Takes what the cluster gives to this node by itself.
-    /// </summary>
-    /// <param name="ending">Ends it.</param>
+    /// <summary>Serves the volumes that the cluster attaches to this node automatically.</summary>
+    /// <param name="ending">Stops following.</param>
     public async Task FollowAsync(CancellationToken ending)
     {
         while (!ending.IsCancellationRequested)
@@ -83,10 +81,10 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    /// <summary>Attaches a volume; asked for what is so already, it changes nothing.</summary>
-    /// <param name="order">What is asked for.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">It cannot be; nothing was changed.</exception>
+    /// <summary>Attaches a volume; does nothing if it is already attached with the same options.</summary>
+    /// <param name="order">The attach request.</param>
+    /// <param name="cancellationToken">Cancels the attach.</param>
+    /// <exception cref="CommandException">The volume cannot be attached; nothing was changed.</exception>
     public Task<AttachmentReport> AttachAsync(AttachOrder order, CancellationToken cancellationToken) =>
         _changes.RunAsync(async () =>
         {
@@ -102,7 +100,7 @@ internal sealed class NodeVolumes(VolumeServices host)
             {
                 return there.IsAs(order) ? await there.ReportAsync().ConfigureAwait(false)
                     : throw new CommandException(ExitCode.Busy,
-                        $"volume {order.Volume} is attached here in another way; detach it first: " +
+                        $"volume {order.Volume} is attached here with different options; detach it first: " +
                         $"qublk volume detach {order.Volume}");
             }
 
@@ -122,8 +120,8 @@ internal sealed class NodeVolumes(VolumeServices host)
             }
         });
 
-    /// <summary>Gives a volume back; one that is not attached here changes nothing.</summary>
-    /// <param name="order">Which, and how.</param>
+    /// <summary>Detaches a volume; does nothing if it is not attached here.</summary>
+    /// <param name="order">The volume, and whether to use force.</param>
     public Task DetachAsync(DetachOrder order) => _changes.RunAsync(async () =>
     {
         if (Find(order.Volume) is { } there)
@@ -134,7 +132,7 @@ internal sealed class NodeVolumes(VolumeServices host)
     });
 
     /// <summary>Begins to compare the replicas of a volume.</summary>
-    /// <param name="order">Which.</param>
+    /// <param name="order">Names the volume.</param>
     /// <exception cref="CommandException">It is not attached here.</exception>
     public void Scrub(ScrubOrder order)
     {
@@ -149,7 +147,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    /// <summary>How they stand, and those that are about to be served.</summary>
+    /// <summary>The status of all attachments, including those that are still starting.</summary>
     public async Task<IReadOnlyList<AttachmentReport>> ReportAsync()
     {
         ServedVolume[] begun;
@@ -161,7 +159,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         return await Task.WhenAll(All.Concat(begun).Select(one => one.ReportAsync())).ConfigureAwait(false);
     }
 
-    /// <summary>What this daemon had, or found when it was started, and lost to others.</summary>
+    /// <summary>Lost volumes that this daemon had served or had found at startup.</summary>
     public IReadOnlyList<LostVolume> Lost
     {
         get
@@ -173,7 +171,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    /// <summary>What is done with them now, in a few words for people.</summary>
+    /// <summary>A short status text for the service manager.</summary>
     public string Doing
     {
         get
@@ -185,7 +183,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    /// <summary>The volumes that this node has, as heartbeats tell it.</summary>
+    /// <summary>The attached volumes, as reported in heartbeats.</summary>
     public async Task<IReadOnlyList<HeldVolume>> HeldAsync()
     {
         ServedVolume[] all = All;
@@ -197,7 +195,7 @@ internal sealed class NodeVolumes(VolumeServices host)
                 .Select(place => place.Place)]))];
     }
 
-    /// <summary>The daemon ends: devices wait for the next one.</summary>
+    /// <summary>Stops serving at shutdown; devices wait for the next daemon.</summary>
     public Task LeaveAsync() =>
         _changes.RunAsync(() => Task.WhenAll(All.Select(one => one.LeaveAsync())));
 
@@ -219,8 +217,8 @@ internal sealed class NodeVolumes(VolumeServices host)
 
     private bool IsHere(VolumeRecord volume) => volume.Attachment?.Node == host.Node.Value;
 
-    // What this node remembers of the metadata may be older than the attachment, where its daemon was killed
-    // soon after that: then others are asked whether the volume is this node's still.
+    // If the daemon was killed soon after an attach, the local metadata may be older than the attachment. In
+    // that case, ask the cluster whether the volume is still attached here.
     private async Task ResumeOrDropAsync(string name, CancellationToken ending)
     {
         ClusterState state = host.Metadata.State;
@@ -269,7 +267,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         host.Run.ForgetServer(volume);
     }
 
-    // The one that is there; or else nobody but who asks begins another one.
+    // Returns the existing attachment, or reserves the volume so that only the caller can start one.
     private ServedVolume? FindOrBegin(string volume)
     {
         lock (_lock)
@@ -292,7 +290,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    // False while something else has to end before it.
+    // False while another attachment or its cleanup must finish first.
     private bool TryTake(VolumeRecord volume)
     {
         lock (_lock)

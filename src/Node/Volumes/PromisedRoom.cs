@@ -7,50 +7,50 @@ using Ublk.Uring;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// What of a node's disk is promised to its replicas: what each may still come to take. The node itself
-/// refuses what would be promised twice, so it does not matter who asks, nor who asks at the same time. One
-/// call at a time makes replicas and has them grow.
+/// The disk space promised to a node's replicas: how much more each may allocate. The node itself refuses to
+/// promise space twice, so concurrent requests from any node are safe. Calls that create or grow replicas
+/// must run one at a time.
 /// </summary>
-/// <param name="directory">The node's.</param>
+/// <param name="directory">The node's data directory.</param>
 /// <param name="node">The node's number.</param>
 /// <param name="imageOf">Path of a replica's image; null for one that is not served.</param>
 /// <param name="time">Clock.</param>
 internal sealed class PromisedRoom(
     NodeDirectory directory, uint node, Func<ReplicaName, string?> imageOf, TimeProvider time)
 {
-    // Longer than it takes until the metadata have the size for which room was made.
+    // Longer than the metadata needs to record the new size after space was reserved.
     private static readonly TimeSpan s_growthLimit = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, (long SizeBytes, long At)> _growing = [];
 
-    /// <summary>The room now. Blocks.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>The current free and promised space. Blocks.</summary>
+    /// <param name="state">The cluster metadata.</param>
     public NodeRoom Read(ClusterState state) => Read(state, _ => true);
 
-    /// <summary>Refuses a replica for which there is no room. Blocks.</summary>
-    /// <param name="state">What the cluster knows; the replica is in it.</param>
+    /// <summary>Throws if there is not enough space for a new replica. Blocks.</summary>
+    /// <param name="state">The cluster metadata, which already lists the replica.</param>
     /// <param name="order">The replica.</param>
     public void RequireFor(ClusterState state, ReplicaOrder order)
     {
-        // Of volumes that are made at the same time the first in the log comes first, on all nodes: or each
-        // might have a part of the room that the other needs.
+        // Among volumes created concurrently, the first in the log has priority on all nodes. Otherwise each
+        // could hold part of the space that the other needs.
         ulong version = state.Volumes.FirstOrDefault(volume => volume.Id == order.Name.Volume)?.Version ?? 0;
         Require(
             state, order.Name, order.SizeBytes,
             Read(state, volume => !order.IsFirst || volume.Version < version));
     }
 
-    /// <summary>Refuses to let a replica grow for which there is no room. Blocks.</summary>
-    /// <param name="state">What the cluster knows.</param>
-    /// <param name="order">The replica, and its size then.</param>
+    /// <summary>Throws if there is not enough space for a replica to grow. Blocks.</summary>
+    /// <param name="state">The cluster metadata.</param>
+    /// <param name="order">The replica and its new size.</param>
     public void RequireFor(ClusterState state, RoomOrder order)
     {
         long now = state.Volumes.FirstOrDefault(volume => volume.Id == order.Name.Volume)?
             .Configuration.SizeBytes ?? 0;
         lock (_lock)
         {
-            _ = _growing.Remove(order.Name); // Who asks again asks for the same room.
+            _ = _growing.Remove(order.Name); // A repeated request replaces the earlier reservation.
         }
 
         Require(state, order.Name, order.SizeBytes - now, Read(state));
@@ -60,7 +60,7 @@ internal sealed class PromisedRoom(
         }
     }
 
-    /// <summary>What an image takes of its disk; null for one that is gone. Blocks.</summary>
+    /// <summary>The disk space allocated to an image; null if the image is missing. Blocks.</summary>
     /// <param name="image">Its path.</param>
     public static long? AllocatedBytesOf(string image)
     {

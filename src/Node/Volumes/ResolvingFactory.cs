@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>Looks a host's name up at each connect: its address may change, or be known later.</summary>
+/// <summary>Resolves the host name at each connect: its address may change or appear later.</summary>
 /// <param name="factory">Connects to addresses.</param>
 internal sealed class ResolvingFactory(IConnectionFactory factory) : IConnectionFactory
 {

@@ -7,8 +7,8 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Node.Volumes;
 
 /// <content>
-/// It follows the metadata for as long as it has the volume: what they have recorded is brought about, and
-/// they are told when it is in force. So a change goes on whatever becomes of whoever asked for it.
+/// Follows the metadata while the volume is attached: applies each recorded change, and confirms it once it
+/// is in force. A change therefore completes even if the process that requested it dies.
 /// </content>
 internal sealed partial class ServedVolume
 {
@@ -20,7 +20,7 @@ internal sealed partial class ServedVolume
     private IReadOnlyList<ReplicaRecord> _replicas = [];
     private Task? _change;
 
-    /// <summary>How it stands.</summary>
+    /// <summary>The status of the attachment.</summary>
     public async Task<AttachmentReport> ReportAsync()
     {
         AttachmentReport report = _volume is { } volume
@@ -37,7 +37,7 @@ internal sealed partial class ServedVolume
         };
     }
 
-    /// <summary>How a volume stands, whatever is before it. On its loop.</summary>
+    /// <summary>The status of a volume, without its frontends. On its loop.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="volume">The volume.</param>
     public static AttachmentReport ReportOf(string name, ClusterVolumeTarget volume) => new()
@@ -61,14 +61,14 @@ internal sealed partial class ServedVolume
 
     /// <summary>Begins to compare all replicas.</summary>
     /// <exception cref="InvalidOperationException">
-    /// That is under way, or the volume is not served.
+    /// A scrub is already running, or the volume is not served.
     /// </exception>
     public void Scrub()
     {
         if (_scrub is { IsRunning: true } || _volume is not { } volume)
         {
             throw new InvalidOperationException(
-                $"a scrub of volume {Name} is under way, or it is not served");
+                $"a scrub of volume {Name} is already running, or the volume is not served");
         }
 
         DateTimeOffset now = _host.Time.GetUtcNow();
@@ -132,7 +132,7 @@ internal sealed partial class ServedVolume
     private static string Describe(ScrubReport report) =>
         $"{report.RegionsCompared} regions of 1 MiB compared, {report.RegionsNotCompared} not; " +
         $"{report.BlocksRepaired} blocks of 4 KiB repaired, {report.BlocksNotRepaired} not" +
-        (report.IsBrokenOff ? "; broken off" : "");
+        (report.IsBrokenOff ? "; interrupted" : "");
 
     private async Task ResumeServingAsync()
     {
@@ -173,15 +173,15 @@ internal sealed partial class ServedVolume
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
-            Tell("resume-failed", $"volume {Name} is served, and its frontends are not: {failure.Message}; " +
-                $"detach it and attach it again: qublk volume detach {Name} --force");
+            Tell("resume-failed", $"volume {Name} is served, but its device or NBD export did not start: " +
+                $"{failure.Message}; detach it and attach it again: qublk volume detach {Name} --force");
         }
 
         await FollowAsync().ConfigureAwait(false);
     }
 
-    // Replicas know whether somebody else was given the volume, but not whether it was taken from this node
-    // and given to nobody: the metadata do. Where they have no leader, the devices do not wait for one.
+    // Replicas know whether another node was given the volume, but only the metadata knows of a forced detach
+    // with no new writer. If the metadata has no leader, devices do not wait for one.
     private async Task<ClusterState> AskAsync()
     {
         using var limit = new CancellationTokenSource(s_askLimit, _host.Time);
@@ -222,7 +222,7 @@ internal sealed partial class ServedVolume
         }
     }
 
-    // Why the volume is this node's no more; null while it is. An old state says nothing.
+    // Why this node has lost the volume; null if it has not. An outdated state proves no loss.
     private string? LossIn(ClusterState state)
     {
         if (_loss is { } told)
@@ -249,7 +249,7 @@ internal sealed partial class ServedVolume
         await _host.Hook.StopAsync(Name).ConfigureAwait(false);
     }
 
-    // Whether something is not as the metadata have it yet.
+    // Returns whether a change in the metadata is still pending.
     private async Task<bool> TryReconcileAsync(ClusterState state)
     {
         try
@@ -315,7 +315,7 @@ internal sealed partial class ServedVolume
         return volume.Configuration.Next is not null;
     }
 
-    // Waits, as requests do, for as long as fewer than a quorum are there.
+    // Like I/O requests, this waits until a quorum of replicas is reachable.
     private async Task ReconfigureAsync(ClusterVolumeTarget attached, VolumeRecord volume)
     {
         try

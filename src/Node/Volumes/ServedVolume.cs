@@ -10,13 +10,12 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// One volume that this node has: the volume itself, and the frontends before it. From the moment it is
-/// served it follows the metadata: other replicas, another configuration, another size; and it ends when the
-/// metadata give the volume to somebody else.
+/// A volume attached to this node, with its frontends. Once served, it follows changes of replicas,
+/// configuration and size in the metadata. It ends when the metadata gives the volume to another node.
 /// </summary>
 internal sealed partial class ServedVolume : IDisposable
 {
-    // Of a change that was recorded, and of a volume that another node has taken.
+    // How long an attach waits for the volume to be served.
     private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(30);
 
     private readonly VolumeServices _host;
@@ -47,32 +46,31 @@ internal sealed partial class ServedVolume : IDisposable
     /// <summary>Name of the volume.</summary>
     public string Name => _order.Volume;
 
-    /// <summary>Ends when the volume was lost to somebody else and all is cleaned up.</summary>
+    /// <summary>Completes when the volume has been lost and cleanup is done.</summary>
     public Task Gone => _following;
 
-    /// <summary>Why it was lost, and it may not be cleaned up yet; null while it was not.</summary>
+    /// <summary>Why the volume was lost (cleanup may still be running); null if it was not.</summary>
     public string? Loss => _loss;
 
     /// <summary>The last epoch that it was given.</summary>
     public ulong LastEpoch => _epochs.Last;
 
-    /// <summary>Whether its frontends are there, too.</summary>
+    /// <summary>Whether the volume is served and its frontends have started.</summary>
     public bool IsServed { get; private set; }
 
-    /// <summary>Whether it is the same attachment that is asked for again.</summary>
-    /// <param name="order">What is asked for.</param>
+    /// <summary>Whether a request asks for the same frontends as this attachment has.</summary>
+    /// <param name="order">The attach request.</param>
     public bool IsAs(AttachOrder order) => _frontends.AreAs(order);
 
     /// <summary>
-    /// Has the metadata give the volume to this node, gets it from its replicas, and starts its frontends;
-    /// all or nothing.
+    /// Records the attachment in the metadata, acquires the volume from its replicas, and starts its
+    /// frontends; all or nothing.
     /// </summary>
     /// <param name="host">This node.</param>
-    /// <param name="order">What is asked for.</param>
-    /// <param name="onBegun">Takes it before the metadata have the volume here: it can tell how it stands.
-    /// </param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">It cannot be; nothing was changed.</exception>
+    /// <param name="order">The attach request.</param>
+    /// <param name="onBegun">Receives the attachment before it is recorded, for status reports.</param>
+    /// <param name="cancellationToken">Cancels the attach.</param>
+    /// <exception cref="CommandException">The volume cannot be attached; nothing was changed.</exception>
     public static async Task<ServedVolume> StartAsync(
         VolumeServices host, AttachOrder order, Action<ServedVolume> onBegun,
         CancellationToken cancellationToken)
@@ -96,13 +94,13 @@ internal sealed partial class ServedVolume : IDisposable
     }
 
     /// <summary>
-    /// A volume that the metadata have here, and this daemon does not yet: taken as often as it takes. Either
-    /// the cluster gave it to this node by itself; or the node had it before its daemon was started anew, and
-    /// its device is taken over. Then the metadata need not answer: the former life's epochs will do, and the
-    /// replicas know whether somebody else has been given higher ones.
+    /// Serves a volume that the metadata already assigns to this node, retrying without limit. Either the
+    /// cluster attached it automatically, or the daemon restarted and takes over its device. A restart works
+    /// without reachable metadata: the previous run's epochs suffice, and the replicas know whether another
+    /// writer has higher ones.
     /// </summary>
     /// <param name="host">This node.</param>
-    /// <param name="volume">The volume, attached to this node or an earlier life of it.</param>
+    /// <param name="volume">The volume, attached to this or an earlier run of the daemon.</param>
     public static ServedVolume Resume(VolumeServices host, VolumeRecord volume)
     {
         AttachmentRecord before = volume.Attachment!;
@@ -121,12 +119,12 @@ internal sealed partial class ServedVolume : IDisposable
         return attachment;
     }
 
-    /// <summary>Gives the volume back, and has the metadata know it.</summary>
-    /// <param name="isForced">Also where the device is in use.</param>
+    /// <summary>Releases the volume and records the detach in the metadata.</summary>
+    /// <param name="isForced">Detach even if the device is in use.</param>
     /// <exception cref="Frontend.Ublk.UblkException">The device is in use; nothing was changed.</exception>
     public async Task DetachAsync(bool isForced)
     {
-        // Who uses it ends first, in order. Where somebody else does, too, all goes on.
+        // The hook stops the volume's users first. If other users block the detach, it starts them again.
         await _host.Hook.StopAsync(Name).ConfigureAwait(false);
         try
         {
@@ -144,8 +142,8 @@ internal sealed partial class ServedVolume : IDisposable
     }
 
     /// <summary>
-    /// The daemon ends: the device waits for the next server, the replicas are given back, and the metadata
-    /// go on saying that this node has the volume.
+    /// Stops serving at daemon shutdown: the device waits for the next server, the replicas are released, and
+    /// the metadata still lists the volume as attached here.
     /// </summary>
     public async Task LeaveAsync()
     {
@@ -154,10 +152,10 @@ internal sealed partial class ServedVolume : IDisposable
         await ReleaseAsync(_frontends.LeaveAsync(), isLeft: true).ConfigureAwait(false);
     }
 
-    /// <summary>Frees what is left of it when it has ended; its memory went back before.</summary>
+    /// <summary>Frees the remaining resources after the end; payload memory is already freed.</summary>
     public void Dispose() => _ending.Dispose();
 
-    // The volume is this node's in the metadata from here on, with epochs of its own.
+    // Records the attachment in the metadata, which grants it a block of epochs.
     private async Task TakeAsync(VolumeRecord volume, bool takesOver, CancellationToken cancellationToken)
     {
         _known = volume.Epoch;
@@ -195,13 +193,13 @@ internal sealed partial class ServedVolume : IDisposable
         return new Epoch(next);
     }
 
-    // Asks for more epochs; a life that goes on with those of the former one is recorded by that, too.
+    // Requests more epochs. This also records a daemon run that has been using its predecessor's epochs.
     private async Task RecordAsync(ulong above)
     {
         CommandAnswer answer = await ProposeAsync(above).ConfigureAwait(false);
         if (answer.Status == CommandStatus.Conflict && !_isRecorded)
         {
-            // By somebody else, or by the life before this one, whose last epochs are heard of only now.
+            // The conflict is with another node, or with the previous run's last epochs, seen only now.
             ClusterState state = await _host.Metadata.ReadAsync(_ending.Token).ConfigureAwait(false);
             if (LossIn(state) is null)
             {
@@ -240,13 +238,13 @@ internal sealed partial class ServedVolume : IDisposable
             PrimaryStage stage = await Loop.InvokeAsync(() => _volume!.Stage).ConfigureAwait(false);
             if (stage is PrimaryStage.Reconciling or PrimaryStage.Starting)
             {
-                // Given up, it would begin anew the next time, and with much to copy never end.
+                // If aborted, the copy would start over at each attempt, and a large one would never finish.
                 _following = ResumeServingAsync();
                 return;
             }
 
             throw new CommandException(ExitCode.TimedOut,
-                $"volume {Name} was not had within {s_serveLimit.TotalSeconds} s: " +
+                $"volume {Name} was not ready within {s_serveLimit.TotalSeconds} s: " +
                 $"{await ProblemAsync().ConfigureAwait(false)}; see 'qublk volume explain {Name}'");
         }
 
@@ -264,8 +262,8 @@ internal sealed partial class ServedVolume : IDisposable
         _ = _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
     }
 
-    // Who uses a device remembers what it read. Where others have written since, going on would destroy that,
-    // whatever the metadata say of who had the volume: they may have been put back to what they were before.
+    // A device's users cache what they read. If another node has written since, resuming the device would
+    // corrupt that data. The metadata cannot rule this out: it may have been restored to an older state.
     private async Task DropIfOldAsync(ClusterVolumeTarget volume)
     {
         if (_host.Run.DeviceOf(Name) is null && !_host.Run.IsStarted(Name))
@@ -278,8 +276,8 @@ internal sealed partial class ServedVolume : IDisposable
             () => volume.WasWrittenSince(new Epoch(before.Epoch))).ConfigureAwait(false);
         if (isOld)
         {
-            Tell("outdated", $"volume {Name} was written to elsewhere since it was served here" +
-                $"{(before is null ? "" : $" in epoch {before.Epoch}")}; its device of then fails every " +
+            Tell("outdated", $"volume {Name} was written to elsewhere since it was served " +
+                $"here{(before is null ? "" : $" in epoch {before.Epoch}")}; its old device fails every " +
                 "request, and is removed");
             await _frontends.DropAsync().ConfigureAwait(false);
             await _host.Hook.StopAsync(Name).ConfigureAwait(false);
@@ -322,14 +320,14 @@ internal sealed partial class ServedVolume : IDisposable
             }
             catch
             {
-                pool.Dispose(); // The loop may be full, and others go on there.
+                pool.Dispose(); // The loop may be full; its other volumes keep running.
                 throw;
             }
         }).ConfigureAwait(false);
     }
 
-    // The metadata have the volume here no more, by whichever epoch: what was proposed last may have been
-    // recorded when nobody waited for the answer any more.
+    // Removes this node's attachment from the metadata, whatever its epoch: the last proposal may have been
+    // committed after the wait for it was cancelled.
     private async Task GiveUpAsync()
     {
         await _proposed.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -340,7 +338,7 @@ internal sealed partial class ServedVolume : IDisposable
         }
     }
 
-    // Nothing may be left of it but what others have.
+    // Undoes a failed attach completely, without touching another node's attachment.
     private async Task UndoAsync()
     {
         await EndFollowingAsync().ConfigureAwait(false);
@@ -352,12 +350,12 @@ internal sealed partial class ServedVolume : IDisposable
         catch (MetadataException)
         {
             Tell("detach-not-recorded",
-                $"volume {Name} is not attached here, and the metadata could not be told; they say so " +
-                $"again after 'qublk volume detach {Name} --force'");
+                $"volume {Name} is not attached here, but the metadata could not be updated; correct it " +
+                $"with 'qublk volume detach {Name} --force'");
         }
     }
 
-    // Who uses a frontend that is torn away may wait for the volume, which answers when it ends.
+    // A forced frontend stop may wait for requests that complete only when the volume stops.
     private async Task EndAsync(bool isForced)
     {
         Task frontends = _frontends.StopAsync(isForced);
@@ -383,7 +381,7 @@ internal sealed partial class ServedVolume : IDisposable
         _seat?.Dispose();
     }
 
-    // Where the volume is, while there is one.
+    // The volume's loop; valid only while the volume is open.
     private Loop Loop => _seat!.Home.Loop;
 
     private async Task EndFollowingAsync()

@@ -7,16 +7,14 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>
-/// What serves an attached volume to its host: a ublk device, NBD clients, both, or nobody.
-/// </summary>
+/// <summary>The frontends of an attached volume: a ublk device, an NBD export, both, or neither.</summary>
 /// <param name="host">This node.</param>
-/// <param name="order">What was asked for.</param>
+/// <param name="order">The attach request.</param>
 internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
 {
     private static readonly UblkDeviceOptions s_shape = new();
 
-    // What has no answer by then is asked of the next daemon.
+    // Clients resend requests that are not answered within this time to the next daemon.
     private static readonly TimeSpan s_leaveLimit = TimeSpan.FromMilliseconds(100);
 
     private readonly SerialQueue _ends = new();
@@ -25,22 +23,22 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     private NbdService? _nbd;
     private long _deviceBytes;
 
-    /// <summary>Requests that the volume takes at once, of all frontends together.</summary>
+    /// <summary>Maximum requests in flight to the volume, over all frontends.</summary>
     public static int MaxRequests => s_shape.RequiredTargetRequests + NbdService.TargetRequests;
 
     /// <summary>Path of the device; null for none.</summary>
     public string? Device => _device?.Path;
 
-    /// <summary>How NBD clients reach the volume; null for not at all.</summary>
+    /// <summary>URI of the NBD export; null for none.</summary>
     public string? NbdUri => _nbd?.Address.UriOf(order.Volume, hasTls: order.SecureNbd is not null);
 
-    /// <summary>Whether another order asks for the same ones.</summary>
+    /// <summary>Whether another order asks for the same frontends.</summary>
     /// <param name="other">That order.</param>
     public bool AreAs(AttachOrder other) => other.IsDevice == order.IsDevice &&
         NbdTextOf(other) == NbdTextOf(order) && TlsOf(other) == TlsOf(order);
 
-    /// <summary>Looks whether they can be, before anything is done.</summary>
-    /// <exception cref="CommandException">They cannot.</exception>
+    /// <summary>Checks that the frontends can be started, without changing anything.</summary>
+    /// <exception cref="CommandException">A frontend cannot be started.</exception>
     public void Check()
     {
         _ = Address();
@@ -55,7 +53,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         }
     }
 
-    /// <summary>Starts them, or takes the device over that an earlier daemon has left.</summary>
+    /// <summary>Starts the frontends; takes over a device left by an earlier daemon.</summary>
     /// <param name="loop">The loop of the volume.</param>
     /// <param name="target">The volume, served.</param>
     /// <param name="pool">Its memory.</param>
@@ -78,7 +76,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         _nbd?.Open();
     }
 
-    /// <summary>The volume has another size.</summary>
+    /// <summary>Grows the device to the volume's new size.</summary>
     /// <param name="sizeBytes">Its size.</param>
     public async Task ResizeAsync(long sizeBytes)
     {
@@ -93,17 +91,17 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         }
     }
 
-    /// <summary>Ends them; who asked for something gets an answer.</summary>
-    /// <param name="isForced">Also where they are in use.</param>
-    /// <exception cref="UblkException">The device is in use; all go on.</exception>
-    /// <exception cref="CommandException">NBD clients are connected; all go on.</exception>
+    /// <summary>Stops the frontends; requests in flight get a reply.</summary>
+    /// <param name="isForced">Stop even if they are in use.</param>
+    /// <exception cref="UblkException">The device is in use; nothing was stopped.</exception>
+    /// <exception cref="CommandException">NBD clients are connected; nothing was stopped.</exception>
     public Task StopAsync(bool isForced) => _ends.RunAsync(async () =>
     {
         if (!isForced && _nbd is not null &&
             await _nbd.ConnectionCountAsync().ConfigureAwait(false) is > 0 and int count)
         {
             throw new CommandException(ExitCode.Busy,
-                $"{count} NBD clients use volume {order.Volume}; end them first, or use --force");
+                $"{count} NBD clients use volume {order.Volume}; disconnect them first, or use --force");
         }
 
         if (_device is not null)
@@ -117,8 +115,8 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     });
 
     /// <summary>
-    /// The daemon ends, and before it the volume: its users hear of no failure from now on, and ask the next
-    /// daemon. To be followed by <see cref="LeaveAsync"/>.
+    /// Prepares for daemon shutdown, before the volume stops. From now on, failed requests are not reported
+    /// to users but reissued to the next daemon. Call <see cref="LeaveAsync"/> next.
     /// </summary>
     public Task BeginLeaveAsync() => _ends.RunAsync(async () =>
     {
@@ -138,8 +136,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         await StopNbdAsync(s_leaveLimit).ConfigureAwait(false);
     });
 
-    /// <summary>The volume is somebody else's: a device that an earlier daemon has left is removed, if there
-    /// is one.</summary>
+    /// <summary>Removes the device that an earlier daemon left of a lost volume, if any.</summary>
     public async Task DropAsync()
     {
         if (host.Run.DeviceOf(order.Volume) is { } left && host.Driver is { } driver)
@@ -154,7 +151,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         Forget();
     }
 
-    /// <summary>Where the volume is found, for people.</summary>
+    /// <summary>The device path and NBD URI, for messages.</summary>
     public string Describe() => (Device is { } device ? $", at {device}" : "") +
         (NbdUri is { } uri ? $", at {uri}" : "");
 

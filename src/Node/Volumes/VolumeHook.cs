@@ -6,29 +6,29 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// The operator's program that is told when a volume can be used on this node, and when it can no more: it
-/// mounts a filesystem and starts a service, or stops them. Any thread.
+/// Runs the operator's hook program when a volume becomes usable on this node or stops being usable, for
+/// example to mount a filesystem and start a service, or to stop them. Any thread.
 /// </summary>
 /// <param name="program">Path of the program; null for none.</param>
-/// <param name="run">Where it is noted what was started, until the next boot.</param>
-/// <param name="events">Hear what has become of it.</param>
-/// <param name="log">Hears it, too.</param>
+/// <param name="run">Records which volumes were started, until the next boot.</param>
+/// <param name="events">Receives the result of each run.</param>
+/// <param name="log">Also receives the results.</param>
 /// <param name="time">Clock.</param>
 internal sealed class VolumeHook(
     string? program, VolumeRunDirectory run, RecentEvents events, ILogger log, TimeProvider time)
 {
-    /// <summary>Longest time that it may take, 60 s; then it is killed, with all that it started.</summary>
+    /// <summary>After 60 s, the hook and its child processes are killed.</summary>
     public static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
 
     private const int MaxSaid = 400;
 
-    // What is started is not stopped before it has ended, and the other way round.
+    // Runs of the hook never overlap, so a stop cannot overtake a start, or the reverse.
     private readonly SerialQueue _turns = new();
 
-    /// <summary>A volume can be used here. Asked again, the program has nothing to do.</summary>
+    /// <summary>Runs the start hook for a usable volume. The hook must tolerate repeated starts.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="device">Path of its device; null for none.</param>
-    /// <param name="nbd">How NBD clients reach it; null for not at all.</param>
+    /// <param name="nbd">URI of its NBD export; null for none.</param>
     public Task StartAsync(string volume, string? device, string? nbd) =>
         program is null || (device is null && nbd is null) ? Task.CompletedTask : _turns.RunAsync(async () =>
         {
@@ -36,8 +36,8 @@ internal sealed class VolumeHook(
             await RunAsync("start", volume, device, nbd).ConfigureAwait(false);
         });
 
-    /// <summary>A volume can no more be used here, or is about to go away: what uses it is to end.</summary>
-    /// <param name="volume">Its name; one for which nothing was started changes nothing.</param>
+    /// <summary>Runs the stop hook for a volume that is lost or about to be detached.</summary>
+    /// <param name="volume">Its name; ignored if the start hook was not run.</param>
     public Task StopAsync(string volume) => program is null ? Task.CompletedTask : _turns.RunAsync(async () =>
     {
         if (run.IsStarted(volume))
@@ -62,7 +62,7 @@ internal sealed class VolumeHook(
                 }).ConfigureAwait(false);
             string end = code is null ? $"was killed after {Limit.TotalSeconds} s" : code == 0
                 ? $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s"
-                : $"has failed with {code}";
+                : $"has failed with exit code {code}";
             log.Tell(events, volume, code == 0 ? "hook" : "hook-failed", $"{what} {end}{said}");
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null ||
@@ -72,7 +72,7 @@ internal sealed class VolumeHook(
         }
     }
 
-    // Its exit code, null where it took too long, and the last that it said.
+    // Returns the exit code (null on timeout) and the last lines of output.
     private async Task<(int? Code, string Said)> RunAsync(ProcessStartInfo how)
     {
         var said = new Queue<string>();
@@ -103,7 +103,7 @@ internal sealed class VolumeHook(
         }
         catch (OperationCanceledException)
         {
-            // It may have ended, and left somebody who holds its output.
+            // The hook may have exited and left a child process that keeps its output open.
             isLate = !process.HasExited;
             process.Kill(entireProcessTree: true);
         }

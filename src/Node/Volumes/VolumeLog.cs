@@ -3,15 +3,15 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>What is logged of volumes.</summary>
+/// <summary>Log messages about volumes.</summary>
 internal static partial class VolumeLog
 {
-    /// <summary>Something has happened to a volume: an event, and a record of the log.</summary>
+    /// <summary>Publishes a volume event and logs it.</summary>
     /// <param name="log">The log.</param>
-    /// <param name="events">Those of this node.</param>
-    /// <param name="volume">Its name.</param>
-    /// <param name="kind">Names the kind of it, kebab-case.</param>
-    /// <param name="text">For people.</param>
+    /// <param name="events">This node's events.</param>
+    /// <param name="volume">The volume's name.</param>
+    /// <param name="kind">The event kind, in kebab-case.</param>
+    /// <param name="text">The human-readable message.</param>
     public static void Tell(this ILogger log, RecentEvents events, string volume, string kind, string text)
     {
         events.Add(kind, volume, text);
@@ -24,6 +24,6 @@ internal static partial class VolumeLog
     [LoggerMessage(2, LogLevel.Warning, "volume {Volume}: {Text}")]
     public static partial void Warned(ILogger log, string volume, string text);
 
-    [LoggerMessage(3, LogLevel.Error, "volume {Volume} failed in a way that should not be")]
+    [LoggerMessage(3, LogLevel.Error, "volume {Volume} failed unexpectedly")]
     public static partial void Failed(ILogger log, string volume, Exception failure);
 }

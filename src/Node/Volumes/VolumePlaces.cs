@@ -8,7 +8,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>What the metadata say of a volume, in the words of replication.</summary>
+/// <summary>Converts a volume's metadata to the types of the replication layer.</summary>
 internal static class VolumePlaces
 {
     /// <summary>A volume's identifier.</summary>
@@ -24,11 +24,11 @@ internal static class VolumePlaces
     }
 
     /// <summary>
-    /// Who is in each place, up to the highest that somebody has: this node's own where it is served here,
-    /// others by the address of their nodes.
+    /// The replica in each place, up to the highest occupied place. A replica served on this node is accessed
+    /// directly, the others by their node's address.
     /// </summary>
     /// <param name="volume">The volume.</param>
-    /// <param name="state">Where nodes are.</param>
+    /// <param name="state">Supplies the node addresses.</param>
     /// <param name="host">This node.</param>
     /// <param name="loop">The volume's loop here.</param>
     public static IReadOnlyList<VolumePlace> Of(
@@ -48,10 +48,10 @@ internal static class VolumePlaces
         return places;
     }
 
-    /// <summary>A replica that is reached by the address of its node, also where that is this node.</summary>
+    /// <summary>A replica that is reached by its node's address, even if that is this node.</summary>
     /// <param name="volume">Its volume.</param>
     /// <param name="replica">The replica.</param>
-    /// <param name="state">Where nodes are.</param>
+    /// <param name="state">Supplies the node addresses.</param>
     /// <param name="loop">The volume's loop here.</param>
     public static VolumePlace ByAddress(
         VolumeRecord volume, ReplicaRecord replica, ClusterState state, NodeLoop loop) => new(

@@ -3,14 +3,14 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>Which life of a daemon served a volume, and in which epoch.</summary>
-/// <param name="Nonce">The life.</param>
+/// <summary>Which run of the daemon served a volume, and in which epoch.</summary>
+/// <param name="Nonce">Identifies the run.</param>
 /// <param name="Epoch">The epoch.</param>
 internal sealed record ServedLife(ulong Nonce, ulong Epoch);
 
 /// <summary>
-/// What a node keeps of its devices and sockets until the next boot, on a memory filesystem: which device
-/// serves which volume, for the daemon that takes it over.
+/// A node's device records and sockets, kept on a memory filesystem until the next boot. They tell the next
+/// daemon which device serves which volume.
 /// </summary>
 /// <param name="root">The run directory of the program.</param>
 internal sealed class VolumeRunDirectory(string root)
@@ -19,7 +19,7 @@ internal sealed class VolumeRunDirectory(string root)
 
     private readonly string _path = Path.Combine(root, "volumes");
 
-    /// <summary>Where live pages of replicas lie.</summary>
+    /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; } = Path.Combine(root, "live");
 
     /// <summary>Where NBD clients find a volume that is exported without an address.</summary>
@@ -34,11 +34,11 @@ internal sealed class VolumeRunDirectory(string root)
     /// <param name="volume">Its name.</param>
     public string CountersOf(string volume) => Path.Combine(_path, $"{volume}.counters");
 
-    /// <summary>Makes it.</summary>
+    /// <summary>Creates the directory.</summary>
     public void Create() => Directory.CreateDirectory(_path,
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
 
-    /// <summary>The device that serves a volume; null where none was left.</summary>
+    /// <summary>The device that serves a volume; null if none is recorded.</summary>
     /// <param name="volume">Its name.</param>
     public int? DeviceOf(string volume)
     {
@@ -48,7 +48,7 @@ internal sealed class VolumeRunDirectory(string root)
             ? device : null;
     }
 
-    /// <summary>Keeps which device serves a volume.</summary>
+    /// <summary>Records which device serves a volume.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="device">The device.</param>
     public void KeepDevice(string volume, int device)
@@ -57,11 +57,11 @@ internal sealed class VolumeRunDirectory(string root)
         DeviceLink.Make(LinkOf(volume), device);
     }
 
-    /// <summary>No device serves a volume any more.</summary>
+    /// <summary>Removes the record, link and counters of a volume's device.</summary>
     /// <param name="volume">Its name.</param>
     public void ForgetDevice(string volume)
     {
-        // After a boot there is no directory before a volume is served.
+        // After a boot, the directory does not exist until a volume is served.
         if (Directory.Exists(_path))
         {
             if (DeviceOf(volume) is { } device)
@@ -74,7 +74,7 @@ internal sealed class VolumeRunDirectory(string root)
         }
     }
 
-    /// <summary>Who served a volume last; null where that is not known.</summary>
+    /// <summary>The daemon run that last served a volume; null if unknown.</summary>
     /// <param name="volume">Its name.</param>
     public ServedLife? ServerOf(string volume)
     {
@@ -86,10 +86,10 @@ internal sealed class VolumeRunDirectory(string root)
     }
 
     /// <summary>
-    /// Keeps who serves a volume: the next life may begin before the metadata could be told of this one.
+    /// Records which daemon run serves a volume; the next run may start before the metadata records this one.
     /// </summary>
     /// <param name="volume">Its name.</param>
-    /// <param name="life">Who.</param>
+    /// <param name="life">The run and its epoch.</param>
     public void KeepServer(string volume, ServedLife life)
     {
         try
@@ -100,12 +100,12 @@ internal sealed class VolumeRunDirectory(string root)
         }
         catch (IOException)
         {
-            // No room: the volume is served all the same. The next life may wait for a lease, and has to take
-            // a device of this one for outdated.
+            // Out of space: serve the volume anyway. The next run may have to wait for a lease, and must
+            // treat this run's device as outdated.
         }
     }
 
-    /// <summary>Nobody of this node serves a volume any more.</summary>
+    /// <summary>Records that this node no longer serves a volume.</summary>
     /// <param name="volume">Its name.</param>
     public void ForgetServer(string volume)
     {
@@ -115,7 +115,7 @@ internal sealed class VolumeRunDirectory(string root)
         }
     }
 
-    /// <summary>Something is started that uses a volume (<see cref="VolumeHook"/>).</summary>
+    /// <summary>Records that a volume's start hook is run (<see cref="VolumeHook"/>).</summary>
     /// <param name="volume">Its name.</param>
     public void KeepStarted(string volume)
     {
@@ -123,15 +123,15 @@ internal sealed class VolumeRunDirectory(string root)
         WholeFile.Write(StartedPath(volume), "");
     }
 
-    /// <summary>Whether something was started that uses a volume.</summary>
+    /// <summary>Whether a volume's start hook was run, and its stop hook was not.</summary>
     /// <param name="volume">Its name.</param>
     public bool IsStarted(string volume) => File.Exists(StartedPath(volume));
 
-    /// <summary>What was started has ended.</summary>
+    /// <summary>Records that a volume's stop hook was run.</summary>
     /// <param name="volume">Its name.</param>
     public void ForgetStarted(string volume) => File.Delete(StartedPath(volume));
 
-    /// <summary>Volumes that were served, or of which a device or users were left.</summary>
+    /// <summary>Volumes with a record of a server, a device or a start hook.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]

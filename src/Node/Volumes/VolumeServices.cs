@@ -12,10 +12,10 @@ internal sealed record VolumeServices
 {
     public required NodeId Node { get; init; }
 
-    /// <summary>This life of the daemon, and those before it.</summary>
+    /// <summary>The current and earlier runs of the daemon.</summary>
     public required NodeLives Lives { get; init; }
 
-    /// <summary>This life of the daemon.</summary>
+    /// <summary>Identifies this run of the daemon.</summary>
     public ulong Nonce => Lives.Nonce;
 
     public required IClusterMetadata Metadata { get; init; }
@@ -24,19 +24,19 @@ internal sealed record VolumeServices
 
     public required NodeReplicas Replicas { get; init; }
 
-    /// <summary>The ublk driver; null where the kernel has none.</summary>
+    /// <summary>The ublk driver; null if the kernel has none.</summary>
     public required IUblkDriver? Driver { get; init; }
 
-    /// <summary>Where what does not outlive the boot is kept.</summary>
+    /// <summary>Holds the files that last until reboot.</summary>
     public required VolumeRunDirectory Run { get; init; }
 
     /// <summary>Bytes for the payload of the host's writes, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
-    /// <summary>Numbers of buffers on any loop, for NBD services.</summary>
+    /// <summary>Buffer group numbers for NBD services, unique across loops.</summary>
     public BufferNumbers Numbers { get; } = new();
 
-    /// <summary>The operator's program that is told of volumes.</summary>
+    /// <summary>The operator's hook program.</summary>
     public required VolumeHook Hook { get; init; }
 
     public required RecentEvents Events { get; init; }
@@ -45,26 +45,24 @@ internal sealed record VolumeServices
 
     public required TimeProvider Time { get; init; }
 
-    /// <summary>Something has happened to a volume: an event, and a record of the log.</summary>
-    /// <param name="volume">Its name.</param>
-    /// <param name="kind">Names the kind of it, kebab-case.</param>
-    /// <param name="text">For people.</param>
+    /// <summary>Publishes a volume event and logs it.</summary>
+    /// <param name="volume">The volume's name.</param>
+    /// <param name="kind">The event kind, in kebab-case.</param>
+    /// <param name="text">The human-readable message.</param>
     public void Tell(string volume, string kind, string text) => Log.Tell(Events, volume, kind, text);
 }
 
-/// <summary>
-/// Numbers of groups of provided buffers on loops, of which each is in use once. Any thread.
-/// </summary>
+/// <summary>Allocates unique numbers for the loops' provided-buffer groups. Any thread.</summary>
 internal sealed class BufferNumbers
 {
-    // The first is that of the sessions with other nodes.
+    // Group 1 is used by the sessions with other nodes.
     private const ushort First = 2;
 
     private readonly Lock _lock = new();
     private readonly SortedSet<ushort> _returned = [];
     private ushort _next = First;
 
-    /// <summary>One that nobody has.</summary>
+    /// <summary>Takes an unused number.</summary>
     public ushort Rent()
     {
         lock (_lock)
@@ -80,7 +78,7 @@ internal sealed class BufferNumbers
         }
     }
 
-    /// <summary>Nobody has it any more.</summary>
+    /// <summary>Frees a number.</summary>
     /// <param name="number">The number.</param>
     public void Return(ushort number)
     {

@@ -4,9 +4,9 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Cli.Capture;
 
-/// <summary>Prints a captured stream, one message a line.</summary>
-/// <param name="output">Where to.</param>
-/// <param name="isJson">An object a message instead of text.</param>
+/// <summary>Prints a captured stream, one message per line.</summary>
+/// <param name="output">The destination.</param>
+/// <param name="isJson">Print one JSON object per message instead of text.</param>
 internal sealed class CapturePrinter(Stream output, bool isJson)
 {
     private readonly StringBuilder _line = new();
@@ -15,7 +15,7 @@ internal sealed class CapturePrinter(Stream output, bool isJson)
     /// <param name="input">The stream.</param>
     /// <param name="name">Its name, for errors.</param>
     /// <exception cref="CaptureException">
-    /// It has what is no message, or ends too early; all messages before that are printed.
+    /// The stream has an invalid or truncated message; all earlier messages were printed.
     /// </exception>
     public void Print(Stream input, string name)
     {

@@ -3,7 +3,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Cli.Capture;
 
-/// <summary>A captured stream has bytes that are no message, or ends in the middle of one.</summary>
+/// <summary>A captured stream has an invalid or truncated message.</summary>
 /// <param name="positionBytes">The first byte that is wrong, or the end.</param>
 /// <param name="message">What is wrong, and where.</param>
 internal sealed class CaptureException(long positionBytes, string message) : Exception(message), IHasExitCode
@@ -19,7 +19,7 @@ internal sealed class CaptureException(long positionBytes, string message) : Exc
 /// </summary>
 /// <param name="input">The stream.</param>
 /// <param name="name">Its name, for errors.</param>
-/// <param name="beforeRead">Called before more is read, which may have to be waited for.</param>
+/// <param name="beforeRead">Called before each read, which may block.</param>
 internal sealed class CaptureReader(Stream input, string name, Action beforeRead)
 {
     // The longest head and the longest payload; no message has both, so it is a little longer than needed.
@@ -27,20 +27,20 @@ internal sealed class CaptureReader(Stream input, string name, Action beforeRead
 
     private readonly byte[] _buffer = new byte[BufferBytes];
 
-    // What has been read and is not behind us: the message that was answered last, and what follows it.
+    // Buffered bytes not yet consumed: the current message and the bytes after it.
     private int _start, _end;
     private int _messageBytes;
 
-    /// <summary>Where the message that was answered last begins in the stream.</summary>
+    /// <summary>Offset of the current message in the stream.</summary>
     public long OffsetBytes { get; private set; }
 
     private ReadOnlySpan<byte> Rest => _buffer.AsSpan(_start, _end - _start);
 
     /// <summary>Goes to the next message.</summary>
-    /// <param name="head">Its head; holds until the next call, like the payload.</param>
+    /// <param name="head">Its head; valid until the next call, like the payload.</param>
     /// <param name="payload">Its payload; empty for messages without.</param>
     /// <returns>False at the end of the stream.</returns>
-    /// <exception cref="CaptureException">What follows is no message, or only the begin of one.</exception>
+    /// <exception cref="CaptureException">The next message is invalid or truncated.</exception>
     public bool MoveNext(out MessageHead head, out ReadOnlySpan<byte> payload)
     {
         _start += _messageBytes;
@@ -53,7 +53,7 @@ internal sealed class CaptureReader(Stream input, string name, Action beforeRead
             return false;
         }
 
-        // What came before the end is looked at too: it may be wrong already.
+        // Parse a truncated message too: its bytes may already be invalid.
         bool hasEnded = false;
         head = MessageParser.Parse(Rest);
         while (NeededBytes(head) is var needed && needed > Rest.Length)
@@ -79,7 +79,7 @@ internal sealed class CaptureReader(Stream input, string name, Action beforeRead
         _ => throw Refused(head.Error),
     };
 
-    // Reads as much as there is room for, at least until so many bytes of the message are there.
+    // Reads as much as fits, and at least until neededBytes of the message are buffered.
     private bool TryFill(int neededBytes)
     {
         if (_start > 0)

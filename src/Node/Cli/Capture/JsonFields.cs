@@ -58,7 +58,7 @@ internal struct JsonFields(Utf8JsonWriter json) : IFieldSink
 
     public readonly void Payload(int lengthBytes) => json.WriteNumber("payloadBytes", lengthBytes);
 
-    /// <summary>Says whether the payload is the one that was meant, where the message tells.</summary>
+    /// <summary>Writes whether the payload matches its checksum, if the message has one.</summary>
     public readonly void Compare(scoped ReadOnlySpan<byte> payload)
     {
         if (payload.Length > 0 && _checksum is { } checksum)

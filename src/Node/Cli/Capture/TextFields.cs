@@ -56,7 +56,7 @@ internal struct TextFields(StringBuilder line) : IFieldSink
 
     public readonly void Payload(int lengthBytes) => Name("payload").Append(lengthBytes);
 
-    /// <summary>Says whether the payload is the one that was meant, where the message tells.</summary>
+    /// <summary>Writes whether the payload matches its checksum, if the message has one.</summary>
     public readonly void Compare(scoped ReadOnlySpan<byte> payload)
     {
         if (payload.Length > 0 && _checksum is { } checksum)
