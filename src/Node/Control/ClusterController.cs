@@ -4,15 +4,15 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Control;
 
 /// <summary>
-/// Keeps volumes where they can be used, without an operator: one whose host is silent is attached elsewhere
-/// (<see cref="FailoverPolicy.Auto"/>), replicas of nodes that are gone are made anew, and what others have
-/// begun and left is brought to its end. It runs on every node, so that whoever comes to lead the metadata
-/// knows who was heard; and decides where that leads. It keeps nothing that counts: two who lead, or one who
-/// knows old things, do no harm, because each change names what it was decided by, and replicas decide who
-/// writes. No threads, clocks or I/O; one call at a time.
+/// Keeps volumes available without an operator: fails over a volume whose host is silent
+/// (<see cref="FailoverPolicy.Auto"/>), rebuilds the replicas of lost nodes, and finishes abandoned changes.
+/// Runs on every node, so that a new metadata leader already has the heartbeat history, but decides only on
+/// the leader. Safety does not depend on its state: two leaders, or a stale one, do no harm, because each
+/// change names the version it is based on, and the replicas decide which node writes. No threads, clocks or
+/// I/O; one call at a time.
 /// </summary>
 /// <param name="self">This node.</param>
-/// <param name="options">How long it waits for what.</param>
+/// <param name="options">Timeouts and limits.</param>
 internal sealed class ClusterController(uint self, ControlOptions options)
 {
     private readonly NodeWatch _watch = new(self, options);
@@ -21,22 +21,22 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private readonly Dictionary<string, (ulong Version, long SinceMs)> _changes =
         new(StringComparer.Ordinal);
 
-    /// <summary>What is so now of volumes, as it was told.</summary>
+    /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
 
-    /// <summary>A heartbeat has come; also those of this node itself.</summary>
-    /// <param name="beat">What it says.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <summary>Records a heartbeat, including this node's own.</summary>
+    /// <param name="beat">The heartbeat.</param>
+    /// <param name="nowMs">The current time.</param>
     public void Hear(Heartbeat beat, long nowMs) => _watch.Hear(beat, nowMs);
 
-    /// <summary>Whom this node has heard lately, for its own heartbeats.</summary>
-    /// <param name="nowMs">Now.</param>
+    /// <summary>The nodes recently heard by this node, to include in its heartbeats.</summary>
+    /// <param name="nowMs">The current time.</param>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) => _watch.HeardAt(nowMs);
 
-    /// <summary>An action has ended; what has failed is tried again after a while.</summary>
+    /// <summary>Records the end of an action. A failed action is retried after a delay.</summary>
     /// <param name="action">The action.</param>
-    /// <param name="problem">Why it has failed; null where it has not.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <param name="problem">Why it failed; null on success.</param>
+    /// <param name="nowMs">The current time.</param>
     public void End(ControlAction action, string? problem, long nowMs)
     {
         (string Volume, Type Kind) key = (action.Volume, action.GetType());
@@ -50,8 +50,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
     }
 
-    /// <summary>Time goes on. To be called a few times a second at least, on every node.</summary>
-    /// <param name="moment">What is known now.</param>
+    /// <summary>Plans the next actions. Call at least a few times a second, on every node.</summary>
+    /// <param name="moment">The current state and time.</param>
     public ControlPlan Decide(ControlMoment moment)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
@@ -88,13 +88,13 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         return new ControlPlan(actions, notes);
     }
 
-    // Some of its replicas could not be removed when that was asked for.
+    // Resumes a deletion that could not remove all replicas at the time.
     private DeleteAction? Delete(ControlMoment moment, VolumeRecord volume)
     {
         bool canBe = volume.Replicas.All(replica => _watch.IsThere(replica.Node, moment.NowMs) ||
             moment.State.Node(replica.Node) is null); // Removed, and its replica with it.
         return IsLeft(volume, moment.NowMs) && canBe && IsFree<DeleteAction>(volume, moment.NowMs)
-            ? new DeleteAction(volume.Name, $"nobody goes on with the deletion of volume {volume.Name}")
+            ? new DeleteAction(volume.Name, $"the deletion of volume {volume.Name} was left unfinished")
             : null;
     }
 
@@ -104,11 +104,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (_watch.IsSilent(node.Id, nowMs))
         {
             Tell(subject, new ControlNote("node-silent", node.Name,
-                $"nobody who keeps the metadata hears node {node.Name} any more"), notes);
+                $"no metadata voter receives heartbeats from node {node.Name}"), notes);
         }
         else if (_watch.IsThere(node.Id, nowMs) && _told.Remove(subject))
         {
-            notes.Add(new ControlNote("node-heard", node.Name, $"node {node.Name} is heard again"));
+            notes.Add(new ControlNote("node-heard", node.Name, $"node {node.Name} is reachable again"));
         }
     }
 
@@ -137,7 +137,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             return null;
         }
 
-        string reason = $"{silent}; node {to.Name} gets it";
+        string reason = $"{silent}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote("failover", volume.Name, reason), notes);
         return new TakeOverAction(volume.Name, reason, new AttachVolume(
             volume.Name, to.Id, _watch.BeatOf(to.Id)!.Nonce, After: volume.Epoch, Above: 0)
@@ -152,7 +152,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         });
     }
 
-    // Its host is there: what is wrong with its replicas can be mended.
+    // The volume's host is reachable, so its replicas can be repaired.
     private ControlAction? Repair(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
         HeldVolume? held = _watch.BeatOf(volume.Attachment!.Node)?.Volumes
@@ -168,7 +168,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             return IsLeft(volume, moment.NowMs) && IsFree<RebuildAction>(volume, moment.NowMs) &&
                 IsFree<FinishAction>(volume, moment.NowMs)
-                ? new FinishAction(volume.Name, $"nobody goes on with the change of volume {volume.Name}")
+                ? new FinishAction(volume.Name, $"a change of volume {volume.Name} was left unfinished")
                 : null;
         }
 
@@ -186,10 +186,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string NameOf(uint node) => moment.State.Node(node)?.Name ?? $"{node}";
         if (lost.FirstOrDefault(one => !group.Replicas.Contains(one.Id)) is { } learner)
         {
-            // Also one that is being made: who makes it hears of that, and begins anew elsewhere.
+            // Includes a replica under construction: its rebuild notices and restarts on another node.
             return !IsFree<ForgetAction>(volume, moment.NowMs) ? null : new ForgetAction(volume.Name,
                 $"replica {learner.Id} of volume {volume.Name} on node {NameOf(learner.Node)} does not " +
-                "decide, and the node is gone", new DropReplica(volume.Name, volume.Version, learner.Id));
+                "vote, and the node is gone", new DropReplica(volume.Name, volume.Version, learner.Id));
         }
 
         if (!IsFree<RebuildAction>(volume, moment.NowMs))
@@ -198,7 +198,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         ReplicaRecord gone = lost[0];
-        string what = $"node {NameOf(gone.Node)} is gone, and replica {gone.Id} of volume {volume.Name}";
+        string what = $"node {NameOf(gone.Node)} is gone with replica {gone.Id} of volume {volume.Name}";
         int inSync = volume.Replicas.Count(one => one.Id != gone.Id && group.Replicas.Contains(one.Id) &&
             held.InSync.Contains(one.Place));
         int needed = Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
@@ -206,18 +206,18 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
         bool isBegun = volume.Replicas.Any(one => !group.Replicas.Contains(one.Id));
         string? problem = inSync < needed
-            ? $"it is not made anew elsewhere before {needed} others are in sync"
-            : !hasRoom && !isBegun ? "no other node is there that could have it"
+            ? $"the rebuild waits until {needed} other replicas are in sync"
+            : !hasRoom && !isBegun ? "no other node is available for the replica"
             : _work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=
                 options.MaxRebuilds
-            ? "others are made anew first" : null;
+            ? "other replicas are being rebuilt first" : null;
         Tell(volume.Name, new ControlNote(
             problem is null ? "rebuild" : "rebuild-waits", volume.Name,
-            $"{what}; {problem ?? "it is made anew elsewhere"}"), notes);
+            $"{what}; {problem ?? "the replica is being rebuilt on another node"}"), notes);
         return problem is null ? new RebuildAction(volume.Name, what, gone.Id) : null;
     }
 
-    // A change moves on with each step, and so does the record's version.
+    // Each step of a change raises the record's version, so an unchanged version means no progress.
     private bool IsLeft(VolumeRecord volume, long nowMs)
     {
         if (!_changes.TryGetValue(volume.Name, out (ulong Version, long SinceMs) last) ||
@@ -245,6 +245,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
     }
 
-    /// <summary>What is done about a volume, or until when nothing is.</summary>
+    /// <summary>A running action on a volume, or the earliest time to retry it.</summary>
     private sealed record Work(bool IsRunning, long UntilMs);
 }

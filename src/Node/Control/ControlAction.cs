@@ -3,56 +3,56 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Control;
 
-/// <summary>What the controller wants to be done about a volume, one thing of each kind at a time.</summary>
+/// <summary>An action that the controller requests for a volume; one of each kind at a time.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
+/// <param name="Reason">The human-readable reason.</param>
 internal abstract record ControlAction(string Volume, string Reason);
 
-/// <summary>The volume is to be attached elsewhere.</summary>
+/// <summary>Attach the volume to another node.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
-/// <param name="Command">What the metadata are told; it names what it was decided by.</param>
+/// <param name="Reason">The human-readable reason.</param>
+/// <param name="Command">The metadata command; it names the epoch it is based on.</param>
 internal sealed record TakeOverAction(string Volume, string Reason, AttachVolume Command)
     : ControlAction(Volume, Reason);
 
-/// <summary>A replica that does not decide is to be forgotten.</summary>
+/// <summary>Drop a non-voting replica from the metadata.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
-/// <param name="Command">What the metadata are told; it names what it was decided by.</param>
+/// <param name="Reason">The human-readable reason.</param>
+/// <param name="Command">The metadata command; it names the version it is based on.</param>
 internal sealed record ForgetAction(string Volume, string Reason, DropReplica Command)
     : ControlAction(Volume, Reason);
 
-/// <summary>A replica is to be made anew on another node, in the place of one.</summary>
+/// <summary>Replace a replica with a new one on another node.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
-/// <param name="Replica">The one that is given up.</param>
+/// <param name="Reason">The human-readable reason.</param>
+/// <param name="Replica">The replica to replace.</param>
 internal sealed record RebuildAction(string Volume, string Reason, uint Replica)
     : ControlAction(Volume, Reason);
 
-/// <summary>A change of who decides, which nobody carries on, is to be brought to its end.</summary>
+/// <summary>Finish an abandoned change of the voting replicas.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
+/// <param name="Reason">The human-readable reason.</param>
 internal sealed record FinishAction(string Volume, string Reason) : ControlAction(Volume, Reason);
 
-/// <summary>The deletion of a volume, which was cut off, is to be brought to its end.</summary>
+/// <summary>Finish the interrupted deletion of a volume.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Reason">Why, for people.</param>
+/// <param name="Reason">The human-readable reason.</param>
 internal sealed record DeleteAction(string Volume, string Reason) : ControlAction(Volume, Reason);
 
-/// <summary>What is known at a moment.</summary>
-/// <param name="State">What the cluster knows, as far as this node has heard.</param>
-/// <param name="Voters">Numbers of the nodes that keep it.</param>
-/// <param name="Leads">Whether this node believes to lead them.</param>
-/// <param name="NowMs">Milliseconds that only rise, of this node alone.</param>
+/// <summary>The input to one decision of the controller.</summary>
+/// <param name="State">The newest cluster state known to this node.</param>
+/// <param name="Voters">Node numbers of the metadata voters.</param>
+/// <param name="Leads">Whether this node believes it is the leader.</param>
+/// <param name="NowMs">This node's monotonic time in milliseconds.</param>
 /// <param name="UnixMs">Unix time in milliseconds.</param>
 internal sealed record ControlMoment(
     ClusterState State, IReadOnlyList<uint> Voters, bool Leads, long NowMs, long UnixMs);
 
-/// <summary>What follows from it.</summary>
-/// <param name="Actions">What is to be done, at most one thing for each volume.</param>
-/// <param name="Notes">What is to be told.</param>
+/// <summary>The result of one decision of the controller.</summary>
+/// <param name="Actions">Actions to run, at most one per volume.</param>
+/// <param name="Notes">Notes to report.</param>
 internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOnlyList<ControlNote> Notes)
 {
-    /// <summary>Nothing.</summary>
+    /// <summary>No actions and no notes.</summary>
     public static ControlPlan Empty { get; } = new([], []);
 }

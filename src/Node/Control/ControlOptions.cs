@@ -1,42 +1,42 @@
 namespace Ublk.Node.Control;
 
-/// <summary>How long the controller waits for what. Milliseconds.</summary>
+/// <summary>The controller's timeouts, in milliseconds, and limits.</summary>
 internal sealed record ControlOptions
 {
     /// <summary>
-    /// Between two heartbeats of a node: as seldom as the silence below allows. Each is a request to each of
-    /// the others who keep the metadata, and all that a daemon at rest does may cost 1 % of a processor.
+    /// Heartbeat interval: as long as the silence timeout below allows. Each heartbeat is a request to every
+    /// other metadata voter, and an idle daemon may use only 1 % of a processor in total.
     /// </summary>
     public const int PeriodMs = 600;
 
     /// <summary>
-    /// How long the host of a volume may be silent before it is attached elsewhere: three heartbeats. Its
-    /// lease (2 s) has to run out in any case, so whatever is a little less costs nothing, and a daemon that
-    /// is started anew has that time to be heard again.
+    /// How long a volume's host may be silent before failover: three heartbeats. Its lease (2 s) must expire
+    /// anyway, so a slightly shorter timeout adds no delay, and gives a restarted daemon time to send a
+    /// heartbeat.
     /// </summary>
     public int SilenceMs { get; init; } = 3 * PeriodMs;
 
     /// <summary>
-    /// The same for a host whose daemon said that it is being stopped in order, and is mostly started anew at
-    /// once; or that it was started, and will soon serve.
+    /// The silence timeout for a daemon that announced a clean stop (usually followed by a restart), or that
+    /// has started and will soon serve.
     /// </summary>
     public int PausingMs { get; init; } = 10_000;
 
     /// <summary>
-    /// The same for a host that nobody who is there has ever heard: after a power cut some boot longer than
-    /// others.
+    /// The silence timeout for a host that no reachable node has ever heard: after a power cut some hosts
+    /// take longer to boot.
     /// </summary>
     public int UnheardMs { get; init; } = 60_000;
 
-    /// <summary>How long a node is gone before its replicas are made anew elsewhere; 0 for never.</summary>
+    /// <summary>How long a node may be down before its replicas are rebuilt elsewhere; 0 for never.</summary>
     public long RebuildMs { get; init; } = 600_000;
 
-    /// <summary>How long nobody may go on with a change of a volume before it is carried on.</summary>
+    /// <summary>How long a change of a volume may stall before the controller resumes it.</summary>
     public int UnfinishedMs { get; init; } = 60_000;
 
-    /// <summary>Until what has failed is tried again.</summary>
+    /// <summary>Delay before a failed action is retried.</summary>
     public int RetryMs { get; init; } = 2000;
 
-    /// <summary>Volumes that get a replica anew at once: each copy takes its part of the network.</summary>
+    /// <summary>Maximum concurrent rebuilds: each copy uses network bandwidth.</summary>
     public int MaxRebuilds { get; init; } = 2;
 }

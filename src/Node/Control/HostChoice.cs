@@ -2,19 +2,19 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Control;
 
-/// <summary>Chooses the node that is to have a volume whose host is silent.</summary>
-/// <param name="watch">Who is there.</param>
+/// <summary>Chooses the failover target for a volume whose host is silent.</summary>
+/// <param name="watch">Tracks which nodes are reachable.</param>
 internal sealed class HostChoice(NodeWatch watch)
 {
-    // Who was away lately is taken if there is nobody else.
+    // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
-    /// <summary>Chooses one.</summary>
-    /// <param name="state">What the cluster knows.</param>
+    /// <summary>Chooses the node.</summary>
+    /// <param name="state">The cluster state.</param>
     /// <param name="volume">The volume, attached.</param>
-    /// <param name="nowMs">Now.</param>
-    /// <param name="chosen">The node; null where none can have it.</param>
-    /// <returns>Why none can, for people; null where one was chosen.</returns>
+    /// <param name="nowMs">The current time.</param>
+    /// <param name="chosen">The node; null if none is suitable.</param>
+    /// <returns>A message that says why no node is suitable; null if one was chosen.</returns>
     public string? Choose(ClusterState state, VolumeRecord volume, long nowMs, out NodeRecord? chosen)
     {
         chosen = null;
@@ -27,7 +27,7 @@ internal sealed class HostChoice(NodeWatch watch)
         NodeRecord[] fit = [.. state.Nodes.Where(node => IsFit(node, attachment, nowMs))];
         if (fit.Length == 0)
         {
-            return "no other node can have it: none is there that is active" +
+            return "no other node can take over: no reachable node is active" +
                 (attachment.IsDevice ? " and has a ublk driver" : "");
         }
 
@@ -41,13 +41,13 @@ internal sealed class HostChoice(NodeWatch watch)
         return null;
     }
 
-    /// <summary>Where NBD clients are to find a volume on another node.</summary>
-    /// <param name="nbd">Where they found it; null for nowhere.</param>
-    /// <param name="from">The node that had it; null where that is none any more.</param>
-    /// <param name="to">The node that is to have it.</param>
+    /// <summary>The NBD address of a volume after it moves to another node.</summary>
+    /// <param name="nbd">The previous address; null for none.</param>
+    /// <param name="from">The previous host; null if it was removed.</param>
+    /// <param name="to">The new host.</param>
     public static string? NbdOn(string? nbd, NodeRecord? from, NodeRecord to)
     {
-        // Sockets and addresses like 0.0.0.0 are good everywhere; the former node's own address is not.
+        // Socket paths and addresses like 0.0.0.0 are valid on any node; the old host's address is not.
         int colon = nbd?.LastIndexOf(':') ?? -1;
         return colon > 0 && from is not null && nbd![..colon] == HostOf(from.Address)
             ? HostOf(to.Address) + nbd[colon..] : nbd;
@@ -55,7 +55,7 @@ internal sealed class HostChoice(NodeWatch watch)
 
     private static string HostOf(string address) => address[..address.LastIndexOf(':')];
 
-    // As an attachment needs them: max(R, W) of each group that decides.
+    // Attaching needs max(R, W) replicas of each voting group.
     private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
     {
         ConfigurationRecord configuration = volume.Configuration;
@@ -68,8 +68,8 @@ internal sealed class HostChoice(NodeWatch watch)
             int needed = Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
             if (there < needed)
             {
-                return $"{there} of its {group.Replicas.Count} replicas are there, and {needed} are " +
-                    "needed; not there: " + string.Join(", ", away.Select(
+                return $"{there} of its {group.Replicas.Count} replicas are reachable, and {needed} are " +
+                    "needed; unreachable: " + string.Join(", ", away.Select(
                         replica => $"node {state.Node(replica.Node)?.Name ?? $"{replica.Node}"}"));
             }
         }
@@ -83,7 +83,7 @@ internal sealed class HostChoice(NodeWatch watch)
         node.Standing == NodeStanding.Active &&
         (!attachment.IsDevice || beat.HasDevices);
 
-    // Reads from a replica of the node itself cost no network; one in sync has all of them.
+    // Reads from a local replica avoid the network, and an in-sync replica can serve all reads.
     private static int RankOf(VolumeRecord volume, uint node, IReadOnlyList<int> inSync) =>
         volume.Replicas.FirstOrDefault(replica => replica.Node == node) is not { } replica ? 0
         : inSync.Contains(replica.Place) ? 2 : 1;

@@ -3,12 +3,12 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Control;
 
 /// <summary>
-/// Who has been heard, and when: by heartbeats of its own, and by those of others that have heard it. Time
-/// counts against a node only while this one was awake and heard a majority of those that keep the metadata:
-/// otherwise it is this one that was away. Without clocks: time comes in, in milliseconds that only rise.
+/// Tracks when each node was last heard, directly or as reported in other nodes' heartbeats. Silence counts
+/// against a node only while this node was running and heard a majority of the metadata voters; otherwise
+/// this node may be the isolated one. Has no clock: the caller passes monotonic milliseconds.
 /// </summary>
 /// <param name="self">This node.</param>
-/// <param name="options">How long is waited for what.</param>
+/// <param name="options">Timeouts.</param>
 internal sealed class NodeWatch(uint self, ControlOptions options)
 {
     private readonly SortedDictionary<uint, Seen> _nodes = [];
@@ -16,12 +16,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     private long _lastMs;
     private long? _steadyMs;
 
-    /// <summary>Whether it can tell who is silent: awake for long enough, and not cut off.</summary>
+    /// <summary>Whether this node can judge silence: it is running and hears a majority.</summary>
     public bool IsSteady => _steadyMs is not null;
 
-    /// <summary>Time goes on.</summary>
-    /// <param name="nowMs">Now.</param>
-    /// <param name="voters">Who keeps the metadata.</param>
+    /// <summary>Advances time.</summary>
+    /// <param name="nowMs">The current time.</param>
+    /// <param name="voters">The metadata voters.</param>
     public void Pass(long nowMs, IReadOnlyList<uint> voters)
     {
         _beganMs = _beganMs < 0 ? nowMs : _beganMs;
@@ -39,15 +39,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
     }
 
-    /// <summary>A heartbeat has come.</summary>
-    /// <param name="beat">What it says.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <summary>Records a heartbeat.</summary>
+    /// <param name="beat">The heartbeat.</param>
+    /// <param name="nowMs">The current time.</param>
     public void Hear(Heartbeat beat, long nowMs)
     {
         Seen seen = Of(beat.Node);
         if (beat.IsPausing)
         {
-            // Its time runs on: a daemon that never comes to serve says this again and again.
+            // Do not reset the timeout: a daemon that never starts serving repeats this heartbeat.
             seen.Beat = (seen.Beat ?? beat) with { IsPausing = true };
             return;
         }
@@ -64,38 +64,38 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         }
     }
 
-    /// <summary>Whom this node has heard itself lately, for its own heartbeats.</summary>
-    /// <param name="nowMs">Now.</param>
+    /// <summary>The nodes recently heard directly, to include in this node's heartbeats.</summary>
+    /// <param name="nowMs">The current time.</param>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) =>
     [
         .. _nodes.Where(pair => nowMs - pair.Value.DirectMs < options.UnheardMs)
             .Select(pair => new HeardNode(pair.Key, nowMs - pair.Value.DirectMs)),
     ];
 
-    /// <summary>What a node said last; null where it was not heard here.</summary>
+    /// <summary>A node's last heartbeat; null if none was received here.</summary>
     /// <param name="node">Its number.</param>
     public Heartbeat? BeatOf(uint node) => _nodes.GetValueOrDefault(node)?.Beat;
 
-    /// <summary>How long it has been there without a pause; 0 where it was not heard here.</summary>
+    /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
     /// <param name="node">Its number.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <param name="nowMs">The current time.</param>
     public long AliveMs(uint node, long nowMs) =>
         node == self ? nowMs - _beganMs
         : _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
 
-    /// <summary>Whether it speaks with this node, and takes orders.</summary>
+    /// <summary>Whether a node is heard directly and accepts requests.</summary>
     /// <param name="node">Its number.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <param name="nowMs">The current time.</param>
     public bool IsThere(uint node, long nowMs) => node == self ||
         (_nodes.GetValueOrDefault(node) is { Beat: { IsPausing: false } } seen &&
         nowMs - seen.DirectMs < options.SilenceMs);
 
     /// <summary>
-    /// Whether nobody has heard it for as long as its volumes may wait for it. False where that cannot be
-    /// told from this node being away.
+    /// Whether a node has not been heard by any node for its silence timeout. False if this node may itself
+    /// be isolated.
     /// </summary>
     /// <param name="node">Its number.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <param name="nowMs">The current time.</param>
     public bool IsSilent(uint node, long nowMs)
     {
         if (node == self || _steadyMs is not { } steadyMs)
@@ -109,15 +109,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         return nowMs - Math.Max(seen?.HeardMs ?? _beganMs, steadyMs) >= limitMs;
     }
 
-    /// <summary>Whether it is gone for so long that its replicas are given up.</summary>
+    /// <summary>Whether a node has been silent long enough to rebuild its replicas elsewhere.</summary>
     /// <param name="node">Its number.</param>
-    /// <param name="nowMs">Now.</param>
+    /// <param name="nowMs">The current time.</param>
     public bool IsLost(uint node, long nowMs)
     {
         long limitMs = options.RebuildMs;
         long heardMs = _nodes.GetValueOrDefault(node)?.HeardMs ?? _beganMs;
 
-        // Who was cut off itself has to hear for a while who is there after all.
+        // After being isolated, this node must listen for a while to learn which nodes are up.
         return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - heardMs >= limitMs &&
             nowMs - _steadyMs >= Math.Min(limitMs, options.UnheardMs);
     }
@@ -140,7 +140,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         /// <summary>When it was heard here.</summary>
         public long DirectMs { get; set; } = long.MinValue / 2;
 
-        /// <summary>When it was heard by anybody, as far as is known.</summary>
+        /// <summary>When any node last heard it, as far as is known.</summary>
         public long HeardMs { get; set; } = long.MinValue / 2;
 
         public long AliveSinceMs { get; set; }

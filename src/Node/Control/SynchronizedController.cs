@@ -3,9 +3,9 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Control;
 
-/// <summary>The controller of a node, for any thread, with the time.</summary>
+/// <summary>Wraps a node's controller with a lock and a clock. Any thread.</summary>
 /// <param name="self">This node.</param>
-/// <param name="options">How long is waited for what.</param>
+/// <param name="options">Timeouts and limits.</param>
 /// <param name="time">Clock.</param>
 internal sealed class SynchronizedController(uint self, ControlOptions options, TimeProvider time)
 {
@@ -13,7 +13,7 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
     private readonly ClusterController _controller = new(self, options);
     private readonly long _begin = time.GetTimestamp();
 
-    /// <summary>What is so of volumes, as far as this node decides about them.</summary>
+    /// <summary>The notes that still apply; empty unless this node leads.</summary>
     public IReadOnlyList<ControlNote> Notes
     {
         get
@@ -27,8 +27,8 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
 
     private long NowMs => (long)time.GetElapsedTime(_begin).TotalMilliseconds;
 
-    /// <summary>A heartbeat has come.</summary>
-    /// <param name="beat">What it says.</param>
+    /// <summary>Records a heartbeat.</summary>
+    /// <param name="beat">The heartbeat.</param>
     public void Hear(Heartbeat beat)
     {
         lock (_lock)
@@ -37,7 +37,7 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
-    /// <summary>Whom this node has heard lately.</summary>
+    /// <summary>The nodes recently heard by this node.</summary>
     public IReadOnlyList<HeardNode> Heard()
     {
         lock (_lock)
@@ -46,9 +46,9 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
-    /// <summary>What is to be done now.</summary>
-    /// <param name="state">What the cluster knows.</param>
-    /// <param name="voters">Who keeps that.</param>
+    /// <summary>Plans the next actions.</summary>
+    /// <param name="state">The cluster state.</param>
+    /// <param name="voters">The metadata voters.</param>
     /// <param name="leads">Whether this node leads them.</param>
     public ControlPlan Decide(ClusterState state, IReadOnlyList<uint> voters, bool leads)
     {
@@ -59,9 +59,9 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
-    /// <summary>An action has ended.</summary>
+    /// <summary>Records the end of an action.</summary>
     /// <param name="action">The action.</param>
-    /// <param name="problem">Why it has failed; null where it has not.</param>
+    /// <param name="problem">Why it failed; null on success.</param>
     public void End(ControlAction action, string? problem)
     {
         lock (_lock)

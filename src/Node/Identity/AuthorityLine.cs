@@ -4,20 +4,20 @@ using Ublk.Wire.Security;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// The authorities of a cluster, one after the other, as one text of PEM: the certificate of the one that
-/// issues now; those of former ones that are trusted still, the newest first; and what the key of each has
-/// said of the next one (<see cref="KeyHandover"/>), the oldest first. Whoever trusts one of them finds the
-/// one of today by that. Older programs read the first certificate only.
+/// The succession of a cluster's certificate authorities, as one PEM text: the current authority's
+/// certificate; those of former authorities that are still trusted, newest first; and the handover from each
+/// authority to the next (<see cref="KeyHandover"/>), oldest first. A node that trusts any of them can follow
+/// the handovers to the current one. Older releases read only the first certificate.
 /// </summary>
 internal static class AuthorityLine
 {
     private const int MaxHandovers = 1000;
 
-    /// <summary>The line with one more.</summary>
+    /// <summary>Adds a new authority to the line.</summary>
     /// <param name="line">The line so far.</param>
-    /// <param name="handover">What the one that issued so far says of the next one, PEM.</param>
+    /// <param name="handover">The handover from the current authority to the next, PEM.</param>
     /// <param name="next">Certificate of the next one, PEM.</param>
-    /// <param name="now">Now: those whose time is over are left out.</param>
+    /// <param name="now">The current time; expired authorities are dropped.</param>
     public static string Extend(string line, string handover, string next, DateTimeOffset now)
     {
         var certificates = new List<string> { next };
@@ -35,11 +35,11 @@ internal static class AuthorityLine
     }
 
     /// <summary>
-    /// Which key a join token names, SHA-256: the oldest that is trusted for as long. From that there is a
-    /// way to all later ones, so whoever is asked to let somebody in can prove itself.
+    /// SHA-256 of the key that a join token pins: the oldest authority that outlives the token. Handovers
+    /// lead from it to all later ones, so any member can authenticate itself to the joining node.
     /// </summary>
     /// <param name="line">The line.</param>
-    /// <param name="until">When the token ends.</param>
+    /// <param name="until">When the token expires.</param>
     public static string KeyForTokens(string line, DateTimeOffset until)
     {
         X509Certificate2Collection all = CertificatesIn(line);
@@ -49,8 +49,8 @@ internal static class AuthorityLine
     }
 
     /// <summary>All certificates in a text, in its order.</summary>
-    /// <param name="pem">Also with other things in it.</param>
-    /// <exception cref="System.Security.Cryptography.CryptographicException">One is damaged.</exception>
+    /// <param name="pem">PEM text; may contain other blocks.</param>
+    /// <exception cref="System.Security.Cryptography.CryptographicException">One is corrupt.</exception>
     public static X509Certificate2Collection CertificatesIn(string pem)
     {
         var found = new X509Certificate2Collection();
@@ -58,10 +58,10 @@ internal static class AuthorityLine
         return found;
     }
 
-    /// <summary>Those authorities in a text that are known, or have come after one that is.</summary>
-    /// <param name="pem">From whoever.</param>
-    /// <param name="known">SHA-256 of the keys of those that are known.</param>
-    /// <exception cref="System.Security.Cryptography.CryptographicException">One is damaged.</exception>
+    /// <summary>The authorities in a text that are known, or are successors of a known one.</summary>
+    /// <param name="pem">Untrusted PEM text.</param>
+    /// <param name="known">SHA-256 of the keys of the known authorities.</param>
+    /// <exception cref="System.Security.Cryptography.CryptographicException">One is corrupt.</exception>
     public static X509Certificate2Collection TrustedIn(string pem, params IEnumerable<string> known)
     {
         var keys = new HashSet<string>(known, StringComparer.Ordinal);
@@ -74,17 +74,17 @@ internal static class AuthorityLine
     }
 
     /// <summary>
-    /// Whether one of some authorities has issued a certificate. Times are not looked at: that of the
-    /// certificate is told apart, and an authority that issues beyond its end is late, and no stranger.
+    /// Whether one of the authorities issued a certificate. Ignores validity periods: the certificate's
+    /// expiry is reported separately, and an expired authority that still issues is overdue, not foreign.
     /// </summary>
     /// <param name="certificate">The certificate.</param>
     /// <param name="authorities">The authorities.</param>
-    /// <param name="chain">What else the peer sent.</param>
+    /// <param name="chain">The other certificates that the peer sent.</param>
     public static bool IsIssuedBy(
         X509Certificate2 certificate, IEnumerable<X509Certificate2> authorities,
         X509Certificate2Collection chain)
     {
-        // One by one: they have the same name, and the first that fits by name would be taken.
+        // Try each separately: they share a name, and chain building takes the first match by name.
         foreach (X509Certificate2 authority in authorities)
         {
             using var path = new X509Chain { ChainPolicy = ChainPolicies.Only([authority], chain) };

@@ -3,26 +3,26 @@ using System.Globalization;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// Tells of clocks that are too far apart to work with: certificates begin and end by them. Minutes are
-/// usual, and a mistaken time zone does no harm.
+/// Detects clocks that differ too much for certificate validity periods to work. A difference of minutes is
+/// normal, and a wrong time zone does no harm.
 /// </summary>
 internal static class ClockGap
 {
-    /// <summary>What is told of, and refused where somebody is there to set a clock.</summary>
+    /// <summary>A larger gap is reported, and refused if an operator is present to fix it.</summary>
     public static readonly TimeSpan Longest = TimeSpan.FromDays(1);
 
-    /// <summary>What is wrong with two clocks, for people; null where they go together.</summary>
-    /// <param name="one">Whose the first one is.</param>
-    /// <param name="shown">What it says.</param>
-    /// <param name="other">Whose the other one is.</param>
-    /// <param name="otherShown">What it says.</param>
+    /// <summary>A message if two clocks differ too much; otherwise null.</summary>
+    /// <param name="one">The owner of the first clock.</param>
+    /// <param name="shown">The time on the first clock.</param>
+    /// <param name="other">The owner of the second clock.</param>
+    /// <param name="otherShown">The time on the second clock.</param>
     public static string? ProblemOf(
         string one, DateTimeOffset shown, string other, DateTimeOffset otherShown) =>
         (shown - otherShown).Duration() <= Longest ? null
-            : $"the clock of {one} says {Text(shown)}, and that of {other} says {Text(otherShown)}; set " +
+            : $"the clock of {one} says {Text(shown)}, and that of {other} says {Text(otherShown)}; fix " +
             "the wrong one";
 
-    /// <summary>A moment, for people.</summary>
+    /// <summary>Formats a time for messages.</summary>
     /// <param name="moment">The moment.</param>
     public static string Text(DateTimeOffset moment) =>
         moment.UtcDateTime.ToString("yyyy-MM-dd HH:mm 'UTC'", CultureInfo.InvariantCulture);

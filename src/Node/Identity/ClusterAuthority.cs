@@ -7,11 +7,12 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// Issues the certificates of a cluster's nodes. Its own is the only root that nodes trust. Any thread.
+/// Issues the certificates of a cluster's nodes. Its certificate is the only root that nodes trust. Any
+/// thread.
 /// </summary>
 internal sealed class ClusterAuthority : IDisposable
 {
-    /// <summary>How long a node's certificate is usually good for; it is renewed long before.</summary>
+    /// <summary>Default lifetime of a node certificate; it is renewed long before it expires.</summary>
     public static readonly TimeSpan NodeLife = TimeSpan.FromDays(90);
 
     private const string NamePrefix = "node-";
@@ -19,10 +20,10 @@ internal sealed class ClusterAuthority : IDisposable
     private const string ClientUse = "1.3.6.1.5.5.7.3.2";
     private const int SerialBytes = 16;
 
-    /// <summary>Clocks of nodes may differ by so much when the cluster is made.</summary>
+    /// <summary>The clock skew allowed between nodes when the cluster is created.</summary>
     private static readonly TimeSpan s_skew = TimeSpan.FromMinutes(10);
 
-    // Another one takes over after two thirds of that, and this one is trusted for years to come.
+    // A successor takes over after two thirds of this, so the old authority stays trusted for years.
     private static readonly TimeSpan s_ownLife = TimeSpan.FromDays(10 * 365);
 
     private readonly TimeProvider _time;
@@ -40,10 +41,10 @@ internal sealed class ClusterAuthority : IDisposable
     /// <summary>SHA-256 of its public key, 64 hexadecimal digits: what tokens pin.</summary>
     public string Hash => HashOf(_root.PublicKey);
 
-    /// <summary>Its own time, by the clock of who made it.</summary>
+    /// <summary>Its validity period, by the clock of the node that created it.</summary>
     public CertificateLife Life => CertificateLife.Of(_root);
 
-    /// <summary>Makes that of a new cluster.</summary>
+    /// <summary>Creates the authority of a new cluster.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="time">The clock.</param>
     public static ClusterAuthority Create(ClusterId cluster, TimeProvider time)
@@ -57,10 +58,10 @@ internal sealed class ClusterAuthority : IDisposable
         return new ClusterAuthority(request.CreateSelfSigned(now - s_skew, now + s_ownLife), time);
     }
 
-    /// <summary>Has another one follow this one.</summary>
+    /// <summary>Creates this authority's successor.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="line">The authorities so far (<see cref="AuthorityLine"/>), with this one.</param>
-    /// <returns>The authorities from then on, with the key of the next one.</returns>
+    /// <returns>The extended line, with the successor's key.</returns>
     public AuthorityRecord Succeed(ClusterId cluster, string line)
     {
         using ClusterAuthority next = Create(cluster, _time);
@@ -71,11 +72,13 @@ internal sealed class ClusterAuthority : IDisposable
             next.ExportKey());
     }
 
-    /// <summary>One that was made before.</summary>
-    /// <param name="certificatePem">Its certificate; what is behind it does not matter.</param>
+    /// <summary>Loads an existing authority.</summary>
+    /// <param name="certificatePem">Its certificate; any text after it is ignored.</param>
     /// <param name="keyPem">Its key.</param>
     /// <param name="time">The clock.</param>
-    /// <exception cref="CryptographicException">They are damaged, or do not belong together.</exception>
+    /// <exception cref="CryptographicException">
+    /// The certificate and key are corrupt or do not match.
+    /// </exception>
     public static ClusterAuthority Load(string certificatePem, string keyPem, TimeProvider time)
     {
         try
@@ -88,7 +91,7 @@ internal sealed class ClusterAuthority : IDisposable
         }
     }
 
-    /// <summary>Its key, PEM: who has it, is the cluster.</summary>
+    /// <summary>Its private key, PEM. Anyone with this key can act as the cluster.</summary>
     public string ExportKey()
     {
         using ECDsa key = _root.GetECDsaPrivateKey()!;
@@ -96,14 +99,16 @@ internal sealed class ClusterAuthority : IDisposable
     }
 
     /// <summary>
-    /// Gives a node a certificate, which begins now by this clock, and tells by that when it was issued. It
-    /// may be a little older than the authority's own: nobody refuses it for its beginning.
+    /// Issues a node certificate that is valid from now, so its start shows the time of issue. It may start
+    /// slightly before the authority's certificate: nodes do not check start times.
     /// </summary>
     /// <param name="node">The node.</param>
     /// <param name="request">A signing request, PEM, which proves that its sender has the key.</param>
-    /// <param name="life">How long it is to be good for; null for <see cref="NodeLife"/>.</param>
+    /// <param name="life">Its lifetime; null for <see cref="NodeLife"/>.</param>
     /// <returns>The certificate, PEM.</returns>
-    /// <exception cref="CryptographicException">No request, or its key is not P-256 or P-384.</exception>
+    /// <exception cref="CryptographicException">
+    /// The request is invalid, or its key is not P-256 or P-384.
+    /// </exception>
     public string Issue(NodeId node, string request, TimeSpan? life = null)
     {
         PublicKey key = KeyOf(request);
@@ -128,9 +133,9 @@ internal sealed class ClusterAuthority : IDisposable
         return issued.ExportCertificatePem();
     }
 
-    /// <summary>The key that a signing request proves, SHA-256, 64 hexadecimal digits.</summary>
+    /// <summary>SHA-256 of the public key in a signing request, 64 hexadecimal digits.</summary>
     /// <param name="request">PEM.</param>
-    /// <exception cref="CryptographicException">As of <see cref="Issue"/>.</exception>
+    /// <exception cref="CryptographicException">As for <see cref="Issue"/>.</exception>
     public static string HashOfRequest(string request) => HashOf(KeyOf(request));
 
     /// <summary>SHA-256 of a public key with its algorithm (SubjectPublicKeyInfo), 64 hexadecimal digits.

@@ -8,32 +8,32 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// Whom a node trusts: who shows a certificate of the cluster's authority, in its time, for a node that the
-/// cluster has now, with a key that the cluster knows to be that node's. So a node that was removed, or a key
-/// that was taken back, is a stranger from the moment on in which this node hears of it. Who was away may
-/// know a former key only: that can introduce the one after it. Any thread.
+/// Decides which peers a node trusts. A peer must present an unexpired certificate from the cluster's
+/// authority, for a current member, with a key registered for that member. A removed node or revoked key is
+/// therefore refused as soon as this node learns of it. A node that was offline may know only a peer's former
+/// key; that key can introduce its successor. Any thread.
 /// </summary>
-/// <param name="authorities">Whose certificates count.</param>
+/// <param name="authorities">The trusted authorities.</param>
 /// <param name="state">What this node knows of the cluster.</param>
 /// <param name="time">The clock.</param>
 internal sealed class ClusterTrust(
     TrustedAuthorities authorities, Func<ClusterState> state, TimeProvider time) : IPeerTrust
 {
-    // Of all that one node can say at once; and how often keys may have changed while this one was away.
+    // Limits the size of an introduction, and the number of key rotations that this node may have missed.
     private const int MaxIntroduced = 1000;
 
     private readonly ConditionalWeakTable<X509Certificate2, ClusterTrust> _issued = [];
 
-    // By each key the one that introduced it.
+    // Maps each key to the key that introduced it.
     private readonly ConcurrentDictionary<string, string> _introduced = new(StringComparer.Ordinal);
 
     /// <inheritdoc/>
     public PeerIdentity Identify(X509Certificate2 certificate, X509Certificate2Collection chain)
     {
-        // What a stranger has written into its certificate is not even read.
+        // Do not parse the contents of a certificate from an unknown issuer.
         if (!IsIssued(certificate, chain))
         {
-            return new PeerIdentity(default, "its certificate is not of this cluster's authority");
+            return new PeerIdentity(default, "its certificate is not from this cluster's authority");
         }
 
         NodeId node = ClusterAuthority.NodeOf(certificate) ?? default;
@@ -42,11 +42,11 @@ internal sealed class ClusterTrust(
     }
 
     /// <summary>
-    /// Hears what somebody says of itself (<see cref="NodeCredentials.Introduction"/>). Only what keys have
-    /// said counts that are known here.
+    /// Processes a peer's introduction (<see cref="NodeCredentials.Introduction"/>). Accepts only handovers
+    /// signed by keys that are known here.
     /// </summary>
-    /// <param name="introduction">PEM, from whoever.</param>
-    /// <returns>Whether more is known by that: who was refused may be trusted now.</returns>
+    /// <param name="introduction">Untrusted PEM text.</param>
+    /// <returns>Whether a key or authority was added, so that a refused peer may now be trusted.</returns>
     public bool Hear(string introduction)
     {
         bool isNew = authorities.Hear(introduction);
@@ -62,9 +62,9 @@ internal sealed class ClusterTrust(
         return isNew;
     }
 
-    // Of one object, which a connection keeps, this is looked at once: it does not change. Its end is looked
-    // at apart, so that it can be told; its beginning is not: the key is known to the cluster, and a host
-    // whose clock is behind after a power cut must find the others all the same.
+    // Cached per certificate object, which a connection keeps and which never changes. Expiry is checked
+    // separately so that it can be reported. The start time is not checked: the cluster knows the key, and a
+    // host whose clock is behind after a power cut must still reach the others.
     private bool IsIssued(X509Certificate2 certificate, X509Certificate2Collection chain)
     {
         if (_issued.TryGetValue(certificate, out _))
@@ -81,22 +81,22 @@ internal sealed class ClusterTrust(
         return true;
     }
 
-    // Whether it has ended comes last: who hears of that is a member otherwise, and can renew it.
+    // Expiry is checked last: a node refused for it is otherwise a valid member, and can renew.
     private string? RefusalOf(X509Certificate2 certificate, NodeId node)
     {
         DateTimeOffset end = new(certificate.NotAfter.ToUniversalTime());
         NodeRecord? known = state().Node(node.Value);
         return node.Value == 0 ? "its certificate names no node"
-            : known is null ? $"node {node} is not of this cluster, or was removed"
+            : known is null ? $"node {node} is not in this cluster, or was removed"
             : !IsKeyOf(known, certificate)
-            ? $"the key of its certificate is not one of node {known.Name}, or was taken back"
+            ? $"the key of its certificate does not belong to node {known.Name}, or was revoked"
             : time.GetUtcNow() > end
             ? $"the certificate of node {known.Name} has expired on {ClockGap.Text(end)}, by the clock of " +
             "this node"
             : null;
     }
 
-    // A key that was taken back introduces nobody, as soon as that is known here.
+    // Once this node knows that a key is revoked, the keys it introduced are no longer trusted.
     private bool IsKeyOf(NodeRecord node, X509Certificate2 certificate)
     {
         string? key = ClusterAuthority.HashOf(certificate.PublicKey);

@@ -8,11 +8,11 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// What an operator carries to a new node: where the cluster is, how it is known to be that cluster, and a
-/// secret that admits. As text one word: "qublk-join-" and base64url of a version (1 byte), the cluster (16),
-/// the token's name (8), its secret (32), the SHA-256 of the authority's public key (32), the addresses (a
-/// length of 2 bytes, big-endian, and UTF-8, separated by spaces), and the first 4 bytes of the SHA-256 of
-/// all that, which tells a typing error.
+/// What an operator gives a new node: the cluster's addresses, a hash that authenticates the cluster, and a
+/// secret that admits the node. The text form is one word: "qublk-join-" and base64url of a version (1 byte),
+/// the cluster (16), the token's name (8), its secret (32), the SHA-256 of the authority's public key (32),
+/// the addresses (a length of 2 bytes, big-endian, and UTF-8, separated by spaces), and the first 4 bytes of
+/// the SHA-256 of all that, to detect typing errors.
 /// </summary>
 internal sealed record JoinToken
 {
@@ -40,16 +40,16 @@ internal sealed record JoinToken
     /// <summary>SHA-256 of the authority's public key, 64 hexadecimal digits.</summary>
     public required string Authority { get; init; }
 
-    /// <summary>Where members of the cluster are: HOST:PORT, 1 to 16.</summary>
+    /// <summary>Addresses of 1 to 16 cluster members: HOST:PORT.</summary>
     public required IReadOnlyList<string> Addresses { get; init; }
 
-    /// <summary>What the cluster keeps of the secret.</summary>
+    /// <summary>The hash of the secret, which the cluster stores.</summary>
     public string SecretHash => HashOf(Secret);
 
-    /// <summary>A new one, of a name and a secret that nobody can guess.</summary>
+    /// <summary>Creates a token with a random name and secret.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="authority">SHA-256 of the authority's public key.</param>
-    /// <param name="addresses">Where members are.</param>
+    /// <param name="addresses">Addresses of cluster members.</param>
     public static JoinToken Create(
         ClusterId cluster, string authority, IReadOnlyList<string> addresses) => new()
     {
@@ -65,17 +65,17 @@ internal sealed record JoinToken
     public static string HashOf(string secret) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(secret)));
 
-    /// <summary>Reads one.</summary>
+    /// <summary>Parses a token.</summary>
     /// <param name="text">As it was printed; blanks around it do not matter.</param>
     /// <param name="token">The token.</param>
-    /// <param name="problem">What is wrong, for people; null when it was read. Tells no secret.</param>
+    /// <param name="problem">The error message, which never contains the secret; null on success.</param>
     public static bool TryParse(string text, out JoinToken? token, out string? problem)
     {
         token = null;
         string word = text.Trim();
         if (!word.StartsWith(Prefix, StringComparison.Ordinal))
         {
-            problem = $"not a join token: it begins with '{Prefix}'; make one with 'qublk token create'";
+            problem = $"not a join token (a token begins with '{Prefix}'); run 'qublk token create'";
             return false;
         }
 
@@ -91,7 +91,7 @@ internal sealed record JoinToken
 
         if (bytes[0] != Version)
         {
-            problem = $"a join token of version {bytes[0]}, and this program knows {Version}; update it";
+            problem = $"the token has version {bytes[0]}, but this program knows {Version}; update qublk";
             return false;
         }
 
@@ -100,7 +100,7 @@ internal sealed record JoinToken
         return token is not null;
     }
 
-    /// <summary>As one word.</summary>
+    /// <summary>The token's text form.</summary>
     public override string ToString()
     {
         byte[] addresses = Encoding.UTF8.GetBytes(string.Join(' ', Addresses));

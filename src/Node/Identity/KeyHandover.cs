@@ -5,34 +5,33 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// What a key of a node says last: which key comes after it. Who was away knows the former one, and trusts
-/// the next by its word, beside a certificate of the cluster's authority. As text a signing request
-/// (PKCS #10) of the former key, whose subject is the SHA-256 of the next one.
+/// A statement, signed with a retiring key, that names its successor. A node that was offline knows the
+/// former key and accepts the new one on this signature plus a certificate from the cluster's authority.
+/// Encoded as a signing request (PKCS #10) of the former key, whose subject is the SHA-256 of the next.
 /// </summary>
 /// <param name="From">SHA-256 of the former key, 64 hexadecimal digits.</param>
-/// <param name="To">The same of the next one.</param>
+/// <param name="To">SHA-256 of the next key.</param>
 internal sealed record KeyHandover(string From, string To)
 {
     private const string Label = "CERTIFICATE REQUEST";
     private const string Subject = "CN=";
 
-    /// <summary>Has a key say it.</summary>
+    /// <summary>Signs a handover.</summary>
     /// <param name="former">The former key.</param>
     /// <param name="next">SHA-256 of the next one.</param>
     /// <returns>PEM.</returns>
     public static string Sign(ECDsa former, string next) =>
         new CertificateRequest(Subject + next, former, HashAlgorithmName.SHA256).CreateSigningRequestPem();
 
-    /// <summary>Those in a text of PEM, as far as they are signed as they should be; others are left out.
-    /// </summary>
-    /// <param name="pem">Also with other things in it, from whoever.</param>
-    /// <param name="limit">Most that are looked at.</param>
+    /// <summary>Reads the correctly signed handovers in a PEM text, and skips the others.</summary>
+    /// <param name="pem">Untrusted PEM text; may contain other blocks.</param>
+    /// <param name="limit">Maximum number to examine.</param>
     public static IReadOnlyList<KeyHandover> ReadAll(string pem, int limit) =>
         [.. TextsIn(pem, limit).Select(Read).OfType<KeyHandover>()];
 
-    /// <summary>The texts of those in a text of PEM; not looked at.</summary>
-    /// <param name="pem">Also with other things in it.</param>
-    /// <param name="limit">Most that are taken.</param>
+    /// <summary>Extracts the handover blocks from a PEM text without verifying them.</summary>
+    /// <param name="pem">PEM text; may contain other blocks.</param>
+    /// <param name="limit">Maximum number to return.</param>
     public static IReadOnlyList<string> TextsIn(string pem, int limit)
     {
         var found = new List<string>();

@@ -9,8 +9,8 @@ using Ublk.Wire.Security;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// What a node shows to others, and whom it trusts. A renewed certificate is shown from the next handshake
-/// on. Any thread.
+/// A node's certificate and its trust in peers. A renewed certificate is used from the next handshake on. Any
+/// thread.
 /// </summary>
 internal sealed class NodeCredentials
 {
@@ -22,8 +22,8 @@ internal sealed class NodeCredentials
     private volatile string _keptLine;
     private volatile string? _problem;
 
-    /// <summary>Reads them.</summary>
-    /// <param name="directory">The node's.</param>
+    /// <summary>Loads the credentials.</summary>
+    /// <param name="directory">The node directory.</param>
     /// <param name="state">What the node knows of the cluster.</param>
     /// <param name="time">The clock.</param>
     /// <exception cref="CommandException">A file is missing or damaged.</exception>
@@ -38,37 +38,35 @@ internal sealed class NodeCredentials
         Tls = new TlsOptions { Certificate = () => _shown, Trust = Trust };
     }
 
-    /// <summary>Whom it trusts.</summary>
+    /// <summary>Decides which peers are trusted.</summary>
     public ClusterTrust Trust { get; }
 
-    /// <summary>Both sides of connections with other nodes.</summary>
+    /// <summary>Client and server TLS options for connections between nodes.</summary>
     public TlsOptions Tls { get; }
 
-    /// <summary>From when to when its certificate is good.</summary>
+    /// <summary>The validity period of its certificate.</summary>
     public CertificateLife Life => CertificateLife.Of(_shown.TargetCertificate);
 
-    /// <summary>
-    /// Why its certificate has not been renewed for long, for people; null while nothing is wrong.
-    /// </summary>
+    /// <summary>A message that says why certificate renewal keeps failing; otherwise null.</summary>
     public string? Problem
     {
         get => _problem;
         set => _problem = value;
     }
 
-    /// <summary>SHA-256 of the key that it shows, 64 hexadecimal digits.</summary>
+    /// <summary>SHA-256 of its current public key, 64 hexadecimal digits.</summary>
     public string Key => ClusterAuthority.HashOf(_shown.TargetCertificate.PublicKey);
 
     /// <summary>
-    /// What tells anybody who this node is, PEM: the cluster's authorities, and what its own former keys have
-    /// said. It proves itself, so whoever asks may have it, from whomever.
+    /// The cluster's authorities and this node's key handovers, PEM, with which a peer can identify this
+    /// node. The contents are signed, so they can be sent and received without authentication.
     /// </summary>
     public string Introduction => $"{Line}\n{_directory.FormerKeys}";
 
-    // What was kept is for a node that has lost what it knew.
+    // The stored copy is the fallback for a node that has lost its cluster state.
     private string Line => _state().Authority?.CertificatePem ?? _keptLine;
 
-    /// <summary>Keeps what the cluster's authorities are now, beside what else the node knows.</summary>
+    /// <summary>Saves the cluster's current authorities in the node directory.</summary>
     public void KeepAuthority()
     {
         string line = Line;
@@ -79,8 +77,8 @@ internal sealed class NodeCredentials
         }
     }
 
-    /// <summary>A new key, and the request to have it certified; nothing is kept.</summary>
-    /// <param name="node">The node; 0 where it has no number yet.</param>
+    /// <summary>Creates a key and its signing request; stores nothing.</summary>
+    /// <param name="node">The node; 0 if it has no number yet.</param>
     public static NewKey MakeKey(NodeId node)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -89,7 +87,7 @@ internal sealed class NodeCredentials
             request, ClusterAuthority.HashOfRequest(request), key.ExportPkcs8PrivateKeyPem());
     }
 
-    /// <summary>A request to have the key that is shown certified once more.</summary>
+    /// <summary>Creates a signing request for the current key.</summary>
     public string RequestAgain()
     {
         using ECDsa key = _shown.TargetCertificate.GetECDsaPrivateKey()!;
@@ -97,8 +95,8 @@ internal sealed class NodeCredentials
     }
 
     /// <summary>
-    /// What is wrong with the clock of this node, or of who has issued a certificate just now; null where
-    /// they go together.
+    /// A message if this node's clock differs too much from that of the node that has just issued a
+    /// certificate; otherwise null.
     /// </summary>
     /// <param name="certificate">PEM.</param>
     public string? ClockProblemOf(string certificate)
@@ -110,8 +108,7 @@ internal sealed class NodeCredentials
     }
 
     /// <summary>
-    /// From now on the node shows another certificate of the key that it has; of no effect where it has got
-    /// another key meanwhile.
+    /// Switches to a new certificate for the current key. Does nothing if the key has changed meanwhile.
     /// </summary>
     /// <param name="certificate">PEM.</param>
     public void UseCertificate(string certificate)
@@ -128,8 +125,7 @@ internal sealed class NodeCredentials
         }
     }
 
-    /// <summary>From now on the node shows another key; the former one says so, for those who are away.
-    /// </summary>
+    /// <summary>Switches to a new key. The former key signs a handover for nodes that are offline.</summary>
     /// <param name="key">The key.</param>
     /// <param name="certificate">PEM of its certificate.</param>
     public void Rotate(NewKey key, string certificate)
@@ -155,7 +151,7 @@ internal sealed class NodeCredentials
         SslStreamCertificateContext.Create(_directory.LoadCertificate(), null, offline: true);
 }
 
-/// <summary>A key that was made just now.</summary>
+/// <summary>A newly created key.</summary>
 /// <param name="Request">Signing request, PEM.</param>
 /// <param name="Hash">SHA-256 of the public key, 64 hexadecimal digits.</param>
 /// <param name="KeyPem">The key, PEM.</param>

@@ -9,7 +9,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Identity;
 
-/// <summary>Who a node is, for as long as its directory lives.</summary>
+/// <summary>A node's identity, fixed for the lifetime of its directory.</summary>
 internal sealed record NodeIdentity
 {
     /// <summary>The cluster, 32 hexadecimal digits.</summary>
@@ -18,7 +18,7 @@ internal sealed record NodeIdentity
     /// <summary>Its number.</summary>
     public required uint Node { get; init; }
 
-    /// <summary>What people call it.</summary>
+    /// <summary>Its name.</summary>
     public required string Name { get; init; }
 
     /// <summary>Where other nodes reach it: HOST:PORT.</summary>
@@ -26,17 +26,17 @@ internal sealed record NodeIdentity
 }
 
 /// <summary>
-/// All that a node keeps, in one directory that one process has at a time:
+/// A node's persistent state, in one directory locked by one process at a time:
 /// <code>
 /// lock              held while the directory is in use
-/// node.json         who the node is; written last, so a directory has it or belongs to nobody
+/// node.json         the node's identity; written last, so a directory without it has no owner
 /// node.pem          its key and certificate, in one file: they change together
-/// former-keys.pem   what its former keys have said of those that came after them
+/// former-keys.pem   handovers from its former keys to their successors
 /// authority.pem     the certificates of the cluster's authorities (AuthorityLine)
 /// metadata/         its part of the cluster's metadata
 /// replicas/         images of its replicas
-/// lives             lives of its daemon since the host has booted
-/// disk.txt          what its disk was found to do when it began
+/// lives             runs of its daemon since the host booted
+/// disk.txt          results of the disk test at setup
 /// beginning.json    the first command of a cluster, with the authority's key, while the cluster is made
 /// </code>
 /// </summary>
@@ -49,7 +49,7 @@ internal sealed class NodeDirectory : IDisposable
     private const string IdentityName = "node.json";
 
     private const string Remedy =
-        "put it back as it was, or remove the node from the cluster, and let it join anew with an empty " +
+        "restore the file, or remove the node from the cluster and join it again with an empty " +
         "directory";
 
     private readonly FileStream _lock;
@@ -63,16 +63,16 @@ internal sealed class NodeDirectory : IDisposable
     /// <summary>Its path.</summary>
     public string Root { get; }
 
-    /// <summary>Who the node is; null before it was made or has joined.</summary>
+    /// <summary>The node's identity; null until it has created or joined a cluster.</summary>
     public NodeIdentity? Identity { get; private set; }
 
-    /// <summary>Where its part of the metadata lies.</summary>
+    /// <summary>The directory of its copy of the metadata.</summary>
     public string MetadataPath => Path.Combine(Root, "metadata");
 
-    /// <summary>Where images of replicas lie.</summary>
+    /// <summary>The directory of its replica images.</summary>
     public string ReplicasPath => Path.Combine(Root, "replicas");
 
-    /// <summary>Where the lives of its daemon are kept.</summary>
+    /// <summary>The file that lists the runs of its daemon.</summary>
     internal string LivesPath => Path.Combine(Root, "lives");
 
     private string BeginningPath => Path.Combine(Root, "beginning.json");
@@ -91,7 +91,7 @@ internal sealed class NodeDirectory : IDisposable
     /// <param name="path">Its path.</param>
     public static bool IsNodes(string path) => File.Exists(Path.Combine(path, IdentityName));
 
-    /// <summary>Takes a directory; made when it is not there.</summary>
+    /// <summary>Opens and locks a directory, creating it if necessary.</summary>
     /// <param name="path">Its path.</param>
     /// <exception cref="CommandException">It is in use, damaged, or another program's.</exception>
     public static NodeDirectory Open(string path)
@@ -112,13 +112,13 @@ internal sealed class NodeDirectory : IDisposable
         }
     }
 
-    /// <summary>The directory is this node's from now on.</summary>
-    /// <param name="identity">Who it is.</param>
+    /// <summary>Initializes the directory for a node.</summary>
+    /// <param name="identity">The node's identity.</param>
     /// <param name="keyAndCertificate">PEM of its key and its certificate.</param>
     /// <param name="authority">PEM of the authority's certificate.</param>
-    /// <param name="view">What the cluster knows, for a node that joins; null for one that makes it.</param>
-    /// <param name="first">The first command of a cluster that it makes; null for one that joins.</param>
-    /// <exception cref="CommandException">It is a node's already.</exception>
+    /// <param name="view">The metadata, if the node joins a cluster; null if it creates one.</param>
+    /// <param name="first">The first command, if the node creates a cluster; null if it joins one.</param>
+    /// <exception cref="CommandException">The directory already belongs to a node.</exception>
     public void Begin(
         NodeIdentity identity, string keyAndCertificate, string authority, MetadataView? view = null,
         MakeCluster? first = null)
@@ -147,33 +147,34 @@ internal sealed class NodeDirectory : IDisposable
         Write(identity);
     }
 
-    /// <summary>The first command of the cluster, while it is not known to be made; null otherwise.</summary>
+    /// <summary>The cluster's first command, until its creation is confirmed; otherwise null.</summary>
     public MakeCluster? ReadBeginning() => !File.Exists(BeginningPath) ? null
         : JsonSerializer.Deserialize(
             File.ReadAllBytes(BeginningPath), MetadataJson.Default.ClusterCommand) as MakeCluster;
 
-    /// <summary>The cluster is made: its authority's key is with the metadata alone.</summary>
+    /// <summary>
+    /// Deletes the first command once the cluster exists, so that only the metadata holds the authority's
+    /// key.
+    /// </summary>
     public void EndBeginning()
     {
         File.Delete(BeginningPath);
         DurableFile.SyncDirectory(Root);
     }
 
-    /// <summary>The node has a new key and certificate.</summary>
+    /// <summary>Stores a new key and certificate.</summary>
     /// <param name="keyAndCertificate">PEM of both.</param>
     public void Renew(string keyAndCertificate) =>
         DurableFile.Replace(KeyPath, Encoding.UTF8.GetBytes(keyAndCertificate), Private);
 
-    /// <summary>What its former keys have said (<see cref="KeyHandover"/>), PEM, the newest last.</summary>
+    /// <summary>Handovers of its former keys (<see cref="KeyHandover"/>), PEM, newest last.</summary>
     public string FormerKeys
     {
         get => File.Exists(FormerKeysPath) ? File.ReadAllText(FormerKeysPath) : "";
         set => DurableFile.Replace(FormerKeysPath, Encoding.ASCII.GetBytes(value), Public);
     }
 
-    /// <summary>
-    /// What its disk was found to do when it began, for people; null where that is not known.
-    /// </summary>
+    /// <summary>Readable results of the disk test at node setup; null if unknown.</summary>
     public string? DiskFindings
     {
         get => File.Exists(DiskPath) ? File.ReadAllText(DiskPath).Trim() : null;
@@ -192,12 +193,12 @@ internal sealed class NodeDirectory : IDisposable
         return File.ReadAllText(AuthorityPath);
     }
 
-    /// <summary>The cluster has another authority.</summary>
-    /// <param name="line">As <see cref="LoadAuthority"/> answers it from now on.</param>
+    /// <summary>Stores the authorities after a change.</summary>
+    /// <param name="line">The text that <see cref="LoadAuthority"/> returns from now on.</param>
     public void KeepAuthority(string line) =>
         DurableFile.Replace(AuthorityPath, Encoding.UTF8.GetBytes(line), Public);
 
-    /// <summary>Where the image of a replica lies.</summary>
+    /// <summary>The path of a replica's image.</summary>
     /// <param name="volume">The volume.</param>
     /// <param name="replica">The replica.</param>
     public string ImagePath(VolumeId volume, ReplicaId replica) =>
@@ -265,7 +266,7 @@ internal sealed class NodeDirectory : IDisposable
             : throw new CommandException(ExitCode.BadImage, $"{IdentityPath} is damaged; {Remedy}");
     }
 
-    // What was begun and not finished is ours; anything else is somebody's, and stays as it is.
+    // Leftovers of an interrupted setup are ours; any other file is foreign and must stay untouched.
     private void RefuseStrangers()
     {
         if (Identity is not null)

@@ -6,10 +6,10 @@ using Ublk.Replication.Store;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// The lives of a node's daemon since the host has booted: this one, and those that are known to be dead,
-/// because each of them held the lock of the directory that this one holds now. Replicas need not wait for
-/// what they have granted to a dead one. Another boot knows nothing: the directory may have been copied to
-/// another host, where the former life goes on.
+/// The runs (lives) of a node's daemon since the host booted. Earlier runs are known to be dead, because each
+/// held the directory lock that this process now holds. Replicas need not wait for leases granted to a dead
+/// run. Entries from another boot are ignored: the directory may have been copied from another host, where
+/// that process still runs.
 /// </summary>
 internal sealed class NodeLives
 {
@@ -24,20 +24,20 @@ internal sealed class NodeLives
         _dead = dead;
     }
 
-    /// <summary>This life, random: 1 to 2^63 − 1.</summary>
+    /// <summary>The random identifier of this run: 1 to 2^63 − 1.</summary>
     public ulong Nonce { get; }
 
-    /// <summary>A life begins.</summary>
-    /// <param name="directory">The node's, which this process holds.</param>
+    /// <summary>Records a new run.</summary>
+    /// <param name="directory">The node directory, locked by this process.</param>
     public static NodeLives Begin(NodeDirectory directory) =>
         Begin(directory.LivesPath, SystemBoot.Of(directory.Root).Boot.ToString());
 
-    /// <summary>Whether a life is known to be over.</summary>
-    /// <param name="nonce">Which.</param>
+    /// <summary>Whether a run is known to have ended.</summary>
+    /// <param name="nonce">The run's identifier.</param>
     public bool IsDead(ulong nonce) => _dead.Contains(nonce);
 
-    /// <summary>A life begins.</summary>
-    /// <param name="path">Where lives are kept: the boot, and one after the other.</param>
+    /// <summary>Records a new run.</summary>
+    /// <param name="path">The file: the boot identifier, then one run per line.</param>
     /// <param name="boot">This boot.</param>
     internal static NodeLives Begin(string path, string boot)
     {
@@ -52,8 +52,8 @@ internal sealed class NodeLives
         }
         catch (IOException)
         {
-            // A full disk keeps no daemon from serving what is on it. The next life does not know that this
-            // one is dead, and waits for what was granted to it.
+            // A full disk must not stop the daemon from serving. The next run will not know that this one is
+            // dead, and will wait for its leases to expire.
         }
 
         return new NodeLives(nonce, [.. former.Select(LifeIn).Where(life => life != 0)]);

@@ -2,15 +2,15 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Ublk.Node.Identity;
 
-/// <summary>From when to when a certificate is good.</summary>
-/// <param name="BeganAt">When it was issued, by the clock of who did that.</param>
-/// <param name="EndsAt">From then on nobody takes it any more.</param>
+/// <summary>The validity period of a certificate.</summary>
+/// <param name="BeganAt">When it was issued, by the issuer's clock.</param>
+/// <param name="EndsAt">When it expires.</param>
 internal readonly record struct CertificateLife(DateTimeOffset BeganAt, DateTimeOffset EndsAt)
 {
     /// <summary>How long it lasts.</summary>
     public TimeSpan Length => EndsAt - BeganAt;
 
-    /// <summary>That of a certificate.</summary>
+    /// <summary>Reads the period from a certificate.</summary>
     /// <param name="certificate">The certificate.</param>
     public static CertificateLife Of(X509Certificate2 certificate) => new(
         new DateTimeOffset(certificate.NotBefore.ToUniversalTime()),
@@ -18,16 +18,16 @@ internal readonly record struct CertificateLife(DateTimeOffset BeganAt, DateTime
 }
 
 /// <summary>
-/// Decides when a node has its certificate renewed: from two thirds of its life on, again and again until
-/// that is done, and more often once it has ended. Also when this node's clock is far off: the others go by
-/// theirs. Without clocks, threads or I/O; one call at a time.
+/// Decides when a node renews its certificate: after two thirds of its lifetime, with retries until it
+/// succeeds, and more often once it has expired. Also renews if this node's clock is far off, because other
+/// nodes check expiry by their own clocks. No clocks, threads or I/O; one call at a time.
 /// </summary>
 internal sealed class RenewalPlan
 {
-    // Hundreds of attempts fit into the last third of a life, and some into a very short one.
+    // Allows hundreds of attempts in the last third of a lifetime, and a few in a very short one.
     private const int PausesInLife = 2000;
 
-    // An attempt fails when who keeps the metadata are started anew; this is longer than that takes.
+    // Attempts fail while the metadata voters restart; this fraction of a lifetime outlasts a restart.
     private const int TroublesInLife = 90;
 
     private static readonly TimeSpan s_shortestPause = TimeSpan.FromSeconds(1);
@@ -37,8 +37,8 @@ internal sealed class RenewalPlan
     private Failure? _failure;
 
     /// <summary>Whether to ask for another certificate now.</summary>
-    /// <param name="life">That of the one that the node has.</param>
-    /// <param name="now">Now.</param>
+    /// <param name="life">The validity period of the current certificate.</param>
+    /// <param name="now">The current time.</param>
     public bool IsDue(CertificateLife life, DateTimeOffset now)
     {
         bool isOld = now - life.BeganAt >= life.Length * 2 / 3 || life.BeganAt - now > ClockGap.Longest;
@@ -46,17 +46,17 @@ internal sealed class RenewalPlan
             now < last.At || now - last.At >= PauseOf(last, life, now));
     }
 
-    /// <summary>An attempt has ended.</summary>
-    /// <param name="problem">What was wrong, for people; null for nothing.</param>
-    /// <param name="now">Now.</param>
+    /// <summary>Records the result of an attempt.</summary>
+    /// <param name="problem">The error message; null on success.</param>
+    /// <param name="now">The current time.</param>
     public void End(string? problem, DateTimeOffset now) => _failure = problem is null ? null
         : new Failure(problem, _failure?.Since ?? now, now, (_failure?.Count ?? 0) + 1);
 
     /// <summary>
-    /// What is wrong, for people, when attempts have failed for long enough to tell of it; null otherwise.
+    /// The last error, if attempts have failed for long enough to report it; otherwise null.
     /// </summary>
-    /// <param name="life">That of the certificate that the node has.</param>
-    /// <param name="now">Now.</param>
+    /// <param name="life">The validity period of the current certificate.</param>
+    /// <param name="now">The current time.</param>
     public string? ProblemAt(CertificateLife life, DateTimeOffset now) =>
         _failure is { } last && (now >= life.EndsAt || now - last.Since >= life.Length / TroublesInLife)
             ? last.Problem : null;

@@ -4,8 +4,8 @@ using System.Security.Cryptography.X509Certificates;
 namespace Ublk.Node.Identity;
 
 /// <summary>
-/// The authorities that a node trusts: the one of today, former ones until their end, and those that it has
-/// not heard of yet and that one of these has introduced. Any thread.
+/// The authorities that a node trusts: the current one, former ones until they expire, and successors that
+/// these have introduced but that are not yet in this node's metadata. Any thread.
 /// </summary>
 /// <param name="line">What this node knows of them (<see cref="AuthorityLine"/>).</param>
 /// <param name="time">Clock.</param>
@@ -14,7 +14,7 @@ internal sealed class TrustedAuthorities(Func<string> line, TimeProvider time)
     private readonly Lock _hearing = new();
     private volatile Known _known = new("", []);
 
-    /// <summary>Those that count now.</summary>
+    /// <summary>The authorities trusted now.</summary>
     public IEnumerable<X509Certificate2> Now
     {
         get
@@ -22,14 +22,15 @@ internal sealed class TrustedAuthorities(Func<string> line, TimeProvider time)
             X509Certificate2[] all = Read().All;
             DateTime now = time.GetUtcNow().UtcDateTime;
 
-            // The one of today counts also beyond its end: it could not be replaced, and there is no other.
+            // The current authority is trusted even if expired: its replacement failed, and there is no
+            // other.
             return all.Where((one, at) => at == 0 || one.NotAfter.ToUniversalTime() > now);
         }
     }
 
-    /// <summary>Hears what somebody says; only what one of those has said counts that are trusted.</summary>
-    /// <param name="introduction">PEM, from whoever.</param>
-    /// <returns>Whether another one is trusted from now on.</returns>
+    /// <summary>Processes an introduction; accepts only handovers signed by trusted authorities.</summary>
+    /// <param name="introduction">Untrusted PEM text.</param>
+    /// <returns>Whether an authority was added.</returns>
     public bool Hear(string introduction)
     {
         lock (_hearing)
@@ -53,7 +54,7 @@ internal sealed class TrustedAuthorities(Func<string> line, TimeProvider time)
         }
     }
 
-    // What was heard counts until the metadata tell more.
+    // Introduced authorities are kept until the line in the metadata changes.
     private Known Read()
     {
         string now = line();

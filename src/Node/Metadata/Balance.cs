@@ -1,25 +1,25 @@
 namespace Ublk.Node.Metadata;
 
-/// <summary>A replica that is to be made anew on another node.</summary>
+/// <summary>A planned move of a replica to another node.</summary>
 /// <param name="Volume">Name of the volume.</param>
-/// <param name="Replica">The replica that goes.</param>
+/// <param name="Replica">The replica to replace.</param>
 /// <param name="From">Its node.</param>
-/// <param name="To">The node of the one that takes its place.</param>
-/// <param name="SizeBytes">What it may come to use.</param>
+/// <param name="To">The node of its replacement.</param>
+/// <param name="SizeBytes">The most space it can use.</param>
 internal readonly record struct ReplicaMove(string Volume, uint Replica, uint From, uint To, long SizeBytes);
 
-/// <summary>Which replicas would have to move for nodes to have as much room left as each other.</summary>
+/// <summary>Plans replica moves that even out the free space of nodes.</summary>
 internal static class Balance
 {
-    // Two nodes are alike when their room differs by less than this part of both together.
+    // Two nodes are balanced if their free space differs by at most their total divided by this.
     private const int AlikePart = 10;
 
     /// <summary>
-    /// Finds the moves, the best first: each goes from a node with less room to one with more, which has
-    /// still more afterwards than the other had, and no volume comes to have fewer failure domains.
+    /// Finds the moves, best first. Each move leaves the target with more free space than the source had
+    /// before, and never reduces a volume's number of failure domains.
     /// </summary>
     /// <param name="state">The cluster.</param>
-    /// <param name="rooms">Who can be spoken with, and how much room it has.</param>
+    /// <param name="rooms">The reachable nodes and their free space.</param>
     public static IReadOnlyList<ReplicaMove> Plan(ClusterState state, IReadOnlyList<NodeRoom> rooms)
     {
         var free = rooms.Where(room => state.Node(room.Node)?.Standing == NodeStanding.Active)
@@ -33,7 +33,7 @@ internal static class Balance
             free[move.From] += move.SizeBytes;
             free[move.To] -= move.SizeBytes;
 
-            // One replica of a volume at a time, and one in a plan: it is another volume afterwards.
+            // At most one move per volume in a plan: the move changes the volume's placement.
             volumes.RemoveAll(volume => volume.Name == move.Volume);
         }
 
@@ -69,7 +69,7 @@ internal static class Balance
     private static int Domains(ClusterState state, IEnumerable<uint> nodes) =>
         nodes.Select(node => Placement.DomainOf(state, node)).Distinct(StringComparer.Ordinal).Count();
 
-    // By how much the room of both comes closer; 0 where that is not worth a copy.
+    // How much the move narrows the gap in free space; 0 if it is not worth a copy.
     private static long GainOf(in ReplicaMove move, Dictionary<uint, long> free)
     {
         long apart = free[move.To] - free[move.From];

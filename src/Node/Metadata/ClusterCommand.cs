@@ -3,8 +3,8 @@ using System.Text.Json.Serialization;
 namespace Ublk.Node.Metadata;
 
 /// <summary>
-/// A change of the cluster's state, in the order of the log. What was looked at to decide it is named by its
-/// version: where that has changed meanwhile, nothing is done, and the proposer is told.
+/// A change of the cluster state, applied in log order. A command names the version of the record it is based
+/// on. If that record has changed meanwhile, nothing is done and the proposer gets a conflict.
 /// </summary>
 [JsonPolymorphic(TypeDiscriminatorPropertyName = "command")]
 [JsonDerivedType(typeof(MakeCluster), "make-cluster")]
@@ -29,38 +29,38 @@ internal abstract record ClusterCommand;
 /// <summary>The first command: the cluster, and its first node.</summary>
 /// <param name="Cluster">32 hexadecimal digits.</param>
 /// <param name="Authority">Issues the certificates of nodes.</param>
-/// <param name="First">The node that makes it; its number is 1.</param>
+/// <param name="First">The node that creates the cluster; its number is 1.</param>
 internal sealed record MakeCluster(string Cluster, AuthorityRecord Authority, NodeSpecification First)
     : ClusterCommand;
 
-/// <summary>What a node says of itself when it joins.</summary>
-/// <param name="Name">What people call it.</param>
+/// <summary>The details that a node supplies when it joins.</summary>
+/// <param name="Name">Its name.</param>
 /// <param name="Address">Where other nodes reach it: HOST:PORT.</param>
-/// <param name="Domain">What fails together with it; empty for its own.</param>
+/// <param name="Domain">Its failure domain; empty if it shares none.</param>
 /// <param name="Key">SHA-256 of its public key, 64 hexadecimal digits.</param>
 internal sealed record NodeSpecification(string Name, string Address, string Domain, string Key);
 
-/// <summary>A new leave to join.</summary>
+/// <summary>Adds a join token.</summary>
 /// <param name="Token">The token.</param>
 internal sealed record AddToken(TokenRecord Token) : ClusterCommand;
 
-/// <summary>A leave to join is void from now on.</summary>
+/// <summary>Revokes a join token.</summary>
 /// <param name="Token">Its name.</param>
 internal sealed record RevokeToken(string Token) : ClusterCommand;
 
 /// <summary>
-/// A node joins by a token, one use of which is taken. Asked again with the same key, it is the same node.
+/// Admits a node and consumes one use of a token. A retry with the same key returns the same node.
 /// </summary>
 /// <param name="Token">Name of the token.</param>
 /// <param name="SecretHash">SHA-256 of the secret that the node has shown.</param>
-/// <param name="NowMs">Unix time in milliseconds, by who proposes this.</param>
+/// <param name="NowMs">Unix time in milliseconds, by the proposer's clock.</param>
 /// <param name="Node">The node.</param>
 internal sealed record AdmitNode(string Token, string SecretHash, long NowMs, NodeSpecification Node)
     : ClusterCommand;
 
-/// <summary>A node changes; what is null stays.</summary>
+/// <summary>Changes a node; null properties stay unchanged.</summary>
 /// <param name="Node">Its number.</param>
-/// <param name="Version">Of the record that was looked at.</param>
+/// <param name="Version">The expected version of the record.</param>
 internal sealed record ChangeNode(uint Node, ulong Version) : ClusterCommand
 {
     public NodeStanding? Standing { get; init; }
@@ -70,13 +70,14 @@ internal sealed record ChangeNode(uint Node, ulong Version) : ClusterCommand
     public IReadOnlyList<string>? Keys { get; init; }
 }
 
-/// <summary>A new volume, whose replicas are to be made.</summary>
-/// <param name="Name">What people call it.</param>
+/// <summary>Adds a volume whose replicas are yet to be created.</summary>
+/// <param name="Name">Its name.</param>
 /// <param name="Id">32 hexadecimal digits, chosen at random.</param>
-/// <param name="SizeBytes">A multiple of the block.</param>
+/// <param name="SizeBytes">A multiple of the block size.</param>
 /// <param name="BlockBytes">512 or 4096.</param>
 /// <param name="WriteQuorum">W, 1 to the number of replicas.</param>
-/// <param name="Replicas">Where they are to lie, and the life of each; number and place follow the order.
+/// <param name="Replicas">
+/// The node and incarnation of each replica; numbers and places are assigned in this order.
 /// </param>
 internal sealed record CreateVolume(
     string Name, string Id, long SizeBytes, int BlockBytes, int WriteQuorum,
@@ -91,17 +92,17 @@ internal sealed record CreateVolume(
     public FailoverPolicy Failover { get; init; }
 }
 
-/// <summary>A replica that is to be made.</summary>
-/// <param name="Node">Where.</param>
+/// <summary>A replica to create.</summary>
+/// <param name="Node">Its node.</param>
 /// <param name="Incarnation">32 hexadecimal digits, chosen at random.</param>
 internal sealed record ReplicaSpecification(uint Node, string Incarnation);
 
-/// <summary>A volume changes; what is null stays.</summary>
+/// <summary>Changes a volume; null properties stay unchanged.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Version">Of the record that was looked at.</param>
+/// <param name="Version">The expected version of the record.</param>
 internal sealed record ChangeVolume(string Volume, ulong Version) : ClusterCommand
 {
-    /// <summary>Creating becomes ready; what is not attached becomes deleting; nothing else.</summary>
+    /// <summary>Only moves forward: from creating to ready, or to deleting if not attached.</summary>
     public VolumeStanding? Standing { get; init; }
 
     public Acknowledgement? Acknowledges { get; init; }
@@ -111,70 +112,71 @@ internal sealed record ChangeVolume(string Volume, ulong Version) : ClusterComma
     public FailoverPolicy? Failover { get; init; }
 }
 
-/// <summary>A volume whose replicas are gone is forgotten.</summary>
+/// <summary>Removes the record of a volume whose replicas have been deleted.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Version">Of the record that was looked at; it is being deleted.</param>
+/// <param name="Version">The expected version of the record, which must be marked as deleting.</param>
 internal sealed record DeleteVolume(string Volume, ulong Version) : ClusterCommand;
 
 /// <summary>
-/// A node is to have a volume, or makes another attempt to: it is given epochs above all that were given
-/// before. Another node has it no more by that, whether it knows or not: the replicas see to it.
+/// Assigns a volume to a node, or grants it further attempts, with epochs above all earlier ones. Any
+/// previous writer loses the volume, even if it does not know: the replicas fence it.
 /// </summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Node">Who.</param>
-/// <param name="Nonce">The life of the node's daemon.</param>
+/// <param name="Node">The node to attach it to.</param>
+/// <param name="Nonce">Identifies the node's daemon process.</param>
 /// <param name="After">
-/// The epoch that was given out last, as far as who asks knows; it is refused where there was another one
-/// since, unless that was of the same life.
+/// The last allocated epoch known to the proposer. The command is refused if another was allocated since,
+/// unless the volume is attached to the same process.
 /// </param>
 /// <param name="Above">An epoch that replicas have promised; the one given is above it, too.</param>
 internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong After, ulong Above)
     : ClusterCommand
 {
-    /// <summary>Whether it may be attached elsewhere now, or to another life of this node.</summary>
+    /// <summary>Whether to proceed if it is attached to another node or daemon process.</summary>
     public bool TakesOver { get; init; }
 
     /// <summary>Whether it is a ublk device there.</summary>
     public bool IsDevice { get; init; }
 
-    /// <summary>Where NBD clients find it there; null for nowhere.</summary>
+    /// <summary>Its NBD address on that node; null for none.</summary>
     public string? Nbd { get; init; }
 
-    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
-    /// <summary>Why the cluster does this by itself (<see cref="FailoverRules"/>); null for an operator.
+    /// <summary>
+    /// The reason for an automatic failover (<see cref="FailoverRules"/>); null if an operator asked.
     /// </summary>
     public string? Reason { get; init; }
 
-    /// <summary>With a reason: Unix time in milliseconds, by who proposes this.</summary>
+    /// <summary>For a failover: Unix time in milliseconds, by the proposer's clock.</summary>
     public long NowMs { get; init; }
 }
 
-/// <summary>A volume is attached no more.</summary>
+/// <summary>Detaches a volume.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Epoch">Of the attachment that ends.</param>
+/// <param name="Epoch">The epoch of the attachment to end.</param>
 internal sealed record DetachVolume(string Volume, ulong Epoch) : ClusterCommand;
 
-/// <summary>A volume gets one more replica, which learns and does not decide yet.</summary>
+/// <summary>Adds a replica to a volume as a learner, which does not vote yet.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Version">Of the record that was looked at.</param>
-/// <param name="Replica">Where, and its life.</param>
+/// <param name="Version">The expected version of the record.</param>
+/// <param name="Replica">Its node and incarnation.</param>
 internal sealed record AddReplica(string Volume, ulong Version, ReplicaSpecification Replica)
     : ClusterCommand;
 
-/// <summary>A replica that does not decide is forgotten.</summary>
+/// <summary>Removes the record of a non-voting replica.</summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Version">Of the record that was looked at.</param>
+/// <param name="Version">The expected version of the record.</param>
 /// <param name="Replica">Its number.</param>
 internal sealed record DropReplica(string Volume, ulong Version, uint Replica) : ClusterCommand;
 
 /// <summary>
-/// The next configuration of a volume: larger, or with others who decide. Who decide change in two steps:
-/// first both groups must agree, then the new one alone.
+/// Sets a volume's next configuration: a larger size, or other voting replicas. The voting replicas change in
+/// two steps: first both groups must agree, then the new one alone.
 /// </summary>
 /// <param name="Volume">Its name.</param>
-/// <param name="Version">Of the record that was looked at; its configuration is in force.</param>
+/// <param name="Version">The expected version of the record; its configuration must be in force.</param>
 /// <param name="Next">The configuration; its number is the next one.</param>
 internal sealed record Configure(string Volume, ulong Version, ConfigurationRecord Next) : ClusterCommand;
 
@@ -184,30 +186,28 @@ internal sealed record Configure(string Volume, ulong Version, ConfigurationReco
 internal sealed record ConfirmConfiguration(string Volume, ulong Number) : ClusterCommand;
 
 /// <summary>
-/// The metadata has forgotten commands, or may have: it was recovered, or restored from a copy. Revisions go
-/// on above all that were given out before, so none of them ever names two states, and who had seen what is
-/// forgotten follows again. Nothing else changes.
+/// Used when the metadata may have lost commands, after a recovery or a restore from a copy. Revisions
+/// continue above all earlier ones, so no revision names two states, and nodes that saw the lost commands
+/// follow again. Nothing else changes.
 /// </summary>
 /// <param name="Above">
 /// The highest revision that may have been given out; at most <see cref="Farthest"/> above the one now.
 /// </param>
 internal sealed record SkipRevisions(ulong Above) : ClusterCommand
 {
-    /// <summary>More than are ever forgotten; 2^21 such steps fit into what JSON holds exactly.</summary>
+    /// <summary>More revisions than are ever lost; JSON numbers hold 2^21 such steps exactly.</summary>
     public const ulong Farthest = 1ul << 32;
 }
 
 /// <summary>
-/// Another authority issues certificates from now on. Of <see cref="ClusterRules.AuthorityLevel"/>: who keeps
-/// the metadata has to know it before it may be proposed.
+/// Replaces the certificate authority. All metadata voters must support
+/// <see cref="ClusterRules.AuthorityLevel"/> before this is proposed.
 /// </summary>
-/// <param name="Former">What was looked at: certificates of the authorities so far.</param>
+/// <param name="Former">The expected certificates of the current authorities.</param>
 /// <param name="Next">The authorities from now on, and the key of the one that issues.</param>
 internal sealed record ReplaceAuthority(string Former, AuthorityRecord Next) : ClusterCommand;
 
-/// <summary>
-/// What holds for all nodes changes. Of <see cref="ClusterRules.SettingsLevel"/>, as above.
-/// </summary>
+/// <summary>Changes cluster-wide settings. Requires <see cref="ClusterRules.SettingsLevel"/>.</summary>
 /// <param name="Overcommit">See <see cref="ClusterState.Overcommit"/>.</param>
 internal sealed record ChangeCluster(double Overcommit) : ClusterCommand;
 
@@ -217,15 +217,15 @@ internal enum CommandStatus
 {
     /// <summary>It was carried out, or had been before.</summary>
     Done,
-    /// <summary>What it was decided by has changed; look again.</summary>
+    /// <summary>The record it is based on has changed; read it again.</summary>
     Conflict,
-    /// <summary>What it names does not exist.</summary>
+    /// <summary>The named object does not exist.</summary>
     NotFound,
-    /// <summary>What it makes exists.</summary>
+    /// <summary>The object to create already exists.</summary>
     Exists,
-    /// <summary>It must not be.</summary>
+    /// <summary>It is not allowed in the current state.</summary>
     Refused,
-    /// <summary>It makes no sense: a value is out of its range.</summary>
+    /// <summary>It is malformed, or a value is out of range.</summary>
     Invalid,
 }
 
@@ -234,7 +234,7 @@ internal sealed record CommandAnswer
 {
     public required CommandStatus Status { get; init; }
 
-    /// <summary>What is wrong, for people; null when it was done.</summary>
+    /// <summary>The error message; null on success.</summary>
     public string? Problem { get; init; }
 
     /// <summary>Revision of the state after it.</summary>

@@ -5,12 +5,12 @@ using Ublk.Node.Raft;
 namespace Ublk.Node.Metadata;
 
 /// <summary>The cluster's state in a snapshot of the log.</summary>
-/// <param name="Version">Of the form, 1.</param>
+/// <param name="Version">The format version, 1.</param>
 /// <param name="State">The state, with its secrets.</param>
 internal sealed record SavedState(int Version, ClusterState State);
 
-/// <summary>The cluster's state as the fold of the log.</summary>
-/// <param name="newest">Hears of each state.</param>
+/// <summary>The state machine that builds the cluster state from the log.</summary>
+/// <param name="newest">Receives each new state.</param>
 internal sealed class ClusterLog(NewestState newest) : IReplicatedMachine
 {
     private const int Version = 1;
@@ -43,7 +43,7 @@ internal sealed class ClusterLog(NewestState newest) : IReplicatedMachine
             if (version != Version)
             {
                 throw new InvalidDataException(
-                    $"the cluster's state is in form {version}, and this program knows form {Version}: " +
+                    $"the cluster's state has format {version}, but this program knows format {Version}: " +
                     "start the newer program again");
             }
 

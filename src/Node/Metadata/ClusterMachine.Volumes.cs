@@ -2,7 +2,7 @@ using Ublk.Replication.State;
 
 namespace Ublk.Node.Metadata;
 
-/// <content>Volumes: their replicas, who decides for them, and where they are attached.</content>
+/// <content>Commands for volumes: replicas, configurations and attachments.</content>
 internal static partial class ClusterMachine
 {
     private static Change Apply(ClusterState state, CreateVolume create)
@@ -11,7 +11,7 @@ internal static partial class ClusterMachine
         if ((ClusterRules.ProblemOfName(create.Name) ??
             ClusterRules.ProblemOfSize(create.SizeBytes, create.BlockBytes) ??
             ClusterRules.ProblemOfQuorum(replicas, create.WriteQuorum) ??
-            (ClusterRules.IsId(create.Id) ? null : "no identifier for a volume")) is { } problem)
+            (ClusterRules.IsId(create.Id) ? null : "invalid volume identifier")) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);
         }
@@ -19,7 +19,7 @@ internal static partial class ClusterMachine
         if (state.Volume(create.Name) is { } same)
         {
             return same.Id == create.Id
-                ? Change.Nothing : Change.Not(CommandStatus.Exists, $"there is a volume {create.Name}");
+                ? Change.Nothing : Change.Not(CommandStatus.Exists, $"volume {create.Name} already exists");
         }
 
         if (state.Volumes.Any(other => other.Id == create.Id) ||
@@ -121,7 +121,7 @@ internal static partial class ClusterMachine
             attach.Above >= long.MaxValue - ClusterRules.EpochsAtOnce ||
             ClusterRules.ProblemOfNbd(attach.SecureNbd?.Address ?? attach.Nbd) is not null)
         {
-            return Change.Not(CommandStatus.Invalid, "a number of the attachment is out of its range");
+            return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
         }
 
         if (volume.Standing != VolumeStanding.Ready)
@@ -134,7 +134,7 @@ internal static partial class ClusterMachine
         if (isAnother && volume.Epoch != attach.After)
         {
             return Change.Not(CommandStatus.Conflict,
-                $"volume {volume.Name} was attached by somebody else meanwhile, in epoch {volume.Epoch}");
+                $"volume {volume.Name} was attached by another writer meanwhile, in epoch {volume.Epoch}");
         }
 
         if (isAnother && now is not null && !attach.TakesOver)
@@ -171,7 +171,7 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        // Who was replaced meanwhile has nothing to give up.
+        // A writer that was replaced meanwhile must not detach its successor.
         return volume.Attachment?.Epoch == detach.Epoch ? To(state, volume with { Attachment = null })
             : volume.Attachment is null ? Change.Nothing
             : Change.Not(CommandStatus.Conflict,
@@ -218,10 +218,10 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.NotFound, $"volume {volume.Name} has no replica {drop.Replica}");
         }
 
-        // Before it is in force, the configuration before may be the one that counts.
+        // Until the new configuration is in force, the previous one may still apply.
         return Decides(volume, drop.Replica) || volume.InForce != volume.Configuration.Number
             ? Change.Not(CommandStatus.Refused,
-                $"replica {drop.Replica} of volume {volume.Name} decides, or may do so")
+                $"replica {drop.Replica} of volume {volume.Name} is, or may still be, a voting replica")
             : To(state, volume with
             {
                 Replicas = [.. volume.Replicas.Where(replica => replica.Id != drop.Replica)],
@@ -243,7 +243,7 @@ internal static partial class ClusterMachine
                 $"configuration {before.Number} of volume {volume.Name} is not in force yet");
         }
 
-        string? problem = next is null || next.Number != before.Number + 1 ? "not the next number"
+        string? problem = next is null || next.Number != before.Number + 1 ? "wrong configuration number"
             : next.SizeBytes < before.SizeBytes ? "a volume does not shrink"
             : ClusterRules.ProblemOfSize(next.SizeBytes, volume.BlockBytes) ??
             ProblemOfGroup(volume, next.Group) ??
@@ -253,12 +253,12 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
-        // Both before the new one alone: or a set of the old one and a set of the new one need not meet.
+        // The joint step is required: a quorum of the old group and one of the new need not overlap.
         bool isStep = before.Next is null
             ? next!.Group == before.Group
             : next is { Next: null } && (next.Group == before.Next || next.Group == before.Group);
         return isStep ? To(state, volume with { Configuration = next! })
-            : Change.Not(CommandStatus.Invalid, "who decides changes by way of both groups together");
+            : Change.Not(CommandStatus.Invalid, "changing the voting replicas needs a joint configuration");
     }
 
     private static Change Apply(ClusterState state, ConfirmConfiguration confirm)
@@ -299,7 +299,7 @@ internal static partial class ClusterMachine
     {
         if (replica is null || !ClusterRules.IsId(replica.Incarnation))
         {
-            return Change.Not(CommandStatus.Invalid, "no identifier for a replica");
+            return Change.Not(CommandStatus.Invalid, "invalid replica identifier");
         }
 
         return state.Node(replica.Node) is not { } node
@@ -317,12 +317,12 @@ internal static partial class ClusterMachine
         if (group?.Replicas is null ||
             ClusterRules.ProblemOfQuorum(group.Replicas.Count, group.WriteQuorum) is not null)
         {
-            return "no group of replicas, or a write quorum that it cannot have";
+            return "the replica group is missing, or its size or write quorum is invalid";
         }
 
         bool isRising = group.Replicas.Zip(group.Replicas.Skip(1)).All(pair => pair.First < pair.Second);
         return isRising && group.Replicas.All(id => volume.Replicas.Any(replica => replica.Id == id))
-            ? null : "a group of replicas that are not the volume's, or out of order";
+            ? null : "the replica group names unknown replicas, or is not sorted";
     }
 
     private static bool Decides(VolumeRecord volume, uint replica) =>

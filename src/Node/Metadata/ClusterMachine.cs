@@ -3,12 +3,13 @@ using System.Text.Json;
 namespace Ublk.Node.Metadata;
 
 /// <summary>
-/// Applies commands to the cluster's state: the same everywhere, because it looks at nothing else. It refuses
-/// what must not be, whoever proposes it, and never throws for a command, whatever it holds.
+/// Applies commands to the cluster state. Deterministic: it reads nothing else. It refuses invalid changes
+/// from any proposer, and never throws, whatever a command contains.
 /// </summary>
 internal static partial class ClusterMachine
 {
-    /// <summary>The state after a command, and the answer; the state is the same one where it was not done.
+    /// <summary>
+    /// Returns the state after a command, and the reply. A failed command returns the same state.
     /// </summary>
     /// <param name="state">The state before.</param>
     /// <param name="command">The command.</param>
@@ -42,7 +43,7 @@ internal static partial class ClusterMachine
         return (after, change.Answer with { Revision = after.Revision });
     }
 
-    /// <summary>Applies a command as bytes; what cannot be read is answered so.</summary>
+    /// <summary>Applies a serialized command; an unreadable one is answered as invalid.</summary>
     /// <param name="state">The state before.</param>
     /// <param name="command">JSON.</param>
     public static (ClusterState State, CommandAnswer Answer) Apply(
@@ -72,9 +73,9 @@ internal static partial class ClusterMachine
                 ? Change.Nothing : Change.Not(CommandStatus.Exists, $"the cluster is {state.Cluster}");
         }
 
-        return !ClusterRules.IsId(make.Cluster) ? Change.Not(CommandStatus.Invalid, "no name for a cluster")
+        return !ClusterRules.IsId(make.Cluster) ? Change.Not(CommandStatus.Invalid, "invalid cluster ID")
             : !IsWhole(make.Authority)
-            ? Change.Not(CommandStatus.Invalid, "no authority")
+            ? Change.Not(CommandStatus.Invalid, "incomplete authority")
             : ProblemOf(make.First) is { } problem ? Change.Not(CommandStatus.Invalid, problem)
             : Admit(state with { Cluster = make.Cluster, Authority = make.Authority }, make.First);
     }
@@ -85,11 +86,11 @@ internal static partial class ClusterMachine
         if (token is null || string.IsNullOrEmpty(token.Id) || !ClusterRules.IsHash(token.SecretHash) ||
             token.UsesLeft is < 1 or > ClusterRules.MaxTokenUses)
         {
-            return Change.Not(CommandStatus.Invalid, "no token");
+            return Change.Not(CommandStatus.Invalid, "invalid token");
         }
 
         return state.Tokens.Any(other => other.Id == token.Id)
-            ? Change.Not(CommandStatus.Exists, $"there is a token {token.Id}")
+            ? Change.Not(CommandStatus.Exists, $"token {token.Id} already exists")
             : state.Tokens.Count >= ClusterRules.MaxTokens
             ? Change.Not(CommandStatus.Refused, $"there are {state.Tokens.Count} tokens; revoke some")
             : Change.To(state with { Tokens = [.. state.Tokens, token] });
@@ -107,7 +108,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
-        // The answer to who asked before may have been lost.
+        // This may be a retry after a lost reply.
         NodeRecord? known = state.Nodes.FirstOrDefault(node =>
             node.Standing != NodeStanding.Removed &&
             node.Keys.Contains(admit.Node.Key, StringComparer.Ordinal));
@@ -168,7 +169,7 @@ internal static partial class ClusterMachine
     }
 
     private static Change Apply(ClusterState state, ReplaceAuthority replace) =>
-        !IsWhole(replace.Next) ? Change.Not(CommandStatus.Invalid, "no authority")
+        !IsWhole(replace.Next) ? Change.Not(CommandStatus.Invalid, "incomplete authority")
         : state.Authority == replace.Next ? Change.Nothing
         : state.Authority!.CertificatePem != replace.Former
         ? Change.Not(CommandStatus.Conflict, "the authority was replaced meanwhile")
@@ -194,13 +195,13 @@ internal static partial class ClusterMachine
         : skip.Above - state.Revision <= SkipRevisions.Farthest
             ? Change.To(state with { Revision = skip.Above })
         : Change.Not(CommandStatus.Invalid,
-            $"revisions above {skip.Above} are too far from {state.Revision}, the one now");
+            $"revisions above {skip.Above} are too far from the current revision {state.Revision}");
 
     private static Change Admit(ClusterState state, NodeSpecification node)
     {
         if (state.Nodes.Any(other => other.Standing != NodeStanding.Removed && other.Name == node.Name))
         {
-            return Change.Not(CommandStatus.Exists, $"there is a node {node.Name}");
+            return Change.Not(CommandStatus.Exists, $"node {node.Name} already exists");
         }
 
         if (state.Nodes.Count >= ClusterRules.MaxNodes)
@@ -225,7 +226,7 @@ internal static partial class ClusterMachine
             ? Change.Not(CommandStatus.Conflict, $"node {node.Name} has changed meanwhile") : null;
     }
 
-    // What is being deleted holds nobody: its replicas go with a node that is gone for good.
+    // A volume being deleted does not block removal: its replicas disappear with the removed node.
     private static VolumeRecord? HolderOf(ClusterState state, uint node) => state.Volumes.FirstOrDefault(
         volume => volume.Standing != VolumeStanding.Deleting &&
             (volume.Attachment?.Node == node || volume.Replicas.Any(replica => replica.Node == node)));
@@ -238,7 +239,7 @@ internal static partial class ClusterMachine
         keys.Count is 1 or 2 && keys.All(ClusterRules.IsHash) ? null
             : "a node has one key, or two during a rotation: SHA-256 of each, 64 hexadecimal digits";
 
-    /// <summary>What a command comes to.</summary>
+    /// <summary>The result of a command.</summary>
     private readonly record struct Change(
         ClusterState? State, CommandStatus Status, string? Problem, uint Number, ulong Epoch)
     {

@@ -3,8 +3,8 @@ using Ublk.Node.Common;
 namespace Ublk.Node.Metadata;
 
 /// <content>
-/// A node that is no voter follows one that is. A voter hears from the log; it looks whether it is one still
-/// when nobody leads, as far as it knows.
+/// A non-voter follows a voter. A voter gets its state from the log; while it knows no leader, it checks
+/// whether it is still a voter.
 /// </content>
 internal sealed partial class ClusterMetadata
 {
@@ -57,7 +57,7 @@ internal sealed partial class ClusterMetadata
         }
     }
 
-    // One round: whoever may be a voter, until one is found that knows the leader, for as long as it answers.
+    // One round: tries each possible voter, and follows one that knows the leader while it answers.
     private async Task<bool> FollowSomebodyAsync(CancellationToken ending)
     {
         bool hasFollowed = false;
@@ -71,7 +71,7 @@ internal sealed partial class ClusterMetadata
                 continue;
             }
 
-            // Who does not lead, nor hears from the leader, may know better ones.
+            // A node without contact to the leader may still know better nodes to ask.
             MetadataView? view = await LookAsync(address, ending).ConfigureAwait(false);
             foreach (string voter in view?.Voters.Where(voter => voter != _options.Address) ?? [])
             {
@@ -92,7 +92,7 @@ internal sealed partial class ClusterMetadata
         return hasFollowed;
     }
 
-    // A voter has less than was seen here: if that is so after a point of reading, who leads is told.
+    // A voter is behind the revision seen here. If a read barrier confirms that, the leader is told.
     private async Task HealAsync(ulong revision, CancellationToken cancellationToken)
     {
         if (revision >= State.Revision)
@@ -110,7 +110,7 @@ internal sealed partial class ClusterMetadata
         }
     }
 
-    // False for another cluster's.
+    // Returns false for a view of another cluster.
     private bool AcceptView(string address, MetadataView view)
     {
         if (!_newest.Offer(view.State, isWhole: false))
@@ -133,11 +133,11 @@ internal sealed partial class ClusterMetadata
         return true;
     }
 
-    // Whether it is a voter that hears from the leader, or leads: one that was cut off or replaced does not.
+    // Whether the node is a voter that leads or hears the leader. An isolated or replaced voter is not.
     private static bool IsLed(string address, MetadataView view) =>
         view.Leader is not null && view.Voters.Contains(address, StringComparer.Ordinal);
 
-    // Who may tell of the metadata: voters, each first for some nodes; and whoever there is.
+    // Nodes to ask for the metadata: the voters, shuffled to spread the load, then all others.
     private IEnumerable<string> Others()
     {
         string[] voters = [.. Voters];

@@ -4,7 +4,7 @@ using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 
-/// <content>What the leader does, here or wherever it is.</content>
+/// <content>Operations that run on the leader, which may be this node or another.</content>
 internal sealed partial class ClusterMetadata
 {
     /// <inheritdoc/>
@@ -42,14 +42,14 @@ internal sealed partial class ClusterMetadata
 
         return await ShownAsync(revision, leader, cancellationToken).ConfigureAwait(false) ? State
             : throw new MetadataException(MetadataError.Unavailable,
-                $"{leader} leads the metadata at revision {revision}, and this node does not hear of that; " +
+                $"{leader} leads the metadata at revision {revision}, but this node has not received it; " +
                 $"it has revision {State.Revision}");
     }
 
     /// <summary>Carries out a command, for another node.</summary>
     /// <param name="command">JSON of the command.</param>
     /// <param name="cancellationToken">Ends the wait; it may be carried out nevertheless.</param>
-    /// <exception cref="MetadataException">Of any kind; this node may not lead.</exception>
+    /// <exception cref="MetadataException">Any kind; for example, this node is not the leader.</exception>
     public async Task<CommandAnswer> ProposeHereAsync(
         ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default)
     {
@@ -58,7 +58,7 @@ internal sealed partial class ClusterMetadata
             return new CommandAnswer
             {
                 Status = CommandStatus.Invalid, Revision = State.Revision,
-                Problem = $"a command of {command.Length} bytes: 1 to {RaftLogOptions.MaxCommandBytes}",
+                Problem = $"a command of {command.Length} bytes: use 1 to {RaftLogOptions.MaxCommandBytes}",
             };
         }
 
@@ -68,7 +68,7 @@ internal sealed partial class ClusterMetadata
         return JsonSerializer.Deserialize(answer, MetadataJson.Default.CommandAnswer)!;
     }
 
-    /// <summary>A point of reading, for another node: the revision that shows everything.</summary>
+    /// <summary>Runs a read barrier for another node; returns a revision with all commits.</summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="MetadataException">This node does not lead.</exception>
     public Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) => AtLogAsync(
@@ -110,7 +110,7 @@ internal sealed partial class ClusterMetadata
         Leader = leader == _options.Address ? null : leader,
     };
 
-    // Each node that may lead is asked once a round; who is named as the leader comes next.
+    // Asks each possible leader once per round; a node named as the leader is asked next.
     private async Task<(T Answer, string Leader)> AskLeaderAsync<T>(
         Func<string, Task<T>> ask, bool mayRepeat, CancellationToken cancellationToken)
     {
@@ -149,7 +149,7 @@ internal sealed partial class ClusterMetadata
             if (_time.GetElapsedTime(start) >= _options.RetryLimit)
             {
                 throw new MetadataException(MetadataError.Unavailable,
-                    "nobody leads the cluster's metadata, or who does cannot be reached from here; voters: " +
+                    "the cluster's metadata has no leader, or this node cannot reach it; voters: " +
                     (Voters is { Count: > 0 } voters ? string.Join(", ", voters) : "none known") +
                     $"; last answer: {last?.Message ?? "none"}", last);
             }
@@ -167,7 +167,7 @@ internal sealed partial class ClusterMetadata
             .Where(address => _part is not null || address != _options.Address)];
     }
 
-    // The log hears of it by itself, and so does who follows; the latter is not waited for.
+    // A voter gets the revision from the log. A non-voter asks the leader rather than wait for its watch.
     private async Task<bool> ShownAsync(ulong revision, string leader, CancellationToken cancellationToken)
     {
         if (State.Revision >= revision)
@@ -210,7 +210,7 @@ internal sealed partial class ClusterMetadata
         }
     }
 
-    // What was seen here had been committed, and who leads does not have it: it has forgotten commands.
+    // This node saw a committed revision that the leader lacks, so the leader has lost commands.
     private async Task<ulong> RaiseAsync(ulong seen, ulong found, CancellationToken cancellationToken)
     {
         _logger.WentBack(seen, found);

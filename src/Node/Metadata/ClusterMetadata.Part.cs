@@ -7,13 +7,13 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Metadata;
 
 /// <content>
-/// The node's part in the log: how it gets one and is rid of it. A voter that forgets would break what it
-/// promised. So a part is removed only when who leads, asked then and there, says that this node is no voter;
-/// and a node that is a voter without a part gets no new one.
+/// Creates and removes the node's copy (part) of the log. A voter that loses its log would break its
+/// promises. So the copy is removed only if the leader confirms, at that moment, that this node is not a
+/// voter; and a voter that has lost its copy does not get a new one.
 /// </content>
 internal sealed partial class ClusterMetadata
 {
-    // At once, to find out who leads: they all know.
+    // Maximum number of nodes asked at once for the leader; any of them can name it.
     private const int MostAsked = 16;
 
     // Two files of the log.
@@ -22,9 +22,9 @@ internal sealed partial class ClusterMetadata
     private readonly SemaphoreSlim _turn = new(1, 1);
     private volatile Part? _part;
 
-    /// <summary>Gets ready to be made a voter; of no effect on a node that is ready, or is one.</summary>
+    /// <summary>Prepares this node to become a voter; does nothing if it is prepared or is one.</summary>
     /// <param name="voters">Addresses of the voters.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="MetadataException">It cannot be made a voter; the message says why.</exception>
     public Task InviteAsync(
         IReadOnlyList<string> voters, CancellationToken cancellationToken = default) => InTurnAsync(
@@ -33,7 +33,7 @@ internal sealed partial class ClusterMetadata
             bool isNamed = voters.Contains(_options.Address, StringComparer.Ordinal);
             if (_part is not null && IsVoter && !isNamed)
             {
-                // It was removed, and has not heard of that.
+                // This node was removed as a voter and has not learned of it yet.
                 await RefuseVoterAsync(cancellationToken).ConfigureAwait(false);
                 await LeaveAsync().ConfigureAwait(false);
             }
@@ -45,9 +45,9 @@ internal sealed partial class ClusterMetadata
 
             if (isNamed)
             {
-                // It would vote again where it had voted, and lack what it had acknowledged.
+                // It could vote twice in a term, and would lack entries that it had acknowledged.
                 throw new MetadataException(MetadataError.Unavailable,
-                    $"{_options.Address} is a voter of the metadata and has lost its part of the log: it " +
+                    $"{_options.Address} is a voter of the metadata and has lost its copy of the log: it " +
                     "has to be replaced");
             }
 
@@ -65,9 +65,11 @@ internal sealed partial class ClusterMetadata
         },
         cancellationToken);
 
-    /// <summary>Ends this node's part in the log, and forgets it; of no effect where it has none.</summary>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="MetadataException">Who leads does not say that this node is no voter.</exception>
+    /// <summary>Stops and deletes this node's copy of the log, if it has one.</summary>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="MetadataException">
+    /// The leader does not confirm that this node is a non-voter.
+    /// </exception>
     public Task DismissAsync(CancellationToken cancellationToken = default) => InTurnAsync(
         async () =>
         {
@@ -79,7 +81,7 @@ internal sealed partial class ClusterMetadata
         },
         cancellationToken);
 
-    // Before the log is started, because two who were replaced are a majority of what they know.
+    // Checks membership before starting the log: two replaced voters are a majority of their old set.
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
         bool isFirst = _options.IsFirst && State.Cluster.Length == 0;
@@ -145,7 +147,7 @@ internal sealed partial class ClusterMetadata
         _logger.PartRemoved();
     }
 
-    // A log that has failed is opened anew, by a new process; only where its disk is full, by this one.
+    // A failed log is reopened by a new process. Only after a full disk does this process reopen it.
     private async Task TendAsync(RaftLog log)
     {
         RaftException fault = await log.Faulted.ConfigureAwait(false);
@@ -161,8 +163,8 @@ internal sealed partial class ClusterMetadata
         }
     }
 
-    // Images may have filled the disk, and those of other nodes go on: so does this node, which follows the
-    // other voters meanwhile.
+    // Images may have filled the disk. Replicas on other nodes still work, so this node keeps running and
+    // follows the other voters meanwhile.
     private async Task WaitForRoomAsync(RaftLog log)
     {
         _heard = new Heard(Voters, null);
@@ -196,13 +198,13 @@ internal sealed partial class ClusterMetadata
         if (!await IsNoVoterAsync(_part!.Log.Voters, cancellationToken).ConfigureAwait(false))
         {
             throw new MetadataException(MetadataError.Unavailable,
-                $"{_options.Address} keeps its part of the log: as far as it can find out it is a voter of " +
+                $"{_options.Address} keeps its copy of the log: as far as it knows, it is still a voter of " +
                 "the metadata");
         }
     }
 
-    // Who leads says so after a point of reading: it has applied whatever was decided before. Nobody else's
-    // word counts, because it may be older than what this node knows.
+    // Only the leader's reply after a read barrier counts, because it includes all earlier commits. Another
+    // node's view may be older than this node's.
     private async Task<bool> IsNoVoterAsync(
         IReadOnlyList<EndPoint> voters, CancellationToken cancellationToken)
     {
@@ -234,7 +236,7 @@ internal sealed partial class ClusterMetadata
         return false;
     }
 
-    // What a node knows now; null when it does not say so in time.
+    // A node's current view; null if it does not answer in time.
     private Task<MetadataView?> LookAsync(string address, CancellationToken cancellationToken) =>
         WatchAsync(address, 0, _options.AskLimit, cancellationToken);
 
@@ -267,6 +269,6 @@ internal sealed partial class ClusterMetadata
         return named.Addresses;
     }
 
-    /// <summary>A part in the log.</summary>
+    /// <summary>This node's copy of the log, and its state machine.</summary>
     private sealed record Part(RaftLog Log, ClusterLog Machine);
 }

@@ -4,16 +4,17 @@ using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 
-/// <content>The voters change, where this node leads (<see cref="VoterKeeper"/>).</content>
+/// <content>Changes the voters while this node leads (<see cref="VoterKeeper"/>).</content>
 internal sealed partial class ClusterMetadata
 {
-    /// <summary>This node's address, in its one form.</summary>
+    /// <summary>This node's normalized address.</summary>
     public string Address => _options.Address;
 
-    /// <summary>Carries out a step; new voters are got ready by it.</summary>
+    /// <summary>Carries out a step, including the preparation of new voters.</summary>
     /// <param name="step">The step.</param>
-    /// <param name="cancellationToken">Gives up, between two parts of it.</param>
-    /// <exception cref="MetadataException">A new voter cannot be got ready, or this node does not lead.
+    /// <param name="cancellationToken">Cancels between two phases of the step.</param>
+    /// <exception cref="MetadataException">
+    /// A new voter cannot be prepared, or this node does not lead.
     /// </exception>
     /// <exception cref="RaftException">As with <see cref="RaftLog.GrowToThreeAsync"/>.</exception>
     public async Task ChangeVotersAsync(VoterStep step, CancellationToken cancellationToken = default)
@@ -21,7 +22,7 @@ internal sealed partial class ClusterMetadata
         RaftLog log = _part?.Log ?? throw NotLeading(_heard.Leader, null);
         string[] staying = [.. Voters.Where(voter => voter != step.Leaving)];
 
-        // One that comes back empty is got ready when it is no voter any more; all others before anything.
+        // A voter that returns empty is prepared after its removal; all other nodes are prepared first.
         bool isSame = step.Joining is [var joining] && joining == step.Leaving;
         if (!isSame)
         {

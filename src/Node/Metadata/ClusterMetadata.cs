@@ -7,8 +7,8 @@ using Ublk.Node.Raft;
 namespace Ublk.Node.Metadata;
 
 /// <summary>
-/// What one node has of the cluster's metadata. A voter keeps a part of the log; everybody else follows one
-/// of the voters. Both keep what they heard last, and have it again after a restart, whoever answers.
+/// One node's copy of the cluster metadata. A voter stores the log; every other node follows a voter. Both
+/// save the last state they saw, so it is available after a restart even if no other node answers.
 /// </summary>
 internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposable
 {
@@ -58,21 +58,21 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
     public IReadOnlyList<string> Voters => _part is { } part && part.Log.Voters is var voters &&
         IsAmong(voters) ? AddressesOf(voters) : _heard.Voters;
 
-    /// <summary>Address of the node that leads; null while none is known to.</summary>
+    /// <summary>The leader's address; null while no leader is known.</summary>
     public string? Leader => _part is not { } part ? _heard.Leader
         : part.Log.IsLeader ? _options.Address
         : part.Log.Leader is { } leader && NodePorts.OfLog(leader) is var address &&
             address != _options.Address ? address : null;
 
-    /// <summary>Ends, never with a failure, when the process is to exit and be started again.</summary>
+    /// <summary>Completes, without throwing, when the process must exit and be restarted.</summary>
     public Task<Exception> Faulted => _faulted.Task;
 
-    /// <summary>Takes up what the node has.</summary>
-    /// <param name="options">How.</param>
-    /// <param name="peers">The way to other nodes.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <summary>Starts from the metadata stored on this node.</summary>
+    /// <param name="options">The options.</param>
+    /// <param name="peers">The client for other nodes.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="CommandException">Something in the directory cannot be used.</exception>
-    /// <exception cref="RaftException">The part of the log cannot be used.</exception>
+    /// <exception cref="RaftException">The log cannot be used.</exception>
     /// <exception cref="ArgumentException">An option is out of range.</exception>
     public static async Task<ClusterMetadata> StartAsync(
         ClusterMetadataOptions options, IMetadataPeers peers, CancellationToken cancellationToken = default)
@@ -82,7 +82,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         if (files.IsRecovering)
         {
             throw new CommandException(ExitCode.BadImage,
-                $"the recovery of the metadata in {options.Directory} was cut off; repeat it: " +
+                $"the recovery of the metadata in {options.Directory} was interrupted; repeat it: " +
                 "qublk metadata recover");
         }
 
@@ -111,9 +111,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
     /// </summary>
     /// <param name="revision">The revision that is known.</param>
     /// <param name="limit">Longest wait.</param>
-    /// <param name="withSecrets">
-    /// Whether with secrets, which only those may be told who keep the state themselves.
-    /// </param>
+    /// <param name="withSecrets">Whether to include secrets, which only voters may receive.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async Task<MetadataView> ViewAsync(
         ulong revision, TimeSpan limit, bool withSecrets, CancellationToken cancellationToken = default)
@@ -136,7 +134,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         };
     }
 
-    /// <summary>Ends; what is under way has an unknown outcome.</summary>
+    /// <summary>Stops; commands in flight have an unknown outcome.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
@@ -159,7 +157,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
 
     private void Run(Func<Task> loop) => _running.Add(GuardAsync(() => Task.Run(loop, _ending.Token)));
 
-    // What fails by itself, and not because this ends, is told.
+    // Reports failures, except those caused by shutdown.
     private async Task GuardAsync(Func<Task> work)
     {
         try
@@ -175,7 +173,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         }
     }
 
-    // The newest is what counts: changes that come close together are written once.
+    // Only the newest state matters, so changes in quick succession are written once.
     private async Task WriteBehindAsync()
     {
         using var timer = new PeriodicTimer(s_keepPeriod, _time);
@@ -185,7 +183,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         }
     }
 
-    // A disk that is full is no reason to stop: volumes go on.
+    // A full disk is no reason to stop: volumes keep running.
     private void KeepIfPossible()
     {
         try
@@ -197,7 +195,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         {
             if (!_cannotKeep)
             {
-                // Once, or the log of the daemon fills the disk.
+                // Log only once, or the daemon's log would fill the disk.
                 _cannotKeep = true;
                 _logger.CannotKeep(_options.Directory, failure);
             }
@@ -224,7 +222,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
     private Limit Within(TimeSpan limit, CancellationToken cancellationToken) =>
         new(limit, _time, _ending.Token, cancellationToken);
 
-    // Between half of it and all of it, so that nodes which lost the same leader do not come together.
+    // Waits 50 to 100 % of the pause, so that nodes that lost the same leader do not retry together.
     private Task PauseAsync(TimeSpan pause, CancellationToken cancellationToken)
     {
         int whole = (int)pause.TotalMilliseconds;
@@ -233,13 +231,13 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
             cancellationToken);
     }
 
-    /// <summary>Voters and the addresses of their nodes, which are asked for many times a second.</summary>
+    /// <summary>Caches the voters' node addresses, which are read many times a second.</summary>
     private sealed record Named(IReadOnlyList<EndPoint> Voters, IReadOnlyList<string> Addresses);
 
-    /// <summary>What a voter said last of the voters.</summary>
+    /// <summary>The voters and leader as last reported by a voter.</summary>
     private sealed record Heard(IReadOnlyList<string> Voters, string? Leader);
 
-    /// <summary>A wait that ends by itself, with this node, or when the caller has enough of it.</summary>
+    /// <summary>A token that is cancelled by a timeout, by shutdown or by the caller.</summary>
     private sealed class Limit : IDisposable
     {
         private readonly CancellationTokenSource _limit;

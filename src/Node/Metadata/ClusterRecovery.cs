@@ -5,29 +5,29 @@ using Ublk.Node.Raft;
 
 namespace Ublk.Node.Metadata;
 
-/// <summary>What a stopped node has of the metadata.</summary>
-/// <param name="State">What a recovery would keep; without a log, what was heard last.</param>
+/// <summary>The metadata found on a stopped node.</summary>
+/// <param name="State">The state that a recovery would keep; without a log, the last state seen.</param>
 /// <param name="Voters">Addresses of the voters that it knew.</param>
-/// <param name="Log">How far its log goes; null where it has none.</param>
+/// <param name="Log">The extent of its log; null if it has none.</param>
 internal sealed record MetadataFound(
     ClusterState State, IReadOnlyList<string> Voters, RaftRecovery.Extent? Log);
 
 /// <summary>
-/// The way back when most voters are lost for good, on a survivor that is stopped. It becomes the only voter,
-/// with all that it knows (<see cref="RaftRecovery"/>). Commands of the last moment may be forgotten that
-/// somebody has seen the effect of; so revisions go on far above those that were given out, and everybody
-/// follows the survivor from then on (<see cref="SkipRevisions"/>).
+/// Recovers from the permanent loss of most voters, on a stopped survivor. It becomes the only voter and
+/// keeps all it knows (<see cref="RaftRecovery"/>). Recent commands may be lost although other nodes saw
+/// their effect, so revisions continue far above all earlier ones, and every node then follows the survivor
+/// (<see cref="SkipRevisions"/>).
 /// </summary>
 internal static class ClusterRecovery
 {
     private static readonly TimeSpan s_leaderLimit = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_leaderPause = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Looks; changes nothing that matters.</summary>
+    /// <summary>Inspects the metadata without changing its contents.</summary>
     /// <param name="directory">The node's directory of the metadata.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="RaftException">The log cannot be used.</exception>
-    /// <exception cref="CommandException">What was heard last is damaged.</exception>
+    /// <exception cref="CommandException">The cached state is corrupt.</exception>
     public static async Task<MetadataFound> LookAsync(
         string directory, CancellationToken cancellationToken = default)
     {
@@ -46,19 +46,18 @@ internal static class ClusterRecovery
     }
 
     /// <summary>
-    /// Makes the node the only voter. Cut off in the middle, it is to be called again; until then the node
-    /// does not start.
+    /// Makes the node the only voter. If interrupted, it must be called again before the node can start.
     /// </summary>
     /// <param name="directory">The node's directory of the metadata; it has a log.</param>
     /// <param name="address">The node's address.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <returns>The state from now on.</returns>
     /// <exception cref="RaftException">The log cannot be used.</exception>
     public static async Task<ClusterState> RecoverAsync(
         string directory, string address, TimeProvider time, CancellationToken cancellationToken = default)
     {
-        // Refused before anything is changed.
+        // Reject an unusable log before changing anything.
         var files = new MetadataFiles(directory);
         _ = await RaftRecovery.LookAsync(files.LogPath, null, cancellationToken).ConfigureAwait(false);
         files.BeginRecovery();
@@ -66,7 +65,7 @@ internal static class ClusterRecovery
         _ = await RaftRecovery.RecoverAsync(files.LogPath, self, cancellationToken).ConfigureAwait(false);
         var machine = new ClusterLog(new NewestState(ClusterState.Empty));
 
-        // Nobody else is to speak with it yet.
+        // Listen on loopback: other nodes must not connect yet.
         RaftLog log = await RaftLog.StartAsync(
             new RaftLogOptions
             {
@@ -95,14 +94,14 @@ internal static class ClusterRecovery
             if (log.Faulted.IsCompleted || time.GetElapsedTime(start) > s_leaderLimit)
             {
                 throw new RaftException(RaftError.Directory,
-                    "the recovered log does not begin to work" + (log.Faulted.IsCompleted
+                    "the recovered log does not start" + (log.Faulted.IsCompleted
                         ? $": {(await log.Faulted.ConfigureAwait(false)).Message}" : "; repeat the command"));
             }
 
             await Task.Delay(s_leaderPause, time, cancellationToken).ConfigureAwait(false);
         }
 
-        // All that was in the log is applied when it leads.
+        // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken).ConfigureAwait(false);
         ulong above = machine.State.Revision + SkipRevisions.Farthest;
         byte[] skip = JsonSerializer.SerializeToUtf8Bytes(

@@ -6,13 +6,13 @@ namespace Ublk.Node.Metadata;
 [JsonConverter(typeof(JsonStringEnumConverter<NodeStanding>))]
 internal enum NodeStanding
 {
-    /// <summary>For everything.</summary>
+    /// <summary>No restrictions.</summary>
     Active,
     /// <summary>New replicas and attachments go elsewhere.</summary>
     Cordoned,
-    /// <summary>As cordoned, and what it has is to move away.</summary>
+    /// <summary>Cordoned, and its replicas and attachments are to move elsewhere.</summary>
     Draining,
-    /// <summary>No more: its certificates are refused, its number is not given out again.</summary>
+    /// <summary>No longer a member: its certificates are refused, its number is never reused.</summary>
     Removed,
 }
 
@@ -26,7 +26,7 @@ internal enum Acknowledgement
     Durable,
 }
 
-/// <summary>What a volume does while fewer than W replicas are there.</summary>
+/// <summary>What a volume does while fewer than W replicas are reachable.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<QuorumLossPolicy>))]
 internal enum QuorumLossPolicy
 {
@@ -36,21 +36,21 @@ internal enum QuorumLossPolicy
     Error,
 }
 
-/// <summary>Who attaches a volume elsewhere when the node that has it is gone.</summary>
+/// <summary>How a volume fails over when its host is lost.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<FailoverPolicy>))]
 internal enum FailoverPolicy
 {
-    /// <summary>An operator.</summary>
+    /// <summary>An operator attaches it elsewhere.</summary>
     Manual,
-    /// <summary>The cluster, by itself.</summary>
+    /// <summary>The cluster attaches it elsewhere automatically.</summary>
     Auto,
 }
 
-/// <summary>How far a volume's replicas exist.</summary>
+/// <summary>The lifecycle stage of a volume.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<VolumeStanding>))]
 internal enum VolumeStanding
 {
-    /// <summary>Its replicas are being made.</summary>
+    /// <summary>Its replicas are being created.</summary>
     Creating,
     /// <summary>It can be attached.</summary>
     Ready,
@@ -64,13 +64,13 @@ internal sealed record NodeRecord
     /// <summary>Its number, 1 and up, never given out twice.</summary>
     public required uint Id { get; init; }
 
-    /// <summary>What people call it; unique among those that were not removed.</summary>
+    /// <summary>Its name; unique among the nodes that were not removed.</summary>
     public required string Name { get; init; }
 
     /// <summary>Where other nodes reach it: HOST:PORT.</summary>
     public required string Address { get; init; }
 
-    /// <summary>What fails together with it (a rack, a room); empty for its own.</summary>
+    /// <summary>Its failure domain (a rack, a room); empty if it shares none.</summary>
     public string Domain { get; init; } = "";
 
     public NodeStanding Standing { get; init; }
@@ -84,31 +84,31 @@ internal sealed record NodeRecord
     public required ulong Version { get; init; }
 }
 
-/// <summary>Who issues the certificates of nodes.</summary>
+/// <summary>The authority that issues node certificates.</summary>
 /// <param name="CertificatePem">
 /// Its certificate, and those of former ones.
 /// </param>
 /// <param name="KeyPem">
-/// Its key, for those only who keep the state, and are trusted with all of it; empty in what others are told.
+/// Its private key. Only voters, which are fully trusted, hold it; empty in the state sent to other nodes.
 /// </param>
 internal sealed record AuthorityRecord(string CertificatePem, string KeyPem);
 
-/// <summary>A leave to join the cluster. Its secret is known to who was given it only.</summary>
+/// <summary>A join token. Only its holder knows the secret.</summary>
 /// <param name="Id">Its name, 16 hexadecimal digits.</param>
 /// <param name="SecretHash">SHA-256 of the secret, 64 hexadecimal digits.</param>
-/// <param name="ExpiresAtMs">Unix time in milliseconds from which on it is void.</param>
+/// <param name="ExpiresAtMs">When it expires, as Unix time in milliseconds.</param>
 /// <param name="UsesLeft">Nodes that it still admits; 0 for none.</param>
 internal sealed record TokenRecord(string Id, string SecretHash, long ExpiresAtMs, int UsesLeft);
 
 /// <summary>A replica of a volume.</summary>
 /// <param name="Id">Its number within the volume, never given out twice.</param>
-/// <param name="Incarnation">This life of its store, 32 hexadecimal digits.</param>
-/// <param name="Node">Where it lies.</param>
+/// <param name="Incarnation">The incarnation of its store, 32 hexadecimal digits.</param>
+/// <param name="Node">The node that stores it.</param>
 /// <param name="Place">Its place among the volume's replicas, 0 to 13; free when it was removed.</param>
 internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int Place);
 
-/// <summary>Replicas that decide together.</summary>
-/// <param name="Replicas">Their numbers, rising.</param>
+/// <summary>A group of voting replicas.</summary>
+/// <param name="Replicas">Their numbers, ascending.</param>
 /// <param name="WriteQuorum">W, 1 to their count.</param>
 internal sealed record GroupRecord(IReadOnlyList<uint> Replicas, int WriteQuorum)
 {
@@ -120,16 +120,16 @@ internal sealed record GroupRecord(IReadOnlyList<uint> Replicas, int WriteQuorum
     public override int GetHashCode() => HashCode.Combine(Replicas.Count, WriteQuorum);
 }
 
-/// <summary>Who decides for a volume, and how large it is.</summary>
+/// <summary>A volume's voting replicas and size.</summary>
 internal sealed record ConfigurationRecord
 {
     /// <summary>Its number, rising.</summary>
     public required ulong Number { get; init; }
 
-    /// <summary>Who decides.</summary>
+    /// <summary>The voting replicas.</summary>
     public required GroupRecord Group { get; init; }
 
-    /// <summary>Who must agree, too, because they are to decide alone next; null otherwise.</summary>
+    /// <summary>During a change, the next voting group, which must also agree; otherwise null.</summary>
     public GroupRecord? Next { get; init; }
 
     public required long SizeBytes { get; init; }
@@ -140,7 +140,7 @@ internal sealed record AttachmentRecord
 {
     public required uint Node { get; init; }
 
-    /// <summary>The life of the node's daemon.</summary>
+    /// <summary>Identifies the node's daemon process.</summary>
     public required ulong Nonce { get; init; }
 
     /// <summary>The first of the epochs that it was given last; there are
@@ -150,29 +150,27 @@ internal sealed record AttachmentRecord
     /// <summary>Whether it is a ublk device there.</summary>
     public bool IsDevice { get; init; }
 
-    /// <summary>
-    /// Where NBD clients find it there: a path, or HOST:PORT; empty for the usual socket; null for nowhere.
-    /// </summary>
+    /// <summary>Its NBD address: a path or HOST:PORT; empty for the default socket; null for none.</summary>
     public string? Nbd { get; init; }
 
-    /// <summary>In place of <see cref="Nbd"/> where clients have to use TLS.</summary>
+    /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
     /// <summary>Where NBD clients find it, with TLS or without.</summary>
     [JsonIgnore]
     public string? NbdAddress => SecureNbd?.Address ?? Nbd;
 
-    /// <summary>Why the cluster has chosen this node by itself; null where an operator has.</summary>
+    /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
 }
 
 /// <summary>A volume.</summary>
 internal sealed record VolumeRecord
 {
-    /// <summary>What people call it; unique.</summary>
+    /// <summary>Its unique name.</summary>
     public required string Name { get; init; }
 
-    /// <summary>What replicas call it, 32 hexadecimal digits.</summary>
+    /// <summary>The identifier that replicas use, 32 hexadecimal digits.</summary>
     public required string Id { get; init; }
 
     /// <summary>Logical block in bytes.</summary>
@@ -187,18 +185,18 @@ internal sealed record VolumeRecord
 
     public FailoverPolicy Failover { get; init; }
 
-    /// <summary>How often it was attached elsewhere by itself of late; null for never.</summary>
+    /// <summary>Its recent automatic failovers; null if it never had one.</summary>
     public FailoverHistory? Failovers { get; init; }
 
     public VolumeStanding Standing { get; init; }
 
-    /// <summary>All of its replicas, also those that do not decide yet, or no more.</summary>
+    /// <summary>All its replicas, including non-voting ones.</summary>
     public required IReadOnlyList<ReplicaRecord> Replicas { get; init; }
 
     /// <summary>The highest number that a replica was given.</summary>
     public required uint LastReplica { get; init; }
 
-    /// <summary>The newest configuration: who attaches the volume begins with it.</summary>
+    /// <summary>The newest configuration; a new writer starts with it.</summary>
     public required ConfigurationRecord Configuration { get; init; }
 
     /// <summary>Number of the newest configuration that replicas are known to have in force.</summary>
@@ -207,7 +205,7 @@ internal sealed record VolumeRecord
     /// <summary>The highest epoch that was given out.</summary>
     public ulong Epoch { get; init; }
 
-    /// <summary>Where it is attached; null for nowhere.</summary>
+    /// <summary>Where it is attached; null if detached.</summary>
     public AttachmentRecord? Attachment { get; init; }
 
     /// <summary>Revision of the last change.</summary>
@@ -215,62 +213,62 @@ internal sealed record VolumeRecord
 }
 
 /// <summary>
-/// What the cluster knows: everything but data. Immutable; one follows the other, each by one command.
+/// The cluster metadata: everything except volume data. Immutable; each command produces the next state.
 /// </summary>
 internal sealed record ClusterState
 {
-    /// <summary>Before the cluster was made.</summary>
+    /// <summary>The state before the cluster is created.</summary>
     public static ClusterState Empty { get; } = new();
 
-    /// <summary>Names the cluster, 32 hexadecimal digits; empty before it was made.</summary>
+    /// <summary>The cluster's identifier, 32 hexadecimal digits; empty before it is created.</summary>
     public string Cluster { get; init; } = "";
 
-    /// <summary>Who issues certificates; null before the cluster was made.</summary>
+    /// <summary>The certificate authority; null before the cluster is created.</summary>
     public AuthorityRecord? Authority { get; init; }
 
     /// <summary>
-    /// Rises with every command that changes it: by 1, or far where some may have been forgotten
-    /// (<see cref="SkipRevisions"/>). So of two states the one with the higher revision is the newer one.
+    /// Increases with every change: by 1, or by a large step if commands may have been lost
+    /// (<see cref="SkipRevisions"/>). The state with the higher revision is always the newer one.
     /// </summary>
     public ulong Revision { get; init; }
 
     /// <summary>
-    /// The newest kind of commands that the log has had. A program that does not know one passes over it, and
-    /// has another state from then on: it must not keep the log.
+    /// The highest command level used in the log. A release that does not know a command skips it and its
+    /// state diverges, so it must not be a voter.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Level { get; init; }
 
     /// <summary>
-    /// How many times what is free on a disk may be promised to volumes: 1 to
+    /// The multiple of a disk's free space that may be promised to volumes: 1 to
     /// <see cref="ClusterRules.MaxOvercommit"/>.
     /// </summary>
     [JsonIgnore]
     public double Overcommit => OvercommitSet ?? 1;
 
-    /// <summary>What an operator has set it to; null for nothing.</summary>
+    /// <summary>The overcommit factor set by an operator; null if unset.</summary>
     [JsonPropertyName("overcommit")]
     public double? OvercommitSet { get; init; }
 
-    /// <summary>By rising number.</summary>
+    /// <summary>Sorted by number.</summary>
     public IReadOnlyList<NodeRecord> Nodes { get; init; } = [];
 
     public IReadOnlyList<TokenRecord> Tokens { get; init; } = [];
 
-    /// <summary>By rising name.</summary>
+    /// <summary>Sorted by name.</summary>
     public IReadOnlyList<VolumeRecord> Volumes { get; init; } = [];
 
-    /// <summary>The state without what only those may know who keep it.</summary>
+    /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
         Authority = Authority is { } authority ? authority with { KeyPem = "" } : null,
         Tokens = [.. Tokens.Select(token => token with { SecretHash = "" })],
     };
 
-    /// <summary>A node that was not removed; null where there is none.</summary>
+    /// <summary>A node that was not removed; null if there is none.</summary>
     public NodeRecord? Node(uint id) =>
         Nodes.FirstOrDefault(node => node.Id == id && node.Standing != NodeStanding.Removed);
 
-    /// <summary>A volume by its name; null where there is none.</summary>
+    /// <summary>A volume by its name; null if there is none.</summary>
     public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
 }

@@ -1,19 +1,20 @@
 namespace Ublk.Node.Metadata;
 
-/// <summary>A node, as it was found before a command is proposed that older programs do not know.</summary>
+/// <summary>The result of probing a node before proposing a command unknown to older releases.</summary>
 /// <param name="Address">Its address.</param>
-/// <param name="IsVoter">Whether it keeps the metadata.</param>
-/// <param name="Level">What its program knows (<see cref="ClusterState.Level"/>); null where it is silent.
+/// <param name="IsVoter">Whether it is a metadata voter.</param>
+/// <param name="Level">
+/// The level it supports (<see cref="ClusterState.Level"/>); null if it does not answer.
 /// </param>
 internal readonly record struct NodeLevel(string Address, bool IsVoter, int? Level);
 
 /// <summary>
-/// Decides whether a command can be proposed that is new to the metadata: an older program that keeps them
-/// would pass over it, and one that does not would not do as it says.
+/// Decides whether a command of a new level can be proposed: a voter on an older release would skip it, and a
+/// non-voter on an older release would not obey it.
 /// </summary>
 internal static class CommandLevels
 {
-    /// <summary>Why not now, for people; null where it can.</summary>
+    /// <summary>A message that says why the command cannot be proposed now; null if it can.</summary>
     /// <param name="nodes">All nodes of the cluster.</param>
     /// <param name="level">Level of the command.</param>
     public static string? ProblemOf(IEnumerable<NodeLevel> nodes, int level)
@@ -22,11 +23,11 @@ internal static class CommandLevels
         {
             if (node.Level < level)
             {
-                return $"the node at {node.Address} runs an older program, which does not know of this; " +
+                return $"the node at {node.Address} runs an older program, which does not support this; " +
                     "update it first";
             }
 
-            // Who is away otherwise learns of it from the others, or has to be updated first.
+            // An unreachable non-voter learns of it later from the others, or must be updated first.
             if (node is { IsVoter: true, Level: null })
             {
                 return $"the node at {node.Address} keeps the metadata, and does not answer";

@@ -7,11 +7,11 @@ namespace Ublk.Node.Metadata;
 /// <summary>
 /// What a node keeps of the metadata, in one directory:
 /// <code>
-/// cluster.json  what it has heard last, without secrets: a MetadataView
-/// raft/         its part of the log, while it is a voter, or is to become one
-/// beginning     there while raft/ is made, and nobody relies on it yet
-/// leaving/      what raft/ was, while it is being removed
-/// recovering    there while a lost majority is recovered
+/// cluster.json  the last state seen, without secrets: a MetadataView
+/// raft/         its copy of the log, while it is a voter or is becoming one
+/// beginning     exists while raft/ is being created and no node relies on it yet
+/// leaving/      the former raft/, while it is being removed
+/// recovering    exists during recovery from a lost majority
 /// </code>
 /// </summary>
 /// <param name="root">The directory.</param>
@@ -19,13 +19,13 @@ internal sealed class MetadataFiles(string root)
 {
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    /// <summary>The part of the log.</summary>
+    /// <summary>The directory of the log.</summary>
     public string LogPath => Path.Combine(root, "raft");
 
-    /// <summary>Whether there is a part of the log.</summary>
+    /// <summary>Whether this node has a copy of the log.</summary>
     public bool HasLog => Directory.Exists(LogPath);
 
-    /// <summary>Whether a recovery was cut off.</summary>
+    /// <summary>Whether a recovery was interrupted.</summary>
     public bool IsRecovering => File.Exists(RecoveringPath);
 
     private string ViewPath => Path.Combine(root, "cluster.json");
@@ -36,11 +36,11 @@ internal sealed class MetadataFiles(string root)
 
     private string RecoveringPath => Path.Combine(root, "recovering");
 
-    /// <summary>Whether a file of the directory is a copy of what others know, which nobody misses.</summary>
+    /// <summary>Whether a file only caches the state of other nodes, and is safe to lose.</summary>
     /// <param name="path">Its path.</param>
     public static bool IsCopy(string path) => Path.GetFileName(path) is "cluster.json" or "cluster.json.new";
 
-    /// <summary>What was heard last; null for nothing.</summary>
+    /// <summary>Reads the cached view; null if there is none.</summary>
     /// <exception cref="CommandException">The file is damaged.</exception>
     public MetadataView? ReadView()
     {
@@ -61,19 +61,19 @@ internal sealed class MetadataFiles(string root)
 
         return view is { State: not null, Voters: not null } ? view
             : throw new CommandException(ExitCode.BadImage,
-                $"{ViewPath} is damaged; it is a copy of what the cluster knows: remove it, and the node " +
+                $"{ViewPath} is damaged; it is only a copy of the cluster state: remove it, and the node " +
                 "asks the others again");
     }
 
-    /// <summary>Keeps what was heard.</summary>
-    /// <param name="view">With or without secrets, which are left out.</param>
+    /// <summary>Caches a view.</summary>
+    /// <param name="view">The view; any secrets are left out.</param>
     public void WriteView(MetadataView view) => DurableFile.Replace(
         ViewPath,
         JsonSerializer.SerializeToUtf8Bytes(
             view with { State = view.State.WithoutSecrets() }, MetadataJson.Default.MetadataView),
         Private);
 
-    /// <summary>Ends what was cut off in <see cref="Begin"/> or <see cref="RemoveLog"/>.</summary>
+    /// <summary>Cleans up after an interrupted <see cref="Begin"/> or <see cref="RemoveLog"/>.</summary>
     public void Tidy()
     {
         _ = Directory.CreateDirectory(root);
@@ -82,7 +82,7 @@ internal sealed class MetadataFiles(string root)
             Directory.Delete(LeavingPath, recursive: true);
         }
 
-        // Until it says whose it is, it has promised nothing to anybody.
+        // A log without its identity file has made no promises yet.
         if (File.Exists(BeginningPath) && HasLog && !RaftDirectory.IsComplete(LogPath))
         {
             RemoveLog();
@@ -91,13 +91,13 @@ internal sealed class MetadataFiles(string root)
         End(BeginningPath);
     }
 
-    /// <summary>A part of the log is being made.</summary>
+    /// <summary>Marks the log as being created.</summary>
     public void Begin() => Mark(BeginningPath);
 
-    /// <summary>It is there.</summary>
+    /// <summary>Marks the log as created.</summary>
     public void Begun() => End(BeginningPath);
 
-    /// <summary>Removes the part of the log, all of it or nothing, also when it is cut off.</summary>
+    /// <summary>Removes the log atomically, even if interrupted.</summary>
     public void RemoveLog()
     {
         Directory.Move(LogPath, LeavingPath);

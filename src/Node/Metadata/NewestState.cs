@@ -1,6 +1,6 @@
 namespace Ublk.Node.Metadata;
 
-/// <summary>The newest state that this node has heard of, from wherever it came. Any thread.</summary>
+/// <summary>The newest state that this node has seen, from any source. Any thread.</summary>
 /// <param name="first">The state to begin with.</param>
 internal sealed class NewestState(ClusterState first)
 {
@@ -11,10 +11,10 @@ internal sealed class NewestState(ClusterState first)
     /// <summary>The state; its revision never falls.</summary>
     public ClusterState State => _state;
 
-    /// <summary>A state was heard of; it counts when it is newer, and of the same cluster.</summary>
+    /// <summary>Adopts a state if it is newer and belongs to the same cluster.</summary>
     /// <param name="state">The state.</param>
-    /// <param name="isWhole">Whether it has the secrets; such a one takes the place of its equal.</param>
-    /// <returns>False for another cluster's.</returns>
+    /// <param name="isWhole">Whether it includes secrets; if so, it also replaces an equal revision.</param>
+    /// <returns>False if the state belongs to another cluster.</returns>
     public bool Offer(ClusterState state, bool isWhole)
     {
         TaskCompletionSource changed;
@@ -40,7 +40,7 @@ internal sealed class NewestState(ClusterState first)
         return true;
     }
 
-    /// <summary>This node keeps the state for others no more, and need not know its secrets.</summary>
+    /// <summary>Drops the secrets when this node stops being a voter.</summary>
     public void ForgetSecrets()
     {
         lock (_lock)
@@ -49,7 +49,7 @@ internal sealed class NewestState(ClusterState first)
         }
     }
 
-    /// <summary>Waits for a state whose revision is at least so high.</summary>
+    /// <summary>Waits for a state with at least the given revision.</summary>
     /// <param name="revision">The revision.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async Task<ClusterState> ReachedAsync(ulong revision, CancellationToken cancellationToken)

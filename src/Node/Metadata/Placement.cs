@@ -2,27 +2,27 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Metadata;
 
-/// <summary>How replicas are spread over what fails together.</summary>
+/// <summary>How replicas are spread over failure domains.</summary>
 internal enum DomainSpread
 {
     /// <summary>Over as many failure domains as there are.</summary>
     Prefer,
-    /// <summary>Each replica in a domain of its own, or not at all.</summary>
+    /// <summary>Each replica needs its own domain, or placement fails.</summary>
     Require,
 }
 
-/// <summary>Chooses where replicas go: other domains first, then most room, then the lowest number.</summary>
+/// <summary>Places replicas: unused domains first, then most free space, then lowest number.</summary>
 internal static class Placement
 {
-    /// <summary>Chooses nodes for replicas that are to be made.</summary>
+    /// <summary>Chooses nodes for new replicas.</summary>
     /// <param name="state">The cluster.</param>
-    /// <param name="rooms">Who can be spoken with, and how much room it has.</param>
+    /// <param name="rooms">The reachable nodes and their free space.</param>
     /// <param name="taken">Nodes that have a replica of the volume already.</param>
     /// <param name="count">Replicas to place, 1 or more.</param>
-    /// <param name="sizeBytes">What each may come to use.</param>
+    /// <param name="sizeBytes">The most space that each replica can use.</param>
     /// <param name="spread">How strictly they are spread.</param>
-    /// <param name="nodes">The nodes, in the order of choice; empty where it cannot be.</param>
-    /// <returns>Why it cannot be, for people, node by node; null where it can.</returns>
+    /// <param name="nodes">The nodes, in order of choice; empty on failure.</param>
+    /// <returns>An error message with the reason for each node; null on success.</returns>
     public static string? Choose(
         ClusterState state, IReadOnlyList<NodeRoom> rooms, IReadOnlyList<uint> taken, int count,
         long sizeBytes, DomainSpread spread, out IReadOnlyList<uint> nodes)
@@ -60,7 +60,7 @@ internal static class Placement
             : $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already");
     }
 
-    /// <summary>What fails together with a node; one without a domain is one of its own.</summary>
+    /// <summary>A node's failure domain; a node without one forms its own.</summary>
     /// <param name="state">The cluster.</param>
     /// <param name="node">The node.</param>
     public static string DomainOf(ClusterState state, uint node) =>
@@ -71,15 +71,15 @@ internal static class Placement
         OtherProblemOf(state, room, taken) ?? room.ProblemOf(sizeBytes, state.Overcommit);
 
     private static string? OtherProblemOf(ClusterState state, NodeRoom room, IReadOnlyList<uint> taken) =>
-        state.Node(room.Node) is not { } node ? "is no node"
+        state.Node(room.Node) is not { } node ? "is not a cluster member"
         : node.Standing != NodeStanding.Active ? $"is {node.Standing}"
         : taken.Contains(node.Id) ? "has a replica already" : null;
 
-    // Only where more room would do.
+    // Gives advice only if more space would help.
     private static string RemedyFor(ClusterState state, NodeRoom[] rooms, int count, long sizeBytes) =>
         rooms.Length < count || rooms.Count(room => room.LeftBytes(state.Overcommit) >= sizeBytes) >= count
             ? ""
-            : $". To mend it, {NodeRoom.Remedy(
+            : $". To fix this, {NodeRoom.Remedy(
                 rooms.Select(room => room.OvercommitFor(sizeBytes))
                     .OrderBy(factor => factor ?? double.MaxValue).ElementAt(count - 1))}";
 }

@@ -5,8 +5,8 @@ using Ublk.Node.Raft;
 namespace Ublk.Node.Metadata;
 
 /// <summary>
-/// Sees to it that there are as many voters as there should be (<see cref="VoterPlan"/>). Runs on every node,
-/// and acts only while that leads.
+/// Maintains the right number of voters (<see cref="VoterPlan"/>). Runs on every node, but acts only on the
+/// leader.
 /// </summary>
 internal sealed class VoterKeeper : IAsyncDisposable
 {
@@ -23,8 +23,8 @@ internal sealed class VoterKeeper : IAsyncDisposable
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
 
-    // Who may have a part of the log and is no voter. Who is forgotten here finds that out by itself, when
-    // it knows itself to be a voter; otherwise it does no harm.
+    // Non-voters that may still have a copy of the log. If one is missed here and believes it is a voter, it
+    // finds out by itself; otherwise it does no harm.
     private readonly HashSet<string> _guests = new(StringComparer.Ordinal);
 
     private VoterKeeper(ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time, ILogger logger)
@@ -36,25 +36,24 @@ internal sealed class VoterKeeper : IAsyncDisposable
         _running = Task.Run(RunAsync);
     }
 
-    /// <summary>Begins.</summary>
-    /// <param name="metadata">What this node has; outlives this.</param>
-    /// <param name="peers">The way to other nodes.</param>
+    /// <summary>Starts the keeper.</summary>
+    /// <param name="metadata">This node's metadata; must outlive the keeper.</param>
+    /// <param name="peers">The client for other nodes.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="logger">Hears what people may want to know.</param>
+    /// <param name="logger">Receives events for operators.</param>
     public static VoterKeeper Start(
         ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time, ILogger logger) =>
         new(metadata, peers, time, logger);
 
     /// <summary>
-    /// Puts another node in the place of a voter that is lost for good; or the same one, which has come back
-    /// without its part of the log, where there is no other. On the leader. No command is carried out
-    /// meanwhile.
+    /// Replaces a permanently lost voter with another node or, if there is none, with the same node after it
+    /// has returned without its log. Leader only. No command runs meanwhile.
     /// </summary>
     /// <param name="lost">Address of the voter.</param>
-    /// <param name="cancellationToken">Gives up; two voters may be left, which is mended later.</param>
+    /// <param name="cancellationToken">Cancels; this may leave two voters, which is repaired later.</param>
     /// <exception cref="MetadataException">This node does not lead, or the new voter cannot take part.
     /// </exception>
-    /// <exception cref="CommandException">It is no voter, or there is nobody for its place.</exception>
+    /// <exception cref="CommandException">It is not a voter, or no node can replace it.</exception>
     /// <exception cref="RaftException">As with <see cref="RaftLog.ReplaceVoterAsync"/>.</exception>
     public async Task ReplaceAsync(string lost, CancellationToken cancellationToken = default)
     {
@@ -74,15 +73,15 @@ internal sealed class VoterKeeper : IAsyncDisposable
             if (!voters.Contains(lost, StringComparer.Ordinal))
             {
                 throw new CommandException(ExitCode.NotFound,
-                    $"{lost} is no voter of the metadata; voters: {string.Join(", ", voters)}");
+                    $"{lost} is not a voter of the metadata; voters: {string.Join(", ", voters)}");
             }
 
             if (voters.Count != VoterPlan.Three || lost == _metadata.Address)
             {
                 throw new CommandException(ExitCode.Usage,
                     $"{lost} cannot be replaced: " + (lost == _metadata.Address ? "it leads the metadata"
-                        : $"there are {voters.Count} voters, and with one lost nothing can be decided; on " +
-                        "the one that is left: qublk metadata recover"));
+                        : $"there are {voters.Count} voters, and with one lost there is no majority; on " +
+                        "the surviving voter run: qublk metadata recover"));
             }
 
             ClusterState state = _metadata.State;
@@ -90,7 +89,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
             IReadOnlyList<string> fit = VoterPlan.Candidates(state, voters, reachable.Contains);
             string by = fit.Count > 0 ? fit[0] : reachable.Contains(lost) ? lost
                 : throw new CommandException(ExitCode.Failure,
-                    $"no other node can be reached that could take the place of {lost}; add one, or bring " +
+                    $"no other node is reachable to replace {lost}; add one, or bring " +
                     "it back with an empty directory");
             await ChangeAsync(
                 new VoterStep(VoterStepKind.Replace, lost, by), cancellationToken).ConfigureAwait(false);
@@ -101,7 +100,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends; a change of voters that is under way is cut off.</summary>
+    /// <summary>Stops, and interrupts any change of voters.</summary>
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);
@@ -130,7 +129,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
         }
     }
 
-    // Something has changed, or it is time to look again.
+    // Waits for a change, or for the next periodic check.
     private async Task ChangedAsync(ulong revision, CancellationToken ending)
     {
         using var limit = new CancellationTokenSource(s_period, _time);
@@ -167,7 +166,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
         }
     }
 
-    // Nodes are asked whether they are there only when there is something for them to do.
+    // Probes nodes only if a step is needed.
     private async Task<VoterStep> NextAsync(CancellationToken ending)
     {
         ClusterState state = _metadata.State;
@@ -225,7 +224,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
             .ToHashSet(StringComparer.Ordinal);
     }
 
-    // Also whether its program knows what the log may hold.
+    // Also requires that the node's release supports every command in the log.
     private async Task<bool> IsReachableAsync(string address, CancellationToken cancellationToken)
     {
         using var limit = new CancellationTokenSource(s_askLimit, _time);

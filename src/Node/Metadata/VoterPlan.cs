@@ -2,36 +2,37 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Metadata;
 
-/// <summary>What is to be done about the voters.</summary>
+/// <summary>The kinds of changes to the voters.</summary>
 internal enum VoterStepKind
 {
     /// <summary>Nothing, or nothing that can be done now.</summary>
     None,
     /// <summary>Two more are added to one.</summary>
     Grow,
-    /// <summary>A third one is added to two: something was cut off.</summary>
+    /// <summary>A third voter is added to two, after an interrupted change.</summary>
     Complete,
     /// <summary>
-    /// One of two is removed: something was cut off, and it is no node any more, or there is no third one.
+    /// One of two voters is removed after an interrupted change, because it is no longer a member or there is
+    /// no third node.
     /// </summary>
     Undo,
     /// <summary>One takes the place of another.</summary>
     Replace,
 }
 
-/// <summary>A step.</summary>
+/// <summary>One change to the voters.</summary>
 /// <param name="Kind">Kind.</param>
-/// <param name="Leaving">Address of who is removed; null for nobody.</param>
-/// <param name="Joining">Addresses of who is added.</param>
+/// <param name="Leaving">Address of the voter to remove; null for none.</param>
+/// <param name="Joining">Addresses of the voters to add.</param>
 internal sealed record VoterStep(VoterStepKind Kind, string? Leaving, params IReadOnlyList<string> Joining)
 {
-    /// <summary>Nothing.</summary>
+    /// <summary>No change.</summary>
     public static VoterStep None { get; } = new(VoterStepKind.None, null);
 }
 
 /// <summary>
-/// Decides who keeps the metadata: one node of a cluster of one or two, three of any larger one. Who votes
-/// goes on to do so for as long as it is a node, so that little is changed.
+/// Chooses the metadata voters: one in a cluster of one or two nodes, three in a larger one. To minimize
+/// changes, a voter stays one for as long as it is a member.
 /// </summary>
 internal static class VoterPlan
 {
@@ -65,8 +66,8 @@ internal static class VoterPlan
     }
 
     /// <summary>
-    /// Addresses of the nodes that can be made voters, in the order of choice: active ones, in a failure
-    /// domain of their own among the voters and those before, with the lowest number.
+    /// Addresses of the nodes that can become voters, best first: active nodes, then those in a failure
+    /// domain that no voter or earlier candidate uses, then the lowest number.
     /// </summary>
     /// <param name="state">The cluster.</param>
     /// <param name="voters">Addresses of the voters.</param>
@@ -106,7 +107,7 @@ internal static class VoterPlan
 
     private static string AddressOf(NodeRecord node) => NodePorts.Normalize(node.Address) ?? node.Address;
 
-    // A node without a domain is one of its own.
+    // A node without a domain forms its own.
     private static string DomainOf(NodeRecord node) =>
         node.Domain.Length > 0 ? node.Domain : $"node {node.Id}";
 }

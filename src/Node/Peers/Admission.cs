@@ -8,17 +8,18 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Peers;
 
 /// <summary>Admits nodes to the cluster, by a token. Any thread.</summary>
-/// <param name="metadata">The cluster's.</param>
-/// <param name="life">How long certificates are good for that are issued here.</param>
+/// <param name="metadata">The cluster metadata.</param>
+/// <param name="life">The lifetime of the certificates issued here.</param>
 /// <param name="time">Clock.</param>
 internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimeProvider time)
 {
     /// <summary>Takes one use of a token, and gives a node its number and certificate.</summary>
-    /// <param name="order">What the node says.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">The token is no good, or the name is taken: nothing was changed.
+    /// <param name="order">The join request.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="CommandException">
+    /// The token is invalid, or the name is taken; nothing was changed.
     /// </exception>
-    /// <exception cref="MetadataException">This node cannot; another one is named.</exception>
+    /// <exception cref="MetadataException">This node is not a voter; names a node to ask.</exception>
     public async Task<JoinAnswer> AdmitAsync(JoinOrder order, CancellationToken cancellationToken)
     {
         using ClusterAuthority issuer = Issuer();
@@ -48,11 +49,11 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
                 .ConfigureAwait(false));
     }
 
-    /// <summary>Certifies a key of a node that the metadata have as one of its keys.</summary>
+    /// <summary>Issues a certificate for a key that the metadata lists for a node.</summary>
     /// <param name="order">The node, and its request.</param>
     /// <returns>The certificate, PEM.</returns>
-    /// <exception cref="CommandException">It is not one of its keys.</exception>
-    /// <exception cref="MetadataException">This node cannot; another one is named.</exception>
+    /// <exception cref="CommandException">The key is not listed for the node.</exception>
+    /// <exception cref="MetadataException">This node is not a voter; names a node to ask.</exception>
     public string Certify(CertifyOrder order)
     {
         using ClusterAuthority issuer = Issuer();
@@ -60,28 +61,28 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
         if (node?.Keys.Contains(KeyOf(order.Request), StringComparer.Ordinal) != true)
         {
             throw new CommandException(
-                ExitCode.NoPermission, $"that is not a key of node {order.Node}, as the metadata have it");
+                ExitCode.NoPermission, $"the metadata does not list that key for node {order.Node}");
         }
 
         return issuer.Issue(new NodeId(order.Node), order.Request, life);
     }
 
     /// <summary>
-    /// The same for who is trusted with nothing else, because its certificate has ended: only for the key
-    /// that it has proved to have just now. So whoever else asks, and whatever it has copied, gets nothing.
+    /// Issues a certificate to a peer that is untrusted because its certificate has expired, but only for the
+    /// key that it proved in this connection's handshake. A copied certificate or request is not enough.
     /// </summary>
     /// <param name="order">The node, and its request.</param>
-    /// <param name="shown">SHA-256 of the key of this connection's other end; null for none.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">It is not one of its keys, or not that one.</exception>
-    /// <exception cref="MetadataException">This node cannot; another one is named.</exception>
+    /// <param name="shown">SHA-256 of the peer's key on this connection; null for none.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="CommandException">The key is not listed, or is not the peer's.</exception>
+    /// <exception cref="MetadataException">This node is not a voter; names a node to ask.</exception>
     public async Task<CertifyAnswer> ReadmitAsync(
         CertifyOrder order, string? shown, CancellationToken cancellationToken)
     {
         if (KeyOf(order.Request) != shown)
         {
             throw new CommandException(
-                ExitCode.NoPermission, "a node whose certificate has ended can renew its own only");
+                ExitCode.NoPermission, "a node whose certificate has expired can renew only its own");
         }
 
         return new CertifyAnswer(Certify(order))
@@ -91,7 +92,7 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
         };
     }
 
-    // Before anything is changed: what a clock that is far off issues is over already for everybody else.
+    // Checked before any change: a clock far behind issues certificates that other nodes see as expired.
     private ClusterAuthority Issuer()
     {
         AuthorityRecord authority = KeptAuthority();
@@ -111,7 +112,7 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
 
     private void ThrowIfApart(JoinOrder order)
     {
-        // Anybody may say anything here.
+        // This value is untrusted.
         long shownMs = Math.Clamp(
             order.NowMs, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
         string? problem = shownMs == 0 ? null : ClockGap.ProblemOf(
@@ -138,7 +139,7 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
         }
         catch (CryptographicException failure)
         {
-            throw new CommandException(ExitCode.Usage, $"the signing request: {failure.Message}");
+            throw new CommandException(ExitCode.Usage, $"invalid signing request: {failure.Message}");
         }
     }
 }

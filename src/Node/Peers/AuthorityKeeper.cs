@@ -6,24 +6,23 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// Has the cluster's authority replaced in time, where this node leads the metadata
-/// (<see cref="RenewalPlan"/> says when, <see cref="CommandLevels"/> whether). Decides nothing. One call at a
-/// time.
+/// On the metadata leader, replaces the cluster's authority before it expires. <see cref="RenewalPlan"/>
+/// decides when, and <see cref="CommandLevels"/> whether it is possible. One call at a time.
 /// </summary>
-/// <param name="metadata">The cluster's.</param>
-/// <param name="levels">Asks what the others know.</param>
+/// <param name="metadata">The cluster metadata.</param>
+/// <param name="levels">Queries the command levels of the other nodes.</param>
 /// <param name="time">Clock.</param>
 internal sealed class AuthorityKeeper(ClusterMetadata metadata, LevelQuestions levels, TimeProvider time)
 {
     private readonly RenewalPlan _plan = new();
     private (AuthorityRecord? Record, CertificateLife Life) _issuing;
 
-    /// <summary>When the authority of today ends.</summary>
+    /// <summary>When the current authority expires.</summary>
     public DateTimeOffset EndsAt => _issuing.Life.EndsAt;
 
-    /// <summary>Looks whether there is something to be done, and does it.</summary>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <returns>What has been wrong for long, for people; null for nothing.</returns>
+    /// <summary>Replaces the authority if that is due.</summary>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <returns>A message if the replacement keeps failing; otherwise null.</returns>
     public async Task<string?> LookAsync(CancellationToken cancellationToken)
     {
         ClusterState state = metadata.State;
@@ -38,7 +37,7 @@ internal sealed class AuthorityKeeper(ClusterMetadata metadata, LevelQuestions l
             _issuing = (record, issuing.Life);
         }
 
-        // By a clock that is behind there is nothing to be done.
+        // Do nothing if this node's clock is behind.
         DateTimeOffset now = time.GetUtcNow();
         CertificateLife life = _issuing.Life;
         if (now >= life.BeganAt && _plan.IsDue(life, now))

@@ -5,9 +5,8 @@ using Ublk.Node.Identity;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// Has this node's certificate renewed in time (<see cref="RenewalPlan"/>), with the key that it has: nothing
-/// changes in the metadata, and no connection ends. Where it leads them, also the cluster's authority.
-/// Decides nothing.
+/// Renews this node's certificate when <see cref="RenewalPlan"/> says so. The key stays the same, so the
+/// metadata does not change and no connection closes. On the leader, also renews the cluster's authority.
 /// </summary>
 internal sealed class CertificateKeeper : IAsyncDisposable
 {
@@ -26,13 +25,13 @@ internal sealed class CertificateKeeper : IAsyncDisposable
     private readonly Task _running;
     private readonly Dictionary<string, string> _told = new(StringComparer.Ordinal);
 
-    /// <summary>Begins.</summary>
+    /// <summary>Starts the keeper.</summary>
     /// <param name="node">This node.</param>
-    /// <param name="credentials">What it shows.</param>
-    /// <param name="certifier">Whom it asks.</param>
-    /// <param name="authority">Has the authority replaced.</param>
-    /// <param name="events">Hears of what people may want to know.</param>
-    /// <param name="log">Hears it, too.</param>
+    /// <param name="credentials">Its credentials.</param>
+    /// <param name="certifier">Obtains certificates.</param>
+    /// <param name="authority">Replaces the authority.</param>
+    /// <param name="events">Receives events for operators.</param>
+    /// <param name="log">The daemon's log.</param>
     /// <param name="time">Clock.</param>
     public CertificateKeeper(
         NodeIdentity node, NodeCredentials credentials, Certifier certifier, AuthorityKeeper authority,
@@ -48,8 +47,8 @@ internal sealed class CertificateKeeper : IAsyncDisposable
         _running = Task.Run(RunAsync);
     }
 
-    /// <summary>Looks whether there is something to be done, and does it.</summary>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <summary>Runs any renewal that is due.</summary>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     public async Task LookAsync(CancellationToken cancellationToken)
     {
         await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -105,7 +104,7 @@ internal sealed class CertificateKeeper : IAsyncDisposable
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested)
         {
-            // Whatever it is: the next attempt may do.
+            // Whatever the failure, the next attempt may succeed.
             return failure.Message;
         }
     }
@@ -118,17 +117,17 @@ internal sealed class CertificateKeeper : IAsyncDisposable
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
-            // The metadata have it, too; it is tried again soon.
+            // The metadata has the authorities too, and the write is retried soon.
         }
     }
 
-    // Once for as long as it is so.
+    // Reports a problem once, until it clears.
     private void Tell(string kind, string what, DateTimeOffset end, string? problem)
     {
         if (problem is not null && _told.TryAdd(kind, problem))
         {
-            string text = $"{what} ends on {ClockGap.Text(end)} and cannot be renewed; it is tried again " +
-                $"and again: {problem}";
+            string text = $"{what} expires on {ClockGap.Text(end)} and cannot be renewed; this node keeps " +
+                $"retrying: {problem}";
             _events.Add($"{kind}-not-renewed", _node.Name, text);
             CertificateLog.NotRenewed(_log, text);
         }
@@ -142,7 +141,7 @@ internal sealed class CertificateKeeper : IAsyncDisposable
 /// <summary>What is logged of this node's certificate.</summary>
 internal static partial class CertificateLog
 {
-    [LoggerMessage(50, LogLevel.Information, "this node has a new certificate, good until {End}")]
+    [LoggerMessage(50, LogLevel.Information, "this node has a new certificate, valid until {End}")]
     public static partial void Renewed(ILogger log, string end);
 
     [LoggerMessage(51, LogLevel.Warning, "{Text}")]

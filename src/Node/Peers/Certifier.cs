@@ -5,20 +5,19 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// Has keys of nodes certified, by whoever keeps the key of the cluster's authority: this node, or one of the
-/// others that keep the metadata. None of them need lead. Any thread.
+/// Obtains node certificates from any holder of the authority's key: this node or another metadata voter.
+/// Needs no leader. Any thread.
 /// </summary>
-/// <param name="own">What this node certifies itself.</param>
-/// <param name="metadata">Says who the others are.</param>
-/// <param name="peers">The ways to them.</param>
+/// <param name="own">Issues certificates on this node.</param>
+/// <param name="metadata">Lists the voters.</param>
+/// <param name="peers">The clients for other nodes.</param>
 internal sealed class Certifier(Admission own, ClusterMetadata metadata, PeerClients peers)
 {
-    /// <summary>Asks one after the other.</summary>
+    /// <summary>Tries this node, then each voter in turn.</summary>
     /// <param name="order">The node, and its request.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <returns>The certificate, PEM.</returns>
-    /// <exception cref="MetadataException">None of them does it; the message has the reason of each.
-    /// </exception>
+    /// <exception cref="MetadataException">All failed; the message gives each reason.</exception>
     public async Task<string> CertifyAsync(CertifyOrder order, CancellationToken cancellationToken)
     {
         var problems = new List<string>();

@@ -6,21 +6,23 @@ using Ublk.Node.Metadata;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// What a node does first that was switched off past its certificate's end: nobody takes its word until it
-/// has another one, and it has to ask whether it is a voter still before it acts as one. Who keeps the
-/// metadata certify it by its key alone, and tell what has changed meanwhile.
+/// The first step of a node whose certificate expired while it was off. Peers refuse it until it has a new
+/// one, and it must ask whether it is still a voter before acting as one. The voters certify it by its key
+/// alone, and send the current metadata.
 /// </summary>
-/// <param name="directory">The node's.</param>
-/// <param name="credentials">What it shows.</param>
-/// <param name="peers">The ways to others.</param>
+/// <param name="directory">The node directory.</param>
+/// <param name="credentials">Its credentials.</param>
+/// <param name="peers">The clients for other nodes.</param>
 internal sealed class Homecoming(NodeDirectory directory, NodeCredentials credentials, PeerClients peers)
 {
-    // At once, as some may be gone, and each would take its time.
+    // Nodes are asked in parallel: some may be down, and each would cost a timeout.
     private const int MostAsked = 16;
 
-    /// <summary>Asks everybody whom it knew.</summary>
-    /// <param name="files">What it knew, and where the news are kept.</param>
-    /// <returns>Whether it was certified. If not, all may be off, or as late: it goes on as it is.</returns>
+    /// <summary>Asks the known nodes for a new certificate.</summary>
+    /// <param name="files">The cached metadata, which is updated from the reply.</param>
+    /// <returns>
+    /// Whether it got one. If not, all peers may be off or expired too, and the node starts anyway.
+    /// </returns>
     public async Task<bool> TryAsync(MetadataFiles files)
     {
         NodeIdentity self = directory.Identity!;
@@ -36,7 +38,7 @@ internal sealed class Homecoming(NodeDirectory directory, NodeCredentials creden
         CertifyAnswer?[] answers = await Task.WhenAll(others.Select(
             address => AskAsync(address, order))).ConfigureAwait(false);
 
-        // Of two voters one may have been cut off, and know less.
+        // Use the newest reply: a voter may have been isolated.
         CertifyAnswer? best = answers.OfType<CertifyAnswer>().MaxBy(answer => answer.View?.State.Revision);
         if (best is null)
         {

@@ -11,19 +11,19 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// Has this node join a cluster by a token. Nobody is trusted before the certificate of the cluster's
-/// authority has the key that the token pins; only then the secret is shown.
+/// Joins this node to a cluster with a token. The secret is sent only after the peer has been authenticated
+/// against the authority key that the token pins.
 /// </summary>
 /// <param name="token">The token.</param>
 internal sealed class JoinClient(JoinToken token)
 {
-    // Who cannot be reached is given up much sooner.
+    // An unreachable node fails much sooner, at the connect timeout.
     private static readonly TimeSpan s_attemptLimit = TimeSpan.FromSeconds(60);
 
     /// <summary>Asks the nodes that the token names, and those that they name.</summary>
-    /// <param name="order">What this node says.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="CommandException">Nobody admits it.</exception>
+    /// <param name="order">The join request.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="CommandException">No member admits the node.</exception>
     public async Task<JoinAnswer> JoinAsync(JoinOrder order, CancellationToken cancellationToken)
     {
         var left = new Queue<string>(token.Addresses);
@@ -66,7 +66,7 @@ internal sealed class JoinClient(JoinToken token)
         }
 
         throw new CommandException(ExitCode.TimedOut,
-            $"nobody of the cluster admits this node: {string.Join("; ", problems)}");
+            $"no cluster member admitted this node: {string.Join("; ", problems)}");
     }
 
     private async Task<JoinAnswer> AskAsync(
@@ -80,8 +80,8 @@ internal sealed class JoinClient(JoinToken token)
             PeerJson.Default.JoinAnswer, cancellationToken).ConfigureAwait(false);
     }
 
-    // Whoever answers there: it says nothing that the token does not prove. The authority may have been
-    // replaced since the token was made.
+    // The peer is not authenticated yet, so only what the token proves is accepted. The authority may have
+    // been replaced since the token was created.
     private async Task<X509Certificate2Collection> AuthoritiesAtAsync(
         string address, CancellationToken cancellationToken)
     {
@@ -93,11 +93,11 @@ internal sealed class JoinClient(JoinToken token)
         }
         catch (CryptographicException)
         {
-            // Told below.
+            // Reported below.
         }
 
         return trusted.Count > 0 ? trusted : throw new CommandException(ExitCode.NoPermission,
-            $"{address} is not of the cluster that the token is for: its authority has another key");
+            $"{address} is not in the cluster that the token is for: its authority has another key");
     }
 
     private static PeerIdentity Identify(X509Certificate2 shown, X509Certificate2Collection authorities)
@@ -106,6 +106,6 @@ internal sealed class JoinClient(JoinToken token)
         NodeId? node = AuthorityLine.IsIssuedBy(shown, authorities, [])
             ? ClusterAuthority.NodeOf(shown) : null;
         return new PeerIdentity(
-            node ?? default, node is null ? "its certificate is not of this cluster's authority" : null);
+            node ?? default, node is null ? "its certificate is not from this cluster's authority" : null);
     }
 }

@@ -2,17 +2,17 @@ using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Peers;
 
-/// <summary>Asks all nodes what commands their programs know. Any thread.</summary>
-/// <param name="metadata">The cluster's.</param>
-/// <param name="peers">The ways to the others.</param>
+/// <summary>Asks all nodes which command level they support. Any thread.</summary>
+/// <param name="metadata">The cluster metadata.</param>
+/// <param name="peers">The client for other nodes.</param>
 /// <param name="time">Clock.</param>
 internal sealed class LevelQuestions(ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time)
 {
     private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(2);
 
-    /// <summary>Why a command cannot be proposed, for people; null where it can.</summary>
+    /// <summary>Why a command cannot be proposed, as a message; null if it can.</summary>
     /// <param name="level">Its level.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     public async Task<string?> ProblemOfAsync(int level, CancellationToken cancellationToken) =>
         CommandLevels.ProblemOf(await AskAsync(cancellationToken).ConfigureAwait(false), level);
 

@@ -9,7 +9,7 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Peers;
 
-/// <summary>What this node does for the cluster.</summary>
+/// <summary>Carries out the cluster's requests on this node.</summary>
 internal sealed class LocalAgent : INodeAgent
 {
     private readonly NodeDirectory _directory;
@@ -35,7 +35,7 @@ internal sealed class LocalAgent : INodeAgent
 
     /// <inheritdoc/>
     public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) =>
-        Task.Run(ReportAsync, cancellationToken); // A disk that hangs holds up nobody but who waits for this.
+        Task.Run(ReportAsync, cancellationToken); // A hung disk then blocks only this request.
 
     private async Task<NodeReport> ReportAsync()
     {
@@ -67,11 +67,11 @@ internal sealed class LocalAgent : INodeAgent
         bool decides = volume.Configuration.Group.Replicas.Contains(order.Name.Replica) ||
             volume.Configuration.Next?.Replicas.Contains(order.Name.Replica) == true;
 
-        // One that decides and is made anew would claim to have what it has lost.
+        // A recreated voting replica would claim data that it has lost.
         if (order.IsFirst ? volume.Standing != VolumeStanding.Creating : decides)
         {
             throw new CommandException(ExitCode.Busy,
-                $"{order.Name} decides already; replace it: qublk volume replace-replica {volume.Name} " +
+                $"{order.Name} already votes; replace it: qublk volume replace-replica {volume.Name} " +
                 $"{order.Name.Replica}");
         }
 
@@ -87,7 +87,7 @@ internal sealed class LocalAgent : INodeAgent
             volume.Replicas.Any(replica => replica.Id == name.Replica);
         if (isKept)
         {
-            throw new CommandException(ExitCode.Busy, $"{name} is one of volume {volume!.Name}");
+            throw new CommandException(ExitCode.Busy, $"{name} still belongs to volume {volume!.Name}");
         }
 
         await TellingAsync(() => _replicas.RemoveAsync(name)).ConfigureAwait(false);
@@ -117,7 +117,7 @@ internal sealed class LocalAgent : INodeAgent
         catch (UblkException busy) when (busy.Error == UblkError.Busy)
         {
             throw new CommandException(ExitCode.Busy,
-                $"{busy.Message}: who uses it gets errors then");
+                $"{busy.Message}: its users then get I/O errors");
         }
     }
 
@@ -157,10 +157,10 @@ internal sealed class LocalAgent : INodeAgent
         return volume?.Replicas.FirstOrDefault(replica => replica.Id == name.Replica &&
             replica.Node == _directory.Identity!.Node) is { } replica
             ? (volume, replica)
-            : throw new CommandException(ExitCode.NotFound, $"{name} is not one of this node");
+            : throw new CommandException(ExitCode.NotFound, $"{name} does not belong to this node");
     }
 
-    // Who asks hears what is wrong, in words, and with the code of a command that meets it.
+    // Converts a failure to a message and exit code for the requester.
     private static async Task TellingAsync(Func<Task> work)
     {
         try

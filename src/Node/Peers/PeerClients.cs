@@ -12,12 +12,12 @@ using Ublk.Wire.Sessions;
 
 namespace Ublk.Node.Peers;
 
-/// <summary>The ways from this node to the others. Any thread.</summary>
-/// <param name="credentials">What this node shows, and whom it trusts.</param>
+/// <summary>This node's HTTP clients for the other nodes. Any thread.</summary>
+/// <param name="credentials">This node's certificate and trust.</param>
 internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers, IDisposable
 {
-    // A node that hangs must not keep anybody from asking the next one. What it was asked may be done all
-    // the same when it goes on.
+    // A hung node must not keep the caller from trying the next one. It may still carry out the request when
+    // it resumes.
     private static readonly TimeSpan s_beatLimit = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_readLimit = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(5);
@@ -25,14 +25,14 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
 
     private readonly ConcurrentDictionary<string, PeerHttp> _ways = new(StringComparer.Ordinal);
 
-    // Who was refused by this side, and is to be asked who it is.
+    // Addresses of peers that this node refused, and should ask for an introduction.
     private readonly ConcurrentDictionary<string, bool> _refused = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// The way to an address. Others look at the certificate of a connection with each request, so another
-    /// one means other connections; what is under way on those before ends as it does.
+    /// The client for an address. Peers check a connection's certificate on each request, so a new
+    /// certificate needs new connections; requests in flight finish on the old ones.
     /// </summary>
-    /// <param name="address">The node's.</param>
+    /// <param name="address">The node's address.</param>
     public PeerHttp To(string address)
     {
         SslStreamCertificateContext shown = credentials.Tls.Certificate();
@@ -41,11 +41,11 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
             (at, way) => ReferenceEquals(way.Shown, shown) ? way : To(at, shown));
     }
 
-    /// <summary>Has a node that keeps the authority's key certify a key of a node.</summary>
-    /// <param name="address">Who keeps it.</param>
+    /// <summary>Requests a node certificate from a holder of the authority's key.</summary>
+    /// <param name="address">The holder's address.</param>
     /// <param name="order">The node, and its request.</param>
-    /// <param name="cancellationToken">Gives up.</param>
-    /// <exception cref="MetadataException">It does not.</exception>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="MetadataException">The request failed.</exception>
     public Task<CertifyAnswer> CertifyAsync(
         string address, CertifyOrder order, CancellationToken cancellationToken) =>
         AskWithinAsync(s_changeLimit, address, late => AskAsync(
@@ -53,10 +53,10 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
             JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.CertifyOrder),
             PeerJson.Default.CertifyAnswer, late), cancellationToken);
 
-    /// <summary>Tells a node that this one is there.</summary>
-    /// <param name="address">The node's.</param>
-    /// <param name="beat">What this one says of itself.</param>
-    /// <exception cref="MetadataException">It does not hear.</exception>
+    /// <summary>Sends a heartbeat to a node.</summary>
+    /// <param name="address">The node's address.</param>
+    /// <param name="beat">The heartbeat.</param>
+    /// <exception cref="MetadataException">The request failed.</exception>
     public Task TellAsync(string address, Heartbeat beat) =>
         AskWithinAsync(s_beatLimit, address, late => AskAsync(
             address, PeerRoutes.Heartbeat,
@@ -192,12 +192,12 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
     }
 }
 
-/// <summary>What another node does for the cluster, asked over the network.</summary>
-/// <param name="way">The way there.</param>
+/// <summary>Sends the cluster's requests to another node.</summary>
+/// <param name="way">The HTTP client for that node.</param>
 /// <param name="name">Name of the node.</param>
 internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
 {
-    // For what a node answers at once; and for what takes as long as its disk, or a lease, does.
+    // Timeouts for immediate replies, and for requests that wait for a disk or a lease.
     private static readonly TimeSpan s_shortLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_longLimit = TimeSpan.FromSeconds(90);
 
@@ -265,7 +265,7 @@ internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
 /// <summary>The nodes of the cluster, this one included.</summary>
 /// <param name="own">This node.</param>
 /// <param name="ownNumber">Its number.</param>
-/// <param name="peers">The ways to the others.</param>
+/// <param name="peers">The clients for other nodes.</param>
 internal sealed class NodeAgents(INodeAgent own, uint ownNumber, PeerClients peers) : INodeAgents
 {
     /// <inheritdoc/>

@@ -16,11 +16,12 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// HTTP to one other node, each connection over TLS with what both show and trust at that moment. Any thread.
+/// An HTTP client for one other node. Each connection uses TLS with the certificates and trust in effect when
+/// it opens. Any thread.
 /// </summary>
 internal sealed class PeerHttp : IDisposable
 {
-    /// <summary>Longest time of a connect with its handshake.</summary>
+    /// <summary>Timeout for connecting, including the handshake.</summary>
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
 
     private static readonly Uri s_base = new("http://node/");
@@ -29,10 +30,10 @@ internal sealed class PeerHttp : IDisposable
     private readonly Func<X509Certificate2, PeerIdentity> _identify;
     private readonly HttpClient _http;
 
-    /// <summary>Connects when something is asked.</summary>
+    /// <summary>Creates the client; it connects on the first request.</summary>
     /// <param name="address">The node's address.</param>
-    /// <param name="certificate">What this side shows; null for nothing.</param>
-    /// <param name="identify">Says who is at the other end, and whether that will do.</param>
+    /// <param name="certificate">The client certificate; null for none.</param>
+    /// <param name="identify">Identifies the peer, and accepts or refuses it.</param>
     public PeerHttp(
         string address, SslStreamCertificateContext? certificate,
         Func<X509Certificate2, PeerIdentity> identify)
@@ -53,17 +54,17 @@ internal sealed class PeerHttp : IDisposable
         };
     }
 
-    /// <summary>What this side shows; null for nothing.</summary>
+    /// <summary>The client certificate; null for none.</summary>
     public SslStreamCertificateContext? Shown { get; }
 
     /// <summary>
-    /// Asks whoever answers at an address what it has to say of itself: nothing of it counts that it does not
-    /// prove (<see cref="NodeCredentials.Introduction"/>).
+    /// Fetches the introduction of an unauthenticated peer. The caller must verify its signatures
+    /// (<see cref="NodeCredentials.Introduction"/>).
     /// </summary>
     /// <param name="address">The address.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>PEM.</returns>
-    /// <exception cref="PeerHttpException">Nobody answers.</exception>
+    /// <exception cref="PeerHttpException">The peer does not answer.</exception>
     public static async Task<string> IntroductionAtAsync(string address, CancellationToken cancellationToken)
     {
         using var way = new PeerHttp(address, certificate: null, _ => new PeerIdentity(default, null));
@@ -71,13 +72,13 @@ internal sealed class PeerHttp : IDisposable
             await way.AskAsync(PeerRoutes.Authority, body: null, cancellationToken).ConfigureAwait(false));
     }
 
-    /// <summary>Asks for something.</summary>
-    /// <param name="path">Where, without a slash before it.</param>
-    /// <param name="body">What is sent; null sends nothing and asks by GET.</param>
+    /// <summary>Sends a request and parses its JSON reply.</summary>
+    /// <param name="path">The path, without a leading slash.</param>
+    /// <param name="body">The body to POST; null for a GET.</param>
     /// <param name="type">Reads the answer.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <typeparam name="T">The answer.</typeparam>
-    /// <exception cref="PeerHttpException">The node does not answer, or with a problem.</exception>
+    /// <exception cref="PeerHttpException">The node does not answer, or returns an error.</exception>
     public async Task<T> AskAsync<T>(
         string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
     {
@@ -90,16 +91,16 @@ internal sealed class PeerHttp : IDisposable
         catch (JsonException damaged)
         {
             throw new PeerHttpException(
-                _address, null, mayBeDone: true, $"it answers something else: {damaged.Message}", damaged);
+                _address, null, mayBeDone: true, $"its reply is invalid: {damaged.Message}", damaged);
         }
     }
 
-    /// <summary>Asks for something whose answer says nothing more than that it was done.</summary>
-    /// <param name="path">Where, without a slash before it.</param>
-    /// <param name="body">What is sent; null sends nothing and asks by GET.</param>
+    /// <summary>Sends a request without parsing its reply.</summary>
+    /// <param name="path">The path, without a leading slash.</param>
+    /// <param name="body">The body to POST; null for a GET.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>The answer's body.</returns>
-    /// <exception cref="PeerHttpException">The node does not answer, or with a problem.</exception>
+    /// <exception cref="PeerHttpException">The node does not answer, or returns an error.</exception>
     public async Task<byte[]> AskAsync(string path, byte[]? body, CancellationToken cancellationToken)
     {
         try
@@ -139,12 +140,12 @@ internal sealed class PeerHttp : IDisposable
         }
         catch (JsonException)
         {
-            // Something else than one of us answers there, or in its name.
+            // The reply comes from another program, or from a proxy.
         }
 
         return new PeerHttpException(
             _address, problem, mayBeDone: (int)status >= 500,
-            problem?.Detail ?? $"it answers {(int)status}", inner: null)
+            problem?.Detail ?? $"it returned HTTP status {(int)status}", inner: null)
         {
             Status = status, Body = body,
         };
@@ -169,7 +170,7 @@ internal sealed class PeerHttp : IDisposable
             {
                 await tls.DisposeAsync().ConfigureAwait(false);
 
-                // What is innermost is told: the refusal, where it was one.
+                // The innermost exception is reported, so a refusal must have no inner one.
                 throw refusal is null ? new IOException(failure.GetBaseException().Message, failure)
                     : new IOException(refusal);
             }
@@ -196,11 +197,11 @@ internal sealed class PeerHttp : IDisposable
         });
 }
 
-/// <summary>A node does not answer, or with a problem.</summary>
+/// <summary>A node does not answer, or returns an error.</summary>
 /// <param name="address">The node.</param>
-/// <param name="problem">What it says is wrong; null where it says nothing.</param>
-/// <param name="mayBeDone">Whether what was asked may have been done.</param>
-/// <param name="text">For people.</param>
+/// <param name="problem">The error that it returned; null for none.</param>
+/// <param name="mayBeDone">Whether the request may have been carried out.</param>
+/// <param name="text">The human-readable message.</param>
 /// <param name="inner">The cause.</param>
 internal sealed class PeerHttpException(
     string address, Problem? problem, bool mayBeDone, string text, Exception? inner)
@@ -209,16 +210,16 @@ internal sealed class PeerHttpException(
     /// <summary>The node.</summary>
     public string Address { get; } = address;
 
-    /// <summary>Whether what was asked may have been done.</summary>
+    /// <summary>Whether the request may have been carried out.</summary>
     public bool MayBeDone { get; } = mayBeDone;
 
     /// <summary>Status of the answer; 0 without one.</summary>
     public HttpStatusCode Status { get; init; }
 
-    /// <summary>What came with it.</summary>
+    /// <summary>The body of the reply.</summary>
     public byte[] Body { get; init; } = [];
 
-    /// <summary>As a command meets it.</summary>
+    /// <summary>Converts this to a command error.</summary>
     /// <param name="node">Name of the node.</param>
     public CommandException ToCommand(string node) => problem is not null
         ? new CommandException((ExitCode)problem.ExitCode, problem.Detail)

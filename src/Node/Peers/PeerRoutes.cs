@@ -1,14 +1,14 @@
 namespace Ublk.Node.Peers;
 
-/// <summary>Paths of what nodes ask each other.</summary>
+/// <summary>The HTTP paths of requests between nodes.</summary>
 internal static class PeerRoutes
 {
     /// <summary>
-    /// The authority's certificate, and what else this node says of itself, PEM; for whoever asks.
+    /// The authority certificates and this node's key handovers, PEM; needs no authentication.
     /// </summary>
     public const string Authority = "v1/authority";
 
-    /// <summary>Joins; for who has a token.</summary>
+    /// <summary>Joins the cluster; needs a token.</summary>
     public const string Join = "v1/join";
 
     public const string Certify = "v1/certify";

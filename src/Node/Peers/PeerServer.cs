@@ -22,9 +22,9 @@ using Ublk.Wire.Security;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// What other nodes ask of this one, over HTTP and TLS. Who shows a certificate of a node is asked for at
-/// each request, so a node that was removed is refused from then on, and told why; who shows none may ask for
-/// the authority's certificate and join, and nothing else; who shows one that has ended may renew it.
+/// Serves other nodes' requests over HTTP and TLS. The client certificate is checked on each request, so a
+/// removed node is refused at once, with the reason. A client without a certificate may only fetch the
+/// authority's certificate and join. A client with an expired one may also renew it.
 /// </summary>
 internal sealed class PeerServer : IAsyncDisposable
 {
@@ -32,7 +32,7 @@ internal sealed class PeerServer : IAsyncDisposable
     private const int MaxConnections = 256;
     private const int MaxTold = 1000;
 
-    // Strangers may connect, and are to make room for nodes soon; these close what is idle sooner.
+    // Unauthenticated clients must not hold connections for long. Nodes close idle ones sooner.
     private static readonly TimeSpan s_requestLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_idleLimit = TimeSpan.FromSeconds(40);
     private static readonly TimeSpan s_watchLimit = TimeSpan.FromSeconds(10);
@@ -48,9 +48,9 @@ internal sealed class PeerServer : IAsyncDisposable
     }
 
     /// <summary>Listens.</summary>
-    /// <param name="listen">Where.</param>
-    /// <param name="services">What answers.</param>
-    /// <exception cref="IOException">The address cannot be had.</exception>
+    /// <param name="listen">The address to listen on.</param>
+    /// <param name="services">The services that handle requests.</param>
+    /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<PeerServer> StartAsync(IPEndPoint listen, PeerServices services)
     {
         WebApplicationBuilder builder = QuietHost.CreateBuilder(services.Logs);
@@ -79,7 +79,7 @@ internal sealed class PeerServer : IAsyncDisposable
         return server;
     }
 
-    /// <summary>Takes no more requests, and ends what there is.</summary>
+    /// <summary>Stops accepting requests, and ends those in flight.</summary>
     public async ValueTask DisposeAsync()
     {
         using var limit = new CancellationTokenSource(TimeSpan.FromMilliseconds(200));
@@ -87,7 +87,7 @@ internal sealed class PeerServer : IAsyncDisposable
         await _app.DisposeAsync().ConfigureAwait(false);
     }
 
-    // Any certificate will do for the handshake: what is wrong with it is told in words afterwards.
+    // The handshake accepts any certificate, so that the HTTP reply can say what is wrong with it.
     private static SslServerAuthenticationOptions TlsOf(TlsOptions tls) => TlsSides.SetUp(
         new SslServerAuthenticationOptions { ServerCertificateContext = tls.Certificate() },
         (_, shown, _, _) => shown is null or X509Certificate2);
@@ -134,8 +134,8 @@ internal sealed class PeerServer : IAsyncDisposable
     private static X509Certificate2? ShownBy(HttpContext context) =>
         context.Features.Get<ITlsConnectionFeature>()?.ClientCertificate;
 
-    // Nodes have each other's keys certified; who is no node any more, as far as its certificate goes, only
-    // its own.
+    // A trusted node may request a certificate for any node; a peer whose certificate is refused, only for
+    // its own key.
     private async Task<CertifyAnswer> CertifyAsync(HttpContext context, CertifyOrder order)
     {
         if (RefusalOf(context) is not { } refusal)
@@ -156,7 +156,7 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    // Who asks again and again does not fill the log, nor does who comes from many addresses.
+    // Keeps repeated requests, or requests from many addresses, from filling the log.
     private void TellOnce(string peer, string refusal)
     {
         if (_told.Count < MaxTold && _told.TryAdd((peer, refusal), true))
@@ -286,7 +286,7 @@ internal sealed class PeerServer : IAsyncDisposable
         await WriteAsync(
             context, HttpStatusCode.InternalServerError,
             Problems.Of(
-                (int)HttpStatusCode.InternalServerError, "a defect of this program; its log has more",
+                (int)HttpStatusCode.InternalServerError, "a defect of this program; see its log",
                 ExitCode.Failure),
             PeerJson.Default.Problem).ConfigureAwait(false);
     }
@@ -302,7 +302,7 @@ internal sealed class PeerServer : IAsyncDisposable
     }
 }
 
-/// <summary>What answers other nodes.</summary>
+/// <summary>The services that handle other nodes' requests.</summary>
 internal sealed record PeerServices
 {
     public required NodeCredentials Credentials { get; init; }
@@ -323,7 +323,7 @@ internal sealed record PeerServices
 /// <summary>What is logged of other nodes.</summary>
 internal static partial class PeerLog
 {
-    [LoggerMessage(20, LogLevel.Error, "a request of a node for {Path} failed in a way that should not be")]
+    [LoggerMessage(20, LogLevel.Error, "a peer's request for {Path} failed unexpectedly")]
     public static partial void Failed(ILogger log, string path, Exception failure);
 
     [LoggerMessage(21, LogLevel.Warning, "a peer at {Address} was refused: {Text}")]

@@ -5,21 +5,21 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// The library's log with what it lacks, by implementing the methods anew through which it is written:
-/// a follower acknowledges entries when they are durable, not before, and loses none to a message that comes
-/// late; a crash while entries are replaced leaves a sound log; a snapshot is installed when nothing is being
-/// flushed; and a leader writes nothing after it has lost its leadership.
+/// Reimplements the write methods of the library's log to add missing guarantees: a follower acknowledges
+/// entries only when they are durable, and loses none to a late message; a crash while entries are replaced
+/// leaves a consistent log; a snapshot is installed only when no flush is running; and a leader writes
+/// nothing after losing its leadership.
 /// </summary>
-/// <param name="directory">Where it lies.</param>
-/// <param name="options">The library's.</param>
+/// <param name="directory">The log's directory.</param>
+/// <param name="options">The library's options.</param>
 /// <param name="machine">The machine.</param>
 /// <param name="time">Clock of the pause before a snapshot.</param>
 internal sealed class DurableWal(
     RaftDirectory directory, WriteAheadLog.Options options, IStateMachine machine, TimeProvider time)
     : WriteAheadLog(options, machine), IAuditTrail<IRaftLogEntry>
 {
-    // The library's flusher reads the snapshot's index before it takes its lock. Woken once more for what is
-    // durable already, it needs far less than that to go back to sleep.
+    // The library's flusher reads the snapshot's index before it takes its lock. If woken again for entries
+    // that are already durable, it goes back to sleep well within this pause.
     private static readonly TimeSpan s_flusherPause = TimeSpan.FromMilliseconds(50);
 
     private readonly SemaphoreSlim _appending = new(1, 1);
@@ -56,7 +56,7 @@ internal sealed class DurableWal(
             _appending.Release();
         }
 
-        // Also for a message without entries: its answer acknowledges all that lies before it.
+        // Flush even for a message without entries: its reply acknowledges all earlier entries.
         await FlushAsync(token).ConfigureAwait(false);
     }
 
@@ -86,8 +86,8 @@ internal sealed class DurableWal(
         }
     }
 
-    // An entry of this voter as the leader. The next leader's entries come after the end of this leadership
-    // and through the same lock, so an entry of an old term never lands behind them.
+    // An entry appended as leader. The next leader's entries arrive after this leadership ends and take the
+    // same lock, so an entry of an old term never follows them.
     async ValueTask<long> IAuditTrail<IRaftLogEntry>.AppendAsync<T>(T entry, CancellationToken token)
     {
         await _appending.WaitAsync(token).ConfigureAwait(false);
@@ -108,12 +108,12 @@ internal sealed class DurableWal(
         }
     }
 
-    // The library takes the last entry of a message for the log's end, so one that comes late or twice would
-    // cut off what has been acknowledged since. By the rule of Raft only another term ends what is there.
+    // The library treats a message's last entry as the end of the log, so a late or duplicate message would
+    // truncate acknowledged entries. Raft truncates only if the terms conflict.
     private async ValueTask<int> CountKnownAsync(
         List<ReceivedEntry> received, long first, CancellationToken token)
     {
-        // What is committed, and may be in the snapshot only, agrees.
+        // Committed entries always match, and may exist only in the snapshot.
         int known = (int)Math.Clamp(LastCommittedEntryIndex + 1 - first, 0, received.Count);
         long last = Math.Min(LastEntryIndex, first + received.Count - 1);
         if (first + known <= last)
@@ -129,13 +129,13 @@ internal sealed class DurableWal(
     }
 
     // The library replaces an entry in place, in two files, while its checkpoint still counts the old ones: a
-    // crash would leave half an entry, or old entries behind new ones. So the stored log is cut first.
+    // crash would leave half an entry, or old entries after new ones. So the stored log is truncated first.
     private async ValueTask WriteFromAsync(long first, List<ReceivedEntry> entries, CancellationToken token)
     {
         Action? cut = null;
         if (first <= LastEntryIndex)
         {
-            // Afterwards the library takes all that lies before for durable.
+            // After the replacement, the library assumes that all earlier entries are durable.
             await FlushAsync(token).ConfigureAwait(false);
             cut = () => CutBehind(first - 1);
         }
@@ -157,12 +157,12 @@ internal sealed class DurableWal(
         }
     }
 
-    // Where the stored log ends is not known then.
+    // After a failed truncation, the end of the stored log is unknown.
     private void ThrowIfCutFailed()
     {
         if (_cutFailure is { } failure)
         {
-            throw new IOException($"the log could not be cut: {failure.Message}", failure);
+            throw new IOException($"the log could not be truncated: {failure.Message}", failure);
         }
     }
 

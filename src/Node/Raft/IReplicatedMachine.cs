@@ -3,15 +3,15 @@ using System.Buffers;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// The state that a log builds up. Called by one thread at a time. Never throws for a command, whatever its
-/// bytes: an exception would come again on every voter and at each start, and ends the process.
+/// The state machine of a log. Called by one thread at a time. Must never throw for a command, whatever its
+/// bytes: an exception ends the process, and would recur on every voter at each start.
 /// </summary>
 internal interface IReplicatedMachine
 {
     /// <summary>Takes the next command, in the order of the log, which is the same on every voter.</summary>
     /// <param name="index">Its index in the log; grows, not always by one.</param>
     /// <param name="command">Its bytes, valid during the call.</param>
-    /// <returns>The answer for who proposed it; the same on every voter.</returns>
+    /// <returns>The reply for the proposer; the same on every voter.</returns>
     byte[] Apply(ulong index, ReadOnlySequence<byte> command);
 
     /// <summary>
@@ -21,10 +21,10 @@ internal interface IReplicatedMachine
     byte[] Save();
 
     /// <summary>Replaces the state by one that was saved, here or by another voter.</summary>
-    /// <param name="state">What <see cref="Save"/> answered; not to be kept.</param>
+    /// <param name="state">The result of <see cref="Save"/>; valid only during the call.</param>
     /// <exception cref="InvalidDataException">
-    /// It cannot be read. The bytes are whole, so they are a later version's: a start is refused with this
-    /// message, and a running log fails, rather than go on without the state.
+    /// The state cannot be read. Its bytes are intact, so a later version wrote them. Startup is refused with
+    /// this message, and a running log fails rather than continue without the state.
     /// </exception>
     void Load(ReadOnlyMemory<byte> state);
 }

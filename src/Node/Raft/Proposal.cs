@@ -1,11 +1,11 @@
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// One command on its way through the log, for who waits for its answer. The library finds it again by its
-/// index alone, also when another leader's entry has taken that place, so the term is compared.
+/// A command in flight whose proposer waits for the reply. The library looks it up by index alone, even if
+/// another leader's entry has replaced it, so the term is compared here.
 /// </summary>
 /// <param name="term">The term in which it is proposed.</param>
-/// <param name="leadership">Ends with the leadership in which it is proposed.</param>
+/// <param name="leadership">Cancelled when the proposing leadership ends.</param>
 internal sealed class Proposal(long term, CancellationToken leadership)
 {
     private volatile byte[]? _answer;
@@ -16,13 +16,13 @@ internal sealed class Proposal(long term, CancellationToken leadership)
     /// <summary>The term.</summary>
     public long Term => term;
 
-    /// <summary>Whether it may be in the log, or have been; never taken back.</summary>
+    /// <summary>Whether it may ever have been appended to the log; never reset.</summary>
     public bool MayBeInLog { get; set; }
 
     /// <summary>What the machine answered; null while it was not applied here.</summary>
     public byte[]? Answer => _answer;
 
-    /// <summary>Whether another entry was applied in its place: it will never be.</summary>
+    /// <summary>Whether another entry was applied at its index, so that it will never be applied.</summary>
     public bool IsDisplaced { get; private set; }
 
     /// <summary>An entry was applied at its index.</summary>

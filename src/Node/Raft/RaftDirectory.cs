@@ -9,18 +9,18 @@ namespace Ublk.Node.Raft;
 /// The directory of one voter, held by one process at a time:
 /// <code>
 /// lock      held while the directory is in use
-/// voter     whose it is; written when the rest is complete, removed last
-/// voters    who votes, as of an index
+/// voter     the owner; written when the rest is complete, removed last
+/// voters    the voters, as of an index
 /// snapshot  the machine's state, as of an index; not there before the first one
 /// log/      the library's files: state (term and vote), checkpoint, metadata/, data/
 /// </code>
-/// The library makes a missing file anew without a word, and a voter without its vote or its entries would
-/// break what it promised; so what must be there is looked for first.
+/// The library silently recreates a missing file, and a voter without its vote or its entries would
+/// break what it promised; so the required files are checked first.
 /// </summary>
 internal sealed class RaftDirectory : IDisposable
 {
     /// <summary>What to do about a directory that cannot be used.</summary>
-    public const string Remedy = "put the file back as it was, or wipe the directory and add the voter anew";
+    public const string Remedy = "restore the file, or wipe the directory and add the voter again";
 
     // Sizes of the library's files in the pinned version: presence and id of the vote, term; version, two
     // indexes.
@@ -51,7 +51,7 @@ internal sealed class RaftDirectory : IDisposable
     /// <summary>Path of the voters.</summary>
     public string VotersPath => Path.Combine(Root, VotersName);
 
-    /// <summary>Whether it belonged to nobody when it was opened.</summary>
+    /// <summary>Whether it had no owner when it was opened.</summary>
     public bool IsNew { get; private set; }
 
     private string IdentityPath => Path.Combine(Root, IdentityName);
@@ -60,9 +60,9 @@ internal sealed class RaftDirectory : IDisposable
 
     private string CheckpointPath => Path.Combine(LogPath, "checkpoint");
 
-    /// <summary>Takes it, new or with all it must have.</summary>
+    /// <summary>Opens and locks a directory, which must be new or complete.</summary>
     /// <param name="path">Its path.</param>
-    /// <param name="self">Whose it must be; null for whoever it is.</param>
+    /// <param name="self">The expected owner; null for any.</param>
     /// <exception cref="RaftException">It is in use, incomplete, damaged or another voter's.</exception>
     public static RaftDirectory Open(string path, EndPoint? self)
     {
@@ -79,10 +79,8 @@ internal sealed class RaftDirectory : IDisposable
         }
     }
 
-    /// <summary>
-    /// Removes everything of a voter: what it knew is gone, and it may be added as a new one.
-    /// </summary>
-    /// <param name="path">Its path; nothing need be there.</param>
+    /// <summary>Deletes all of a voter's state, so that it can be added as a new voter.</summary>
+    /// <param name="path">The directory; it need not exist.</param>
     /// <exception cref="RaftException">It is in use.</exception>
     public static void Wipe(string path)
     {
@@ -97,7 +95,7 @@ internal sealed class RaftDirectory : IDisposable
             Directory.Delete(directory.LogPath, recursive: true);
         }
 
-        // Whose it was goes last: cut off in the middle it is an incomplete directory, never a fresh one.
+        // Delete the identity last, so that an interrupted wipe looks incomplete, never new.
         string[] files = [directory.SnapshotPath, directory.VotersPath, directory.IdentityPath];
         foreach (string file in files)
         {
@@ -108,7 +106,8 @@ internal sealed class RaftDirectory : IDisposable
         DurableFile.SyncDirectory(directory.Root);
     }
 
-    /// <summary>The voters by the newest configuration that it knows to be committed; none before any.
+    /// <summary>
+    /// The voters of the newest configuration known to be committed; empty if there is none.
     /// </summary>
     /// <param name="path">Its path; it may be in use.</param>
     /// <exception cref="RaftException">The file is damaged.</exception>
@@ -120,13 +119,13 @@ internal sealed class RaftDirectory : IDisposable
             : throw new RaftException(RaftError.Directory, $"{file} is damaged; {Remedy}");
     }
 
-    /// <summary>Whether it says whose it is: a start, or a wipe, was not cut off in it.</summary>
+    /// <summary>Whether the identity file exists, which is written last and deleted last.</summary>
     /// <param name="path">Its path.</param>
     public static bool IsComplete(string path) => File.Exists(Path.Combine(path, IdentityName));
 
     /// <summary>
-    /// Begins a new one. The library takes an empty checkpoint for that of a new log; with one that says so,
-    /// an empty file is always damage.
+    /// Initializes a new directory. The library treats an empty checkpoint as a new log; writing an explicit
+    /// one means that an empty file is always corruption.
     /// </summary>
     public void Begin()
     {
@@ -135,7 +134,7 @@ internal sealed class RaftDirectory : IDisposable
         WriteCheckpoint(committed: 0, last: 0);
     }
 
-    /// <summary>Says durably where the log ends; in place, for the library keeps the file open.</summary>
+    /// <summary>Durably records the log's end; in place, because the library keeps the file open.</summary>
     /// <param name="committed">The last committed entry.</param>
     /// <param name="last">The last entry.</param>
     public void WriteCheckpoint(long committed, long last)
@@ -149,7 +148,7 @@ internal sealed class RaftDirectory : IDisposable
         file.Flush(flushToDisk: true);
     }
 
-    /// <summary>Says whose it is, when everything else of a new directory is there.</summary>
+    /// <summary>Writes the identity file, once the rest of a new directory exists.</summary>
     /// <param name="self">The voter.</param>
     public void Complete(EndPoint self)
     {
@@ -199,8 +198,8 @@ internal sealed class RaftDirectory : IDisposable
             if (!IsNew)
             {
                 throw new RaftException(RaftError.Directory,
-                    $"{IdentityPath} is not there, and other files are: the first start or a wipe was cut " +
-                    "off; wipe the directory, or put the file back");
+                    $"{IdentityPath} is missing, but other files exist: the first start or a wipe was " +
+                    "interrupted; wipe the directory, or restore the file");
             }
 
             return;

@@ -3,25 +3,25 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Raft;
 
-/// <summary>Why something was not done by the log, or is not known to be.</summary>
+/// <summary>Why a log operation failed, or has an unknown outcome.</summary>
 internal enum RaftError : byte
 {
-    /// <summary>This voter does not lead; nothing was done. Ask the leader, where it is known.</summary>
+    /// <summary>This voter does not lead; nothing was done. Ask the leader, if it is known.</summary>
     NotLeader,
     /// <summary>It may have been done, or be done later: the leadership was lost in the middle.</summary>
     OutcomeUnknown,
-    /// <summary>The voters cannot be changed so, or not now.</summary>
+    /// <summary>This change of voters is invalid, or not possible now.</summary>
     Membership,
     /// <summary>The directory is damaged, incomplete, in use, or another voter's.</summary>
     Directory,
-    /// <summary>The log has failed and takes nothing any more: the process is to exit.</summary>
+    /// <summary>The log has failed and accepts nothing more; the process must exit.</summary>
     Faulted,
 }
 
 /// <summary>A failure of the log; the message says what to do.</summary>
 /// <param name="error">Kind.</param>
-/// <param name="message">For people.</param>
-/// <param name="inner">The cause, where there is one.</param>
+/// <param name="message">The human-readable message.</param>
+/// <param name="inner">The cause, if any.</param>
 internal sealed class RaftException(RaftError error, string message, Exception? inner = null)
     : IOException(message, inner), IHasExitCode
 {
@@ -31,13 +31,11 @@ internal sealed class RaftException(RaftError error, string message, Exception? 
     /// <summary>Kind.</summary>
     public RaftError Error { get; } = error;
 
-    /// <summary>
-    /// With <see cref="RaftError.NotLeader"/>: who leads, as far as is known; null otherwise.
-    /// </summary>
+    /// <summary>With <see cref="RaftError.NotLeader"/>: the leader, if known; otherwise null.</summary>
     public EndPoint? Leader { get; private init; }
 
     /// <summary>Nothing was done here.</summary>
-    /// <param name="leader">Who leads; null when nobody is known to.</param>
+    /// <param name="leader">The leader; null if unknown.</param>
     public static RaftException NotLeader(EndPoint? leader) => new(
         RaftError.NotLeader, leader is null ? "no leader of the metadata is known now; try again"
             : $"this node does not lead the metadata; {HostPort.Format(leader)} does")
@@ -49,7 +47,7 @@ internal sealed class RaftException(RaftError error, string message, Exception? 
     /// <param name="inner">What ended the wait.</param>
     public static RaftException OutcomeUnknown(Exception? inner) => new(
         RaftError.OutcomeUnknown,
-        "the leadership of the metadata was lost in the middle: whether this was done is not known; look " +
-        "before it is tried again",
+        "the metadata lost its leader during the request: whether this was done is not known; check " +
+        "before you try again",
         inner);
 }

@@ -4,10 +4,10 @@ using Ublk.Wire;
 
 namespace Ublk.Node.Raft;
 
-/// <summary>What a file of the log's directory is.</summary>
+/// <summary>The kinds of files in the log's directory.</summary>
 internal enum RaftFileKind : uint
 {
-    /// <summary>Whose directory it is.</summary>
+    /// <summary>The owner of the directory.</summary>
     Identity = 1,
     /// <summary>The voters, as of an index.</summary>
     Voters = 2,
@@ -16,7 +16,7 @@ internal enum RaftFileKind : uint
 }
 
 /// <summary>
-/// A small file that is there as a whole or not at all, and tells when it is damaged. Little-endian:
+/// A small file that is replaced atomically and protected by a checksum. Little-endian:
 /// <code>
 /// offset  bytes  what
 ///      0      8  "ublkraft"
@@ -30,7 +30,7 @@ internal enum RaftFileKind : uint
 /// </code>
 /// A snapshot goes to other voters in the same form.
 /// </summary>
-/// <param name="Kind">What it is.</param>
+/// <param name="Kind">The kind of file.</param>
 /// <param name="Index">Index of the last entry that is in it; −1 for none.</param>
 /// <param name="Term">That entry's term.</param>
 /// <param name="Content">The content.</param>
@@ -42,7 +42,7 @@ internal sealed record RaftFile(RaftFileKind Kind, long Index, long Term, ReadOn
 
     private static ReadOnlySpan<byte> Magic => "ublkraft"u8;
 
-    /// <summary>As bytes.</summary>
+    /// <summary>Encodes the file.</summary>
     public byte[] Encode()
     {
         byte[] bytes = new byte[HeadBytes + Content.Length];
@@ -57,35 +57,35 @@ internal sealed record RaftFile(RaftFileKind Kind, long Index, long Term, ReadOn
         return bytes;
     }
 
-    /// <summary>From bytes.</summary>
-    /// <param name="bytes">All of them; the content stays in them.</param>
-    /// <param name="kind">What it must be.</param>
-    /// <param name="flaw">What is wrong, for people; null when nothing is.</param>
+    /// <summary>Decodes and verifies a file.</summary>
+    /// <param name="bytes">The whole file; the result's content refers to this memory.</param>
+    /// <param name="kind">The expected kind.</param>
+    /// <param name="flaw">The error message; null on success.</param>
     public static RaftFile? Decode(ReadOnlyMemory<byte> bytes, RaftFileKind kind, out string? flaw)
     {
         ReadOnlySpan<byte> head = bytes.Span;
-        flaw = head.Length < HeadBytes || !head[..8].SequenceEqual(Magic) ? "is no file of the metadata log"
-            : BinaryPrimitives.ReadUInt32LittleEndian(head[8..]) > Version ? "is of a later version; use that"
-            : BinaryPrimitives.ReadInt32LittleEndian(head[32..]) != head.Length - HeadBytes ? "was cut"
+        flaw = head.Length < HeadBytes || !head[..8].SequenceEqual(Magic) ? "is not a metadata log file"
+            : BinaryPrimitives.ReadUInt32LittleEndian(head[8..]) > Version ? "needs a later version of qublk"
+            : BinaryPrimitives.ReadInt32LittleEndian(head[32..]) != head.Length - HeadBytes ? "is truncated"
             : BinaryPrimitives.ReadUInt32LittleEndian(head[CrcAt..]) != Checksum(head) ? "is damaged"
-            : BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) != (uint)kind ? "is another file's content"
+            : BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) != (uint)kind ? "is the wrong kind of file"
             : null;
         return flaw is not null ? null : new RaftFile(
             kind, BinaryPrimitives.ReadInt64LittleEndian(head[16..]),
             BinaryPrimitives.ReadInt64LittleEndian(head[24..]), bytes[HeadBytes..]);
     }
 
-    /// <summary>Puts bytes in the place of a file: as a whole, or not at all.</summary>
+    /// <summary>Replaces a file atomically.</summary>
     /// <param name="path">The file.</param>
-    /// <param name="bytes">Of <see cref="Encode"/>.</param>
-    /// <exception cref="IOException">It is as before.</exception>
+    /// <param name="bytes">The result of <see cref="Encode"/>.</param>
+    /// <exception cref="IOException">The write failed; the file is unchanged.</exception>
     public static void Replace(string path, ReadOnlySpan<byte> bytes) =>
         DurableFile.Replace(path, bytes, UnixFileMode.UserRead | UnixFileMode.UserWrite);
 
     /// <summary>Reads a file.</summary>
     /// <param name="path">The file.</param>
-    /// <param name="kind">What it must be.</param>
-    /// <returns>Null when it is not there.</returns>
+    /// <param name="kind">The expected kind.</param>
+    /// <returns>Null if it does not exist.</returns>
     /// <exception cref="RaftException">It is damaged.</exception>
     public static RaftFile? Read(string path, RaftFileKind kind)
     {

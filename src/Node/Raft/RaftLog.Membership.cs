@@ -6,30 +6,29 @@ using Ublk.Node.Common;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// The voters are one or three. The library counts an entry as committed by the answers that have come so
-/// far, which is right for up to three voters and not beyond, and best left alone while voters change. So
-/// no proposal is under way while they do, and two voters are what lies between two steps of one
-/// operation. Where that is cut off, two remain: none of them may be lost until the operation is
-/// repeated, or undone.
+/// There are one or three voters. The library decides that an entry is committed from the replies received so
+/// far, which is correct only for up to three voters and risky while they change. So no proposal runs during
+/// a change, and two voters exist only between the two steps of one operation. An interruption leaves two,
+/// and neither may be lost until the operation is repeated or undone.
 /// </summary>
 internal sealed partial class RaftLog
 {
-    // How often a voter is told of a change before it is left to hear of it with a later heartbeat.
+    // Attempts to notify a voter of a change; after that it learns from a later heartbeat.
     private const int TellAttempts = 10;
 
-    // How often a new voter is asked that does not follow: one busy moment of its host is no reason to leave
-    // two voters, of which none may be lost.
+    // Attempts to add a voter that does not catch up. A briefly busy host is no reason to leave two voters,
+    // of which neither may be lost.
     private const int AddAttempts = 5;
 
     private static readonly TimeSpan s_followPeriod = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_addPause = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
-    /// Turns one voter into three, or completes that; on the leader. Both have been started.
+    /// Grows from one voter to three, or resumes that. Leader only. Both new voters must be running.
     /// </summary>
     /// <param name="second">A new voter.</param>
     /// <param name="third">Another.</param>
-    /// <param name="cancellationToken">Gives up, between two steps.</param>
+    /// <param name="cancellationToken">Cancels between two steps.</param>
     /// <exception cref="RaftException">
     /// <see cref="RaftError.Membership"/>, <see cref="RaftError.NotLeader"/>,
     /// <see cref="RaftError.OutcomeUnknown"/> or <see cref="RaftError.Faulted"/>: look at the voters, and
@@ -56,19 +55,19 @@ internal sealed partial class RaftLog
             cancellationToken);
 
     /// <summary>
-    /// Puts a new voter in the place of one of three that is lost, or completes that; on the leader. Until
-    /// the new one has followed, both others are needed. The new one may be the lost one, which has nothing
-    /// of its log any more: it must not be started again before it is removed.
+    /// Replaces a lost voter of three, or resumes that. Leader only. Both other voters are needed until the
+    /// new one has caught up. The replacement may be the lost node with an empty log, which must not be
+    /// restarted before it is removed.
     /// </summary>
     /// <param name="lost">
     /// The voter to remove; not the leader itself. It is to be wiped, should it come back.
     /// </param>
     /// <param name="replacement">The voter to add.</param>
     /// <param name="prepare">
-    /// Starts the replacement with an empty directory: called when the lost one is removed; null where it has
-    /// been started. Where it fails, two voters are left.
+    /// Starts the replacement with an empty directory, after the lost voter is removed; null if it is already
+    /// running. If this fails, two voters remain.
     /// </param>
-    /// <param name="cancellationToken">Gives up, between two steps.</param>
+    /// <param name="cancellationToken">Cancels between two steps.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
     public Task ReplaceVoterAsync(
         EndPoint lost, EndPoint replacement, Func<Task>? prepare = null,
@@ -102,27 +101,27 @@ internal sealed partial class RaftLog
             },
             cancellationToken);
 
-    /// <summary>Adds the third voter where an operation was cut off at two; on the leader.</summary>
+    /// <summary>Adds the third voter after an interrupted operation left two. Leader only.</summary>
     /// <param name="voter">The voter, started.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
     public Task AddVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
         voters => voters.Count == 2 && !voters.Contains(HostPort.Normalize(voter))
             ? AddAsync(HostPort.Normalize(voter), cancellationToken)
-            : throw Refused($"a single voter is added to two only, and there are {Describe(voters)}; " +
-                "one voter becomes three at once"),
+            : throw Refused($"a single voter can only be added to two, but there are {Describe(voters)}; " +
+                "grow from one voter to three in one operation"),
         cancellationToken);
 
-    /// <summary>Removes the second voter where an operation was cut off at two; on the leader.</summary>
+    /// <summary>Removes the second voter after an interrupted operation left two. Leader only.</summary>
     /// <param name="voter">The other voter, reachable; its directory is to be wiped.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
     public Task RemoveVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
         voters => voters.Count == 2 && voters.Contains(HostPort.Normalize(voter)) &&
             !HostPort.Normalize(voter).Equals(_options.Self)
             ? RemoveAsync(HostPort.Normalize(voter), cancellationToken)
-            : throw Refused($"the other one of two voters can go, and there are {Describe(voters)}; " +
-                "one of three is replaced"),
+            : throw Refused($"only the follower of two voters can leave; there are {Describe(voters)}; " +
+                "with three voters, replace one instead"),
         cancellationToken);
 
     private static string Describe(IReadOnlyList<EndPoint> voters) =>
@@ -130,7 +129,7 @@ internal sealed partial class RaftLog
 
     private static RaftException Refused(string why) => new(RaftError.Membership, why);
 
-    // Waits for the proposals under way, and keeps others waiting.
+    // Waits for proposals in flight, and blocks new ones.
     private async Task HoldAsync(
         Func<IReadOnlyList<EndPoint>, Task> change, CancellationToken cancellationToken)
     {
@@ -180,7 +179,7 @@ internal sealed partial class RaftLog
         await FollowedAsync(voter, isMember: false, cancellationToken).ConfigureAwait(false);
     }
 
-    // The library takes a committed configuration into use some time later.
+    // The library activates a committed configuration with a delay.
     private async Task FollowedAsync(EndPoint voter, bool isMember, CancellationToken cancellationToken)
     {
         while (_raft.Members.Any(member => member.EndPoint.Equals(voter)) != isMember)
@@ -189,15 +188,15 @@ internal sealed partial class RaftLog
             await Task.Delay(s_followPeriod, _options.Time, cancellationToken).ConfigureAwait(false);
         }
 
-        // A voter acts by a configuration when it hears that it is committed. Were the leader lost before
-        // that, the others would go on asking for the votes of the old ones, which may not be enough.
+        // A voter uses a configuration once it learns that it is committed. If the leader were lost before
+        // that, the others would keep asking the old voters, whose votes may not be enough.
         (long term, _) = await LeadAsync(cancellationToken).ConfigureAwait(false);
         await Task.WhenAll(_raft.Members.Where(member => member.IsRemote)
             .Select(member => TellVoterAsync(member, term, cancellationToken))).ConfigureAwait(false);
     }
 
-    // The library's rounds end with the answers of a majority. A heartbeat of our own says what one voter
-    // has: it is accepted only where the last committed entry, which is of this leader's term, is there.
+    // The library's rounds end once a majority replies. Our own heartbeat checks a specific voter: it is
+    // accepted only if the voter has the last committed entry, which is of this leader's term.
     private async Task TellVoterAsync(
         IRaftClusterMember voter, long term, CancellationToken cancellationToken)
     {

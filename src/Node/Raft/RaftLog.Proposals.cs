@@ -2,7 +2,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace Ublk.Node.Raft;
 
-/// <summary>What the leader does: proposals, and points of reading.</summary>
+/// <summary>The leader's operations: proposals and read barriers.</summary>
 internal sealed partial class RaftLog
 {
     /// <summary>
@@ -37,8 +37,8 @@ internal sealed partial class RaftLog
     }
 
     /// <summary>
-    /// A point of reading on the leader: what was acknowledged anywhere before the call is in the machine
-    /// when it ends. Followers have no such point.
+    /// A read barrier: when it completes, the machine contains everything acknowledged anywhere before the
+    /// call. Leader only.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="RaftException">
@@ -59,7 +59,8 @@ internal sealed partial class RaftLog
             throw Explain(failure) ?? RaftException.NotLeader(Leader);
         }
 
-        // Otherwise a follower has asked its leader, who need not be one.
+        // If leadership was lost, the library asked another node as a follower, and that may be a stale
+        // leader.
         if (leadership.IsCancellationRequested)
         {
             throw RaftException.NotLeader(Leader);
@@ -84,7 +85,7 @@ internal sealed partial class RaftLog
             failure = caught;
         }
 
-        // Whatever ended the wait, what was applied was done.
+        // If the entry was applied, the command succeeded, whatever ended the wait.
         if (proposal.Answer is { } answer)
         {
             _ = TellCommittedAsync();
@@ -101,8 +102,8 @@ internal sealed partial class RaftLog
         throw Explain(failure) ?? RaftException.OutcomeUnknown(failure);
     }
 
-    // The others hear that something is committed with the next message, which would be a heartbeat half an
-    // election's time later; and who has asked by way of one of them waits for that.
+    // Followers learn of a commit with the next message. Without this, that is a heartbeat half an election
+    // timeout later, and a request made through a follower would wait for it.
     private async Task TellCommittedAsync() =>
         await _raft.ForceReplicationAsync(_ending.Token).ConfigureAwait(false);
 
@@ -114,7 +115,7 @@ internal sealed partial class RaftLog
         CancellationToken leadership = LeadershipToken();
         if (leadership.IsCancellationRequested && _raft.Leader is { IsRemote: false })
         {
-            // Elected, and not yet ready; a voter that cannot become so steps down before long.
+            // Elected but not ready yet; a leader that cannot become ready soon steps down.
             using var limit = new CancellationTokenSource(_options.RequestTimeout, _options.Time);
             using var both = CancellationTokenSource.CreateLinkedTokenSource(
                 cancellationToken, limit.Token, _ending.Token);
@@ -129,7 +130,7 @@ internal sealed partial class RaftLog
             }
         }
 
-        // In this order: the term is that of the token's leadership as long as the token holds.
+        // Read the term before checking the token: it is that leadership's term while the token is valid.
         long term = Volatile.Read(ref _ownTerm);
         return leadership.IsCancellationRequested ? throw RaftException.NotLeader(Leader)
             : (term, leadership);

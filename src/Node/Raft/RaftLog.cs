@@ -8,20 +8,19 @@ using DotNext.Threading;
 
 namespace Ublk.Node.Raft;
 
-/// <summary>Who leads, as this voter sees it.</summary>
-/// <param name="Leader">Null while nobody is known to.</param>
+/// <summary>The leader, as this voter sees it.</summary>
+/// <param name="Leader">Null while no leader is known.</param>
 /// <param name="IsSelf">Whether it is this voter.</param>
 internal readonly record struct RaftLeadership(EndPoint? Leader, bool IsSelf);
 
 /// <summary>
-/// The replicated log under the cluster's metadata: one voter of it, in this process. Commands are
-/// proposed on the leader, made durable on a majority, and applied to the machine of every voter in one
-/// order. Raft, its log and its transport are DotNext's; what had to be put around them stands in
-/// docs/ARCHITECTURE.md. There are one or three voters. Any thread.
+/// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
+/// a majority, and applied to every voter's machine in the same order. DotNext supplies Raft, its log and its
+/// transport; docs/ARCHITECTURE.md describes the workarounds. There are one or three voters. Any thread.
 /// </summary>
 internal sealed partial class RaftLog : IAsyncDisposable
 {
-    // Who stood at once with another one does not the next time.
+    // Jitter, so that two candidates that collided do not collide again.
     private const int ElectionChanceMs = 100;
 
     private static readonly TimeSpan s_watchPeriod = TimeSpan.FromMilliseconds(500);
@@ -74,12 +73,12 @@ internal sealed partial class RaftLog : IAsyncDisposable
     }
 
     /// <summary>
-    /// Ends, never with a failure, when the log has failed: nothing is taken any more, and the process is
-    /// to exit and be started again.
+    /// Completes, without throwing, when the log has failed. It then accepts nothing more, and the process
+    /// must exit and be restarted.
     /// </summary>
     public Task<RaftException> Faulted => _faulted.Task;
 
-    /// <summary>Who leads, as far as this voter knows; null while nobody does.</summary>
+    /// <summary>The leader; null while this voter knows none.</summary>
     public EndPoint? Leader => _raft.Leader?.EndPoint;
 
     /// <summary>Whether this voter takes proposals now.</summary>
@@ -95,12 +94,12 @@ internal sealed partial class RaftLog : IAsyncDisposable
     public ulong AppliedIndex => (ulong)_wal.LastAppliedIndex;
 
     /// <summary>
-    /// Opens the directory, checks every entry in it, gives the machine what is committed, and takes part.
-    /// Without voters it waits to be added.
+    /// Opens the directory, verifies every entry, applies the committed ones, and starts Raft. Without voters
+    /// it waits to be added.
     /// </summary>
-    /// <param name="options">How.</param>
+    /// <param name="options">The options.</param>
     /// <param name="machine">Its state is loaded; used from now on by the log alone.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="RaftException">The directory cannot be used; the message says what to do.</exception>
     /// <exception cref="ArgumentException">An option is out of range.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">It cannot listen.</exception>
@@ -152,8 +151,8 @@ internal sealed partial class RaftLog : IAsyncDisposable
     }
 
     /// <summary>
-    /// Removes everything that a voter knows. For one that is no voter any more, which nobody tells it: it
-    /// would go on asking for votes; and before it is added as a new one.
+    /// Deletes all of a voter's state. Needed for a removed voter, which Raft does not notify and which would
+    /// keep requesting votes; and before a node is added as a new voter.
     /// </summary>
     /// <param name="directory">Its directory, not in use.</param>
     /// <exception cref="RaftException">It is in use.</exception>
@@ -169,7 +168,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     }
 
     /// <summary>Opens the library's log.</summary>
-    /// <param name="directory">Where it lies.</param>
+    /// <param name="directory">The log's directory.</param>
     /// <param name="machine">With its snapshot, if it has one.</param>
     /// <param name="time">Clock of its waits.</param>
     internal static DurableWal OpenWal(
@@ -209,7 +208,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         directory.Dispose();
     }
 
-    // Within the library's own lock, under which terms change: the term is that of the leader who begins.
+    // Runs under the library's lock for term changes, so the term is the new leader's.
     private void OnLeaderChanged(RaftCluster<RaftClusterMember> cluster, RaftClusterMember? leader)
     {
         bool isSelf = leader is { IsRemote: false };
@@ -229,7 +228,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         }
     }
 
-    // The library does not tell that its log has failed, or that its state machine has stopped for good.
+    // Polls, because the library reports neither a failed log nor a permanently stopped state machine.
     private async Task WatchAsync()
     {
         using var timer = new PeriodicTimer(s_watchPeriod, _options.Time);
@@ -275,8 +274,8 @@ internal sealed partial class RaftLog : IAsyncDisposable
         ObjectDisposedException.ThrowIf(Volatile.Read(ref _isDisposed) != 0, this);
     }
 
-    // A failure of the log itself, which shows as many other things, too; null for the end of a leadership,
-    // which each caller calls by another name.
+    // Returns the log's own fault, which can surface as many other exceptions; null for a lost leadership,
+    // which each caller reports differently.
     private RaftException? Explain(Exception? failure)
     {
         Exception? cause = failure is IntegrityException or System.Diagnostics.UnreachableException ? failure

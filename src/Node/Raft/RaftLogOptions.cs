@@ -15,19 +15,19 @@ internal sealed record RaftLogOptions
     public const int MaxStateBytes = 64 << 20;
 
     /// <summary>
-    /// Least entries between two snapshots, 10,000: installing one is the weakest place of the library
-    /// beneath, and rare snapshots make it rare.
+    /// Minimum entries between snapshots, 10,000: installing one is the library's weakest point, so it is
+    /// kept rare.
     /// </summary>
     public const long LeastSnapshotInterval = 10_000;
 
-    /// <summary>How often a leader lets the others hear from it.</summary>
+    /// <summary>The leader's heartbeat interval.</summary>
     internal static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromMilliseconds(600);
 
     private const double GoldenRatio = 1.618033988749895;
 
     private static readonly TimeSpan s_shortestElectionTimeout = TimeSpan.FromMilliseconds(1200);
 
-    /// <summary>Where log, snapshot and voters lie; made when it is not there. One voter's alone.</summary>
+    /// <summary>This voter's own directory for log, snapshot and voters; created if necessary.</summary>
     public required string Directory { get; init; }
 
     /// <summary>
@@ -41,24 +41,22 @@ internal sealed record RaftLogOptions
     public IPEndPoint? Listen { get; init; }
 
     /// <summary>
-    /// Whether a new directory begins a new cluster, with this one voter; otherwise it waits for a leader to
-    /// add it. Of no effect on a directory that has voters.
+    /// Whether a new directory starts a cluster with this single voter, rather than waiting for a leader to
+    /// add it. Ignored if the directory has voters.
     /// </summary>
     public bool IsFirst { get; init; }
 
     /// <summary>
-    /// The voters that whoever joins knows of, from its invitation: it votes for them before it is a voter
-    /// itself, should they be restarted while it is being added. Of no effect later, or with
-    /// <see cref="IsFirst"/>.
+    /// The voters named in a joining node's invitation. If they restart while it is being added, it can vote
+    /// for them before it is a voter itself. Ignored later, and with <see cref="IsFirst"/>.
     /// </summary>
     public IReadOnlyList<EndPoint> KnownVoters { get; init; } = [];
 
-    /// <summary>What this side shows and whom it trusts; null without TLS, for tests.</summary>
+    /// <summary>This node's certificate and trust; null for no TLS, in tests.</summary>
     public TlsOptions? Tls { get; init; }
 
     /// <summary>
-    /// Which nodes may speak to the log, of those that are trusted; null for all. Any thread, at each
-    /// handshake.
+    /// Which trusted nodes may connect to the log; null for all. Called at each handshake, on any thread.
     /// </summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
 
@@ -66,25 +64,24 @@ internal sealed record RaftLogOptions
     public uint Node { get; init; } = 1;
 
     /// <summary>
-    /// Shortest silence of a leader after which this voter stands for election: 1.2 to 1.8 s, and up to 0.1 s
-    /// more by chance. Two that stand at once get one vote each, and nobody leads for as long again; so it
-    /// follows from the node's number, by the golden ratio, which keeps small numbers far apart (Knuth, The
-    /// Art of Computer Programming, volume 3, section 6.4).
-    /// Where the leader and the host of a volume are lost together, the volume is attached elsewhere by the
-    /// next one: it is to lead before the lease of that host (2 s) has run out.
+    /// How long the leader may be silent before this voter starts an election: 1.2 to 1.8 s, plus up to 0.1 s
+    /// of jitter. Two simultaneous candidates split the vote, which costs another timeout. So the value is
+    /// derived from the node number by the golden ratio, which spreads small numbers far apart (Knuth, The
+    /// Art of Computer Programming, volume 3, section 6.4). If the leader and a volume's host fail together,
+    /// the next leader does the failover, so it should be elected before that host's lease (2 s) expires.
     /// </summary>
     public TimeSpan ElectionTimeout => s_shortestElectionTimeout * (1 + Node * GoldenRatio % 1 / 2);
 
     /// <summary>
-    /// Longest time of one request, a whole snapshot included. Below <see cref="ElectionTimeout"/>: a
-    /// candidate waits for every voter, and is none any more when that time has passed, so a voter that takes
-    /// requests and does not answer would keep the others from ever having a leader. A leader steps down
-    /// after one round without a majority, so it must not be too short either.
+    /// Timeout of one request, even a whole snapshot. Must be below <see cref="ElectionTimeout"/>: a
+    /// candidate waits for every voter and gives up after that time, so a hung voter would prevent any
+    /// election. It must not be too short either, because a leader steps down after one round without a
+    /// majority.
     /// </summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Longest time of a connect. A candidate waits so long for a voter whose host is gone, twice.
+    /// Connect timeout. A candidate waits this long, twice, for a voter whose host is down.
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(300);
 
@@ -92,9 +89,8 @@ internal sealed record RaftLogOptions
     public long SnapshotInterval { get; init; } = LeastSnapshotInterval;
 
     /// <summary>
-    /// Told of every change of the leader from the start on, in order, by one thread at a time, which may
-    /// take its time; must not throw. A new leader takes proposals when its first entry is committed;
-    /// those that come before wait for that.
+    /// Called for every leader change since the start, in order, on one thread at a time. May block; must not
+    /// throw. A new leader accepts proposals once its first entry is committed; earlier ones wait.
     /// </summary>
     public Action<RaftLeadership>? LeadershipChanged { get; init; }
 
@@ -109,11 +105,11 @@ internal sealed record RaftLogOptions
     {
         IPEndPoint own => own,
         DnsEndPoint name => new IPEndPoint(IPAddress.Any, name.Port),
-        _ => throw new InvalidOperationException($"{Self} is no HOST:PORT"),
+        _ => throw new InvalidOperationException($"{Self} is not HOST:PORT"),
     };
 
-    /// <summary>Checks options, and brings addresses into their one form.</summary>
-    /// <param name="options">As they were given.</param>
+    /// <summary>Validates the options and normalizes their addresses.</summary>
+    /// <param name="options">The caller's options.</param>
     /// <exception cref="ArgumentException">Something is out of range.</exception>
     internal static RaftLogOptions Checked(RaftLogOptions options)
     {

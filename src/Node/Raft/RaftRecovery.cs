@@ -9,32 +9,29 @@ using Ublk.Node.Common;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// The way back when two of three voters are lost for good. A surviving voter becomes the only one, with
-/// every entry in its log; also those of which it did not know that they were committed, for they may
-/// have been acknowledged. What the lost ones had acknowledged between them, and this one had not got
-/// yet, is lost. Of several survivors take the one with the newest log (<see cref="LookAsync"/>). The
-/// directories of all others must be wiped before they are started again: two of them would still be a
-/// majority among themselves.
+/// Recovers from the permanent loss of two of three voters. A survivor becomes the only voter and keeps every
+/// entry in its log, even those not known to be committed, because they may have been acknowledged. Entries
+/// that only the lost voters had are lost. Of several survivors, use the one with the newest log
+/// (<see cref="LookAsync"/>). Wipe all other voters' directories before restarting them: two of them would
+/// still form a majority.
 /// </summary>
 internal static class RaftRecovery
 {
-    // Far above any term that the lost voters can have reached unheard, so their messages are stale.
+    // Far above any term that the lost voters could have reached, so their messages are stale.
     private const long TermStep = 1 << 20;
 
-    /// <summary>
-    /// How far a voter's log goes; of two, the one with the higher term, then index, knows more.
-    /// </summary>
+    /// <summary>The extent of a voter's log. The log with the higher term, then index, is newer.</summary>
     /// <param name="LastTerm">Term of its last entry.</param>
     /// <param name="LastIndex">Index of its last entry.</param>
-    /// <param name="CommittedIndex">Up to where it knew entries to be committed.</param>
+    /// <param name="CommittedIndex">The last entry that it knew to be committed.</param>
     /// <param name="Voters">The voters that it knew.</param>
     internal readonly record struct Extent(
         long LastTerm, long LastIndex, long CommittedIndex, IReadOnlyList<EndPoint> Voters);
 
-    /// <summary>Looks at the directory of a stopped voter; changes nothing that matters.</summary>
+    /// <summary>Inspects a stopped voter's directory without changing its contents.</summary>
     /// <param name="directory">The directory.</param>
-    /// <param name="machine">Gets all that a recovery would keep; null for nobody.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="machine">Receives everything that a recovery would keep; may be null.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="RaftException">It cannot be used.</exception>
     public static Task<Extent> LookAsync(
         string directory, IReplicatedMachine? machine = null,
@@ -44,7 +41,7 @@ internal static class RaftRecovery
     /// <summary>Makes a stopped voter the only one.</summary>
     /// <param name="directory">Its directory.</param>
     /// <param name="self">Its address from now on.</param>
-    /// <param name="cancellationToken">Gives up; it may have to be called again then.</param>
+    /// <param name="cancellationToken">Cancels; the recovery may then have to be repeated.</param>
     /// <returns>What it has kept.</returns>
     /// <exception cref="RaftException">It cannot be used; nothing was changed.</exception>
     public static Task<Extent> RecoverAsync(
@@ -124,7 +121,7 @@ internal static class RaftRecovery
         }
     }
 
-    // What is known to be committed it has already; nothing is written.
+    // The machine already has the committed entries. Applies the rest without writing anything.
     private static async Task ApplyRestAsync(
         DurableWal wal, IReplicatedMachine machine, CancellationToken cancellationToken)
     {
@@ -153,7 +150,7 @@ internal static class RaftRecovery
         }
     }
 
-    // A majority cannot be asked any more; this voter decides alone that its entries count.
+    // No majority is left, so this voter commits its entries alone.
     private static async Task KeepAllAsync(DurableWal wal, EndPoint self, CancellationToken cancellationToken)
     {
         long last = wal.LastEntryIndex;
@@ -168,7 +165,7 @@ internal static class RaftRecovery
 
     private static void Finish(RaftDirectory directory, EndPoint self, long last)
     {
-        // Closing the log writes the commit index, and does not say when it could not.
+        // Closing the log writes the commit index, but does not report a failure.
         if (directory.ReadCheckpoint() is var checkpoint && checkpoint != (last, last))
         {
             throw new RaftException(RaftError.Directory,

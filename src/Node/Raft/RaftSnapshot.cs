@@ -3,9 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 
 namespace Ublk.Node.Raft;
 
-/// <summary>
-/// The newest snapshot, in memory and in the form in which it lies in its file and travels.
-/// </summary>
+/// <summary>The newest snapshot, held in memory in the format used on disk and on the wire.</summary>
 /// <param name="index">Index of the last entry in it.</param>
 /// <param name="term">That entry's term.</param>
 /// <param name="bytes">An encoded <see cref="RaftFile"/>.</param>

@@ -8,19 +8,19 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// TLS 1.3 between voters, both sides with certificates, trust as elsewhere in the cluster: by
-/// <see cref="IPeerTrust"/> alone, asked at each handshake, for nothing is resumed.
+/// Mutual TLS 1.3 between voters. As elsewhere in the cluster, only <see cref="IPeerTrust"/> decides trust.
+/// It is asked at each handshake, because sessions are never resumed.
 /// </summary>
-/// <param name="options">This side.</param>
-/// <param name="maySpeak">Which nodes may speak to the log; null for all that are trusted.</param>
+/// <param name="options">This node's certificate and trust.</param>
+/// <param name="maySpeak">Which nodes may connect to the log; null for all trusted nodes.</param>
 internal sealed class RaftTls(TlsOptions options, Func<NodeId, bool>? maySpeak)
 {
     private SslStreamCertificateContext? _shown;
 
-    /// <summary>For the library, which hands them to each new connection as they are then.</summary>
+    /// <summary>The options that the library reads for each new connection.</summary>
     public SslOptions Options { get; } = new();
 
-    /// <summary>Takes the newest certificate; called again now and then, because it is renewed.</summary>
+    /// <summary>Picks up a renewed certificate; called periodically.</summary>
     public void Refresh()
     {
         SslStreamCertificateContext certificate = options.Certificate();

@@ -5,12 +5,12 @@ using DotNext.Net.Cluster.Consensus.Raft;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// An entry from the leader, in memory. The library reads entries from the connection while it appends them,
-/// and where the connection breaks, it takes those that it has replaced so far for durable.
+/// An entry from the leader, buffered in memory. The library would read entries from the connection while
+/// appending them and, if the connection broke, treat those replaced so far as durable.
 /// </summary>
 /// <param name="Term">Its term.</param>
-/// <param name="CommandId">The library's.</param>
-/// <param name="IsConfiguration">Whether it says who votes.</param>
+/// <param name="CommandId">The library's command identifier.</param>
+/// <param name="IsConfiguration">Whether it lists the voters.</param>
 /// <param name="Content">Its bytes.</param>
 internal sealed record ReceivedEntry(long Term, int? CommandId, bool IsConfiguration, byte[] Content)
     : IRaftLogEntry
@@ -24,7 +24,7 @@ internal sealed record ReceivedEntry(long Term, int? CommandId, bool IsConfigura
     /// <summary>Reads a message to its end.</summary>
     /// <typeparam name="T">Entries of the transport.</typeparam>
     /// <param name="message">The message.</param>
-    /// <param name="token">Gives up.</param>
+    /// <param name="token">Cancels the operation.</param>
     public static async ValueTask<List<ReceivedEntry>> ReadAllAsync<T>(
         ILogEntryProducer<T> message, CancellationToken token)
         where T : IRaftLogEntry

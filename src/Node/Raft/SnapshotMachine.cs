@@ -5,15 +5,15 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// Between the library and the machine: feeds it the commands, answers their proposers, and keeps snapshots.
-/// The library's own class for that is not used: it puts a snapshot in place even when its transfer was cut
-/// off, and takes it for whole at the next start. Here a snapshot is checked before anything is changed. The
-/// library calls it for one entry or snapshot at a time.
+/// Adapts the machine to the library: applies commands, replies to proposers, and keeps snapshots. The
+/// library's own class is not used, because it installs a snapshot even after an interrupted transfer and
+/// treats it as complete at the next start. This class verifies a snapshot before changing anything. Called
+/// for one entry or snapshot at a time.
 /// </summary>
 /// <param name="path">The file of the snapshot.</param>
 /// <param name="machine">The machine.</param>
 /// <param name="interval">Entries between two snapshots.</param>
-/// <param name="voters">Gets the configurations that come this way.</param>
+/// <param name="voters">Receives the configuration entries.</param>
 internal sealed class SnapshotMachine(
     string path, IReplicatedMachine machine, long interval, VoterStore voters) : IStateMachine
 {
@@ -24,9 +24,7 @@ internal sealed class SnapshotMachine(
     /// <inheritdoc/>
     public ISnapshot? Snapshot => _snapshot;
 
-    /// <summary>
-    /// Loads the snapshot, where there is one. Before the log is opened, which begins behind it.
-    /// </summary>
+    /// <summary>Loads the snapshot, if any. Call before opening the log, which continues after it.</summary>
     /// <exception cref="RaftException">It is damaged.</exception>
     public void Restore()
     {
@@ -39,7 +37,7 @@ internal sealed class SnapshotMachine(
     }
 
     /// <summary>
-    /// Allows new snapshots, from when the log is known to be sound: what is applied before may be anything.
+    /// Allows new snapshots once the log is verified; entries applied before that may be corrupt.
     /// </summary>
     public void TakeSnapshots() => _takesSnapshots = true;
 
@@ -86,7 +84,7 @@ internal sealed class SnapshotMachine(
         if (state.Length > RaftLogOptions.MaxStateBytes)
         {
             throw new InvalidDataException(
-                $"a state of {state.Length} bytes; {RaftLogOptions.MaxStateBytes} at most");
+                $"a state of {state.Length} bytes exceeds the limit of {RaftLogOptions.MaxStateBytes}");
         }
 
         byte[] bytes = new RaftFile(RaftFileKind.Snapshot, _applied, term, state).Encode();
@@ -98,7 +96,7 @@ internal sealed class SnapshotMachine(
     {
         if (entry.Length > RaftLogOptions.MaxStateBytes + 4096)
         {
-            throw new InvalidDataException($"a snapshot of {entry.Length} bytes");
+            throw new InvalidDataException($"a snapshot of {entry.Length} bytes is too large");
         }
 
         byte[] bytes = await entry.ToByteArrayAsync(token: token).ConfigureAwait(false);
@@ -106,7 +104,7 @@ internal sealed class SnapshotMachine(
         if (file is null || file.Index != entry.Index || file.Term != entry.Term)
         {
             throw new InvalidDataException(
-                $"a snapshot from the leader {flaw ?? "is not the one it was said to be"}");
+                $"a snapshot from the leader {flaw ?? "has the wrong index or term"}");
         }
 
         RaftFile.Replace(path, bytes);

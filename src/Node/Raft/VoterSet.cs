@@ -8,16 +8,16 @@ using Ublk.Node.Common;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// The voters of one configuration, as the library wants them. As bytes, which log entries hold as well:
-/// their addresses in UTF-8, sorted, one a line.
+/// The voters of one configuration, for the library. Encoded, also in log entries, as sorted UTF-8 addresses,
+/// one per line.
 /// </summary>
-/// <param name="voters">In their one form (<see cref="HostPort.Normalize"/>).</param>
+/// <param name="voters">Normalized addresses (<see cref="HostPort.Normalize"/>).</param>
 internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConfiguration<EndPoint>
 {
     private readonly byte[] _bytes = Encoding.UTF8.GetBytes(string.Concat(
         voters.Select(HostPort.Format).Order(StringComparer.Ordinal).Select(line => line + '\n')));
 
-    /// <summary>Nobody.</summary>
+    /// <summary>No voters.</summary>
     public static VoterSet Empty { get; } = new([]);
 
     /// <inheritdoc/>
@@ -27,7 +27,7 @@ internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConf
     public IReadOnlyList<EndPoint> Ordered { get; } =
         [.. voters.OrderBy(HostPort.Format, StringComparer.Ordinal)];
 
-    /// <summary>As bytes.</summary>
+    /// <summary>The encoded set.</summary>
     public ReadOnlyMemory<byte> Bytes => _bytes;
 
     /// <inheritdoc/>
@@ -36,9 +36,9 @@ internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConf
     /// <inheritdoc/>
     long? IDataTransferObject.Length => _bytes.Length;
 
-    /// <summary>From bytes.</summary>
+    /// <summary>Decodes a set.</summary>
     /// <param name="bytes">The bytes.</param>
-    /// <returns>Null for what is none.</returns>
+    /// <returns>Null if the bytes are invalid.</returns>
     public static VoterSet? Decode(ReadOnlySpan<byte> bytes)
     {
         ImmutableHashSet<EndPoint>.Builder voters = ImmutableHashSet.CreateBuilder<EndPoint>();
@@ -73,7 +73,7 @@ internal sealed class VoterSet(ImmutableHashSet<EndPoint> voters) : IClusterConf
         return true;
     }
 
-    // The library tells by identity whether something has changed.
+    // The library detects changes by reference equality.
     private VoterSet Changed(ImmutableHashSet<EndPoint> changed) =>
         ReferenceEquals(changed, voters) ? this : new VoterSet(changed);
 }

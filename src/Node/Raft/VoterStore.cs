@@ -6,7 +6,7 @@ using DotNext.Net.Cluster.Consensus.Raft.Membership;
 namespace Ublk.Node.Raft;
 
 /// <summary>
-/// Who votes, durably: the newest configuration that was committed, with the index of its entry. Any thread.
+/// Durably stores the newest committed set of voters, with the index of its entry. Any thread.
 /// </summary>
 internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
 {
@@ -35,7 +35,7 @@ internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
     /// <summary>The voters.</summary>
     public VoterSet Voters => _voters;
 
-    /// <summary>Reads the file, or makes it.</summary>
+    /// <summary>Reads the file, or creates it.</summary>
     /// <param name="path">The file.</param>
     /// <param name="known">Voters that are assumed until there is a configuration.</param>
     /// <exception cref="RaftException">It is damaged.</exception>
@@ -43,7 +43,7 @@ internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
     {
         if (RaftFile.Read(path, RaftFileKind.Voters) is not { } file)
         {
-            // Made at once, so that a voters file which is not there is always damage.
+            // Created immediately, so that a missing voters file always means damage.
             Write(path, VoterSet.Empty, None);
             file = RaftFile.Read(path, RaftFileKind.Voters)!;
         }
@@ -62,7 +62,7 @@ internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
         RaftFile.Replace(path, new RaftFile(RaftFileKind.Voters, index, 0, voters.Bytes).Encode());
 
     /// <inheritdoc/>
-    /// <exception cref="InvalidDataException">These are no voters.</exception>
+    /// <exception cref="InvalidDataException">The configuration is corrupt.</exception>
     public async ValueTask<bool> SaveConfigurationAsync<TConfiguration>(
         TConfiguration configuration, long configurationVersion, CancellationToken token = default)
         where TConfiguration : IDataTransferObject
@@ -73,7 +73,7 @@ internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
         await _saving.WaitAsync(token).ConfigureAwait(false);
         try
         {
-            // After a restart the log tells the known ones again.
+            // After a restart the log replays known configurations.
             if (configurationVersion <= _index)
             {
                 return false;

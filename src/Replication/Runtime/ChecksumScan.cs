@@ -9,28 +9,26 @@ namespace Ublk.Replication.Runtime;
 /// <summary>What a scan has found; all in blocks of 4 KiB, the last of which may be shorter.</summary>
 public sealed record ChecksumReport
 {
-    /// <summary>Blocks that are what their checksums say.</summary>
+    /// <summary>Blocks that match their checksums.</summary>
     public long Sound { get; init; }
 
-    /// <summary>Blocks of which nothing is known yet.</summary>
+    /// <summary>Blocks that have no checksum yet.</summary>
     public long Unknown { get; init; }
 
     /// <summary>Blocks that were being written when the replica was closed, or that it misses.</summary>
     public long InDoubt { get; init; }
 
-    /// <summary>Blocks that are not what was written, or cannot be read.</summary>
+    /// <summary>Blocks that are corrupt or unreadable.</summary>
     public long Damaged { get; init; }
 
     /// <summary>Where the damaged ones are: the first ranges, ascending.</summary>
     public IReadOnlyList<(long OffsetBytes, long LengthBytes)> Ranges { get; init; } = [];
 }
 
-/// <summary>
-/// Reads the whole image of a replica that nobody uses, and holds it against its checksums. Changes nothing.
-/// </summary>
+/// <summary>Verifies the whole image of an unused replica against its checksums. Changes nothing.</summary>
 public static class ChecksumScan
 {
-    /// <summary>Most ranges that are told.</summary>
+    /// <summary>Maximum number of ranges reported.</summary>
     public const int MaxRanges = 100;
 
     private const int ChunkBytes = 1 << 20;
@@ -39,8 +37,8 @@ public static class ChecksumScan
 
     /// <summary>Scans a replica on the caller's thread.</summary>
     /// <param name="image">Path of the image.</param>
-    /// <param name="boot">Boot id and backing device of now.</param>
-    /// <param name="onProgress">Hears now and then of the bytes done, and of all.</param>
+    /// <param name="boot">The current boot id and backing device.</param>
+    /// <param name="onProgress">Called periodically with the bytes done and the total.</param>
     /// <exception cref="ReplicaStoreException">The replica cannot be used, or keeps no checksums.</exception>
     /// <exception cref="BlockImageException">The replica is in use, or cannot be read.</exception>
     public static ChecksumReport Run(string image, BootEntry boot, Action<long, long> onProgress)
@@ -59,14 +57,14 @@ public static class ChecksumScan
         return scan.Run(onProgress);
     }
 
-    // Past the page cache where that is possible: what counts is what the disk has.
+    // Bypass the page cache if possible, to check what is really on disk.
     private static FileHandle Opened(string image)
     {
         _ = FileHandle.TryOpen(image, FileAccess.Read, OpenOptions.Direct, out FileHandle? direct);
         return direct ?? FileHandle.Open(image, FileAccess.Read);
     }
 
-    /// <summary>Nobody else uses the replica as long as this is held.</summary>
+    /// <summary>Locks the replica's files against other users.</summary>
     private sealed class Locks : IDisposable
     {
         private readonly List<BlockImage> _held = [];
@@ -78,7 +76,7 @@ public static class ChecksumScan
                 string[] paths = [image, ReplicaFormat.MetadataPath(image), ChecksumFile.PathOf(image)];
                 foreach (string path in paths)
                 {
-                    // What is missing is told by who reads it.
+                    // A missing file is reported when it is read.
                     if (File.Exists(path))
                     {
                         _held.Add(BlockImage.Open(path, readOnly: true, DirectMode.Off));
@@ -135,7 +133,7 @@ public static class ChecksumScan
         private bool IsMissing(long offset) =>
             state.Missing.Contains((int)(offset / StoreFormat.RegionBytes));
 
-        // A file that nobody can read any more is no answer about the image.
+        // An unreadable checksum file says nothing about the image.
         private void ReadPage(long offset)
         {
             if (offset % ChecksumFile.VolumeBytesPerPage == 0 && !new FileMetadataReader(checksums).TryRead(
@@ -146,7 +144,7 @@ public static class ChecksumScan
             }
         }
 
-        // The end of a file comes before the end of what was asked for.
+        // The file may end before the buffer is full.
         private bool TryRead(Span<byte> bytes, long offset, int length)
         {
             int done = 0;

@@ -4,11 +4,10 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>One place of a volume: a replica of this node, of another one, or one that is not known where.
-/// </summary>
-/// <param name="Member">Who is there; null for nobody.</param>
+/// <summary>One place of a volume: a local replica, a remote one, or one of unknown location.</summary>
+/// <param name="Member">The replica in this place; null if it is empty.</param>
 /// <param name="Local">The replica of this node, on the volume's loop; null elsewhere.</param>
-/// <param name="Peer">How a replica of another node is reached; null for one that is not.</param>
+/// <param name="Peer">How to reach a remote replica; otherwise null.</param>
 public sealed record VolumePlace(ReplicaMember? Member, ServedReplica? Local, ReplicaPeerOptions? Peer);
 
 /// <summary>One attachment of a volume to this node.</summary>
@@ -17,11 +16,11 @@ public sealed record ClusterVolumeOptions
     /// <summary>The volume.</summary>
     public required VolumeId Volume { get; init; }
 
-    /// <summary>This life of this process.</summary>
+    /// <summary>Identifies this process as a writer.</summary>
     public required Writer Writer { get; init; }
 
     /// <summary>
-    /// Nonce of an earlier life that had the volume and is known to be dead, so that nobody waits for its
+    /// Nonce of an earlier writer process that is known to be dead, so that replicas need not wait for its
     /// lease; 0 for none.
     /// </summary>
     public ulong Former { get; init; }
@@ -29,15 +28,16 @@ public sealed record ClusterVolumeOptions
     /// <summary>Whether every write is completed only when it is on stable media of a quorum.</summary>
     public bool AcknowledgesDurable { get; init; }
 
-    /// <summary>What happens while too few replicas are there.</summary>
+    /// <summary>What happens while too few replicas are reachable.</summary>
     public QuorumLoss OnQuorumLoss { get; init; }
 
     /// <summary>
-    /// Who decides, places of <see cref="Places"/>: the newest configuration that the cluster metadata has.
+    /// The newest configuration in the cluster metadata; its voting replicas are indexes into
+    /// <see cref="Places"/>.
     /// </summary>
     public required VolumeConfiguration Configuration { get; init; }
 
-    /// <summary>Every place that somebody has: 1 to 14, during a change of membership more than 7.</summary>
+    /// <summary>The places in use: 1 to 14; more than 7 only during a membership change.</summary>
     public required IReadOnlyList<VolumePlace> Places { get; init; }
 
     /// <summary>Size in bytes in that configuration.</summary>
@@ -50,42 +50,42 @@ public sealed record ClusterVolumeOptions
     public bool HasChecksums { get; init; }
 
     /// <summary>
-    /// Gives an epoch of its own to every attempt, above the one named and every one given before: the
-    /// cluster metadata does. Called on the thread pool, and again where it fails with an IOException, a
-    /// TimeoutException or an InvalidOperationException.
+    /// Gets an epoch for each attempt from the cluster metadata, above the argument and all earlier ones.
+    /// Called on the thread pool, and retried after an IOException, a TimeoutException or an
+    /// InvalidOperationException.
     /// </summary>
     public required Func<Epoch, Task<Epoch>> NextEpoch { get; init; }
 
     /// <summary>Lease in milliseconds.</summary>
     public int LeaseMs { get; init; } = 2000;
 
-    /// <summary>Requests of the host at once.</summary>
+    /// <summary>Maximum concurrent host requests.</summary>
     public int MaxRequests { get; init; } = 256;
 
-    /// <summary>Time between two looks at everything that waits for time to pass.</summary>
+    /// <summary>The interval of the timer that checks timeouts.</summary>
     public TimeSpan Tick { get; init; } = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Longest time an orderly stop takes to finish what the host has asked for.</summary>
     public TimeSpan StopLimit { get; init; } = TimeSpan.FromSeconds(20);
 }
 
-/// <summary>A place of an attached volume as others see it.</summary>
-/// <param name="Place">Which.</param>
-/// <param name="Stage">How far its replica is.</param>
-/// <param name="Address">Where it is; null for one of this node.</param>
-/// <param name="Problem">Why there is no session, or was not before; null when all is well.</param>
-/// <param name="Damage">What its disk did to its bytes, as far as the writer knows; null for nothing.</param>
+/// <summary>The reported status of one place of an attached volume.</summary>
+/// <param name="Place">The place.</param>
+/// <param name="Stage">The stage of its replica.</param>
+/// <param name="Address">Its address; null for a local replica.</param>
+/// <param name="Problem">The last session failure; null if all is well.</param>
+/// <param name="Damage">Data corruption known to the writer; null for none.</param>
 public sealed record VolumePlaceStatus(
     int Place, ReplicaStage Stage, string? Address, string? Problem, string? Damage)
 {
     /// <summary>
-    /// Whether the volume can go on with it although it misses something: it counts where it is whole.
+    /// Whether the volume can use it despite missing regions: it counts for the regions that it has.
     /// </summary>
     public bool CountsWhereWhole { get; init; }
 
-    /// <summary>Regions of 1 MiB that it misses; null where nothing is copied to it.</summary>
+    /// <summary>Its missing regions of 1 MiB; null if nothing is being copied to it.</summary>
     public int? MissingRegions { get; init; }
 
-    /// <summary>Bytes that became whole there each second, lately; null where that is not known.</summary>
+    /// <summary>The recent resync rate; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
 }

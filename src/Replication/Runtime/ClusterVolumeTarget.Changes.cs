@@ -5,9 +5,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <content>
-/// Changes while the volume is attached: where its replicas are, who decides, how large it is.
-/// The cluster metadata has recorded a change before it is told here; where an attempt fails meanwhile, the
-/// next one begins with it.
+/// Changes to an attached volume: replica locations, voting replicas and size. The cluster metadata records
+/// each change first, so if an attempt fails meanwhile, the next one starts with the change.
 /// </content>
 public sealed partial class ClusterVolumeTarget
 {
@@ -29,21 +28,21 @@ public sealed partial class ClusterVolumeTarget
     public bool IsSettled => Writer.HasBegun && Primary.IsSettled;
 
     /// <summary>
-    /// A replica gets a place: it learns what the volume holds, and decides nothing before a configuration
-    /// names it. Callable from any thread.
+    /// Adds a replica as a learner: it receives the volume's data, but does not vote until a configuration
+    /// names it. Any thread.
     /// </summary>
-    /// <param name="place">A place that nobody has.</param>
+    /// <param name="place">An empty place.</param>
     /// <param name="replica">
-    /// Who, and how it is reached; one of this node like others, by its address: the host reads it from the
-    /// next attachment on.
+    /// The replica and its address. Even a local replica is reached by address; the host reads it directly
+    /// from the next attachment on.
     /// </param>
-    /// <exception cref="InvalidOperationException">Somebody has the place.</exception>
+    /// <exception cref="InvalidOperationException">The place is taken.</exception>
     public Task AddAsync(int place, VolumePlace replica) => Loop.InvokeAsync(() =>
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(place, _places.Length);
         if (_places[place].Member is not null || replica is not { Member: { } member, Peer: not null })
         {
-            throw new InvalidOperationException($"place {place} has a replica, or nobody is to have it");
+            throw new InvalidOperationException($"place {place} is taken, or no replica was given for it");
         }
 
         Turn.Begin();
@@ -62,11 +61,11 @@ public sealed partial class ClusterVolumeTarget
     });
 
     /// <summary>
-    /// A replica that does not decide is let go of: nobody connects to it any more, and if it is the one of
-    /// this node, the host's reads go to others. Callable from any thread.
+    /// Removes a non-voting replica and disconnects from it. If it is local, the host's reads go to other
+    /// replicas. Any thread.
     /// </summary>
-    /// <param name="place">Its place; one that nobody has changes nothing.</param>
-    /// <exception cref="InvalidOperationException">It decides.</exception>
+    /// <param name="place">Its place; an empty place is ignored.</param>
+    /// <exception cref="InvalidOperationException">It is a voting replica.</exception>
     public async Task RemoveAsync(int place)
     {
         Task gone = await Loop.InvokeAsync(() => Remove(place)).ConfigureAwait(false);
@@ -75,12 +74,14 @@ public sealed partial class ClusterVolumeTarget
 
     /// <summary>Brings the next configuration into force, while requests go on. Any thread.</summary>
     /// <param name="next">The one after that in force; all of its members have places.</param>
-    /// <param name="sizeBytes">Size in bytes, at least that in force; whoever follows has room.</param>
+    /// <param name="sizeBytes">
+    /// The new size, at least the current one; the replicas must have the space.
+    /// </param>
     /// <returns>
-    /// Ends when it is in force. It waits, as requests do, for as long as fewer than a quorum are there.
+    /// Completes when it is in force. Like requests, it waits while no quorum is reachable.
     /// </returns>
     /// <exception cref="InvalidOperationException">
-    /// Another change is under way, or the volume is not served, or is so no more.
+    /// Another change is in progress, or the volume is not served or stops being served.
     /// </exception>
     public async Task ReconfigureAsync(VolumeConfiguration next, long sizeBytes)
     {
@@ -134,13 +135,13 @@ public sealed partial class ClusterVolumeTarget
 
         if (_configuration.Members.Has(place))
         {
-            throw new InvalidOperationException($"the replica in place {place} decides");
+            throw new InvalidOperationException($"the replica in place {place} is a voting replica");
         }
 
         Turn.Begin();
         IReplicaLink link = Links[place];
-        link.Close(CloseReason.WrongConfiguration, "it is no replica of the volume any more");
-        Turn.End(); // The writer has heard of it.
+        link.Close(CloseReason.WrongConfiguration, "the replica was removed from the volume");
+        Turn.End(); // Notifies the writer.
         if (_places[place].Local is not null)
         {
             Writer.LeaveLocal();
@@ -156,8 +157,8 @@ public sealed partial class ClusterVolumeTarget
 
     private protected override void AbandonChange()
     {
-        _ = _change?.TrySetException(new InvalidOperationException("the volume is served no more"));
-        _ = _change?.Task.Exception; // Not everybody waits for one.
+        _ = _change?.TrySetException(new InvalidOperationException("the volume is no longer served"));
+        _ = _change?.Task.Exception; // Mark it observed: the task may have no waiter.
         _change = null;
     }
 }

@@ -3,10 +3,10 @@ using Ublk.Replication.State;
 
 namespace Ublk.Replication.Runtime;
 
-/// <content>How it stands.</content>
+/// <content>Status reporting.</content>
 public sealed partial class ClusterVolumeTarget
 {
-    // A volume that is served just now has its first lease as soon as W replicas have answered once.
+    // A newly served volume gets its first lease once W replicas have answered.
     private const long NoticesLeaseNs = 500_000_000;
 
     private readonly CopyRate[] _rates = new CopyRate[ReplicaMask.Places];
@@ -14,13 +14,10 @@ public sealed partial class ClusterVolumeTarget
     private readonly string?[] _damages = new string?[ReplicaMask.Places];
     private long _hadLeaseAt;
 
-    /// <summary>
-    /// Whether reads go on, as far as the lease is concerned: false when they have waited for one for half a
-    /// second.
-    /// </summary>
+    /// <summary>Whether the lease allows reads; false after half a second without one.</summary>
     public bool HasLease => Now - _hadLeaseAt < NoticesLeaseNs;
 
-    /// <summary>How far each replica is, by rising place.</summary>
+    /// <summary>The status of each replica, ordered by place.</summary>
     public IReadOnlyList<VolumePlaceStatus> Status()
     {
         var status = new List<VolumePlaceStatus>();

@@ -2,9 +2,7 @@ using Ublk.Replication.Store;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>
-/// How fast a replica is brought what it misses: by what has become whole in the last five to ten seconds.
-/// </summary>
+/// <summary>A replica's resync rate, from the regions completed in the last five to ten seconds.</summary>
 internal struct CopyRate
 {
     // Short enough to follow the load of the host, long enough for some regions of a slow copy.
@@ -15,15 +13,13 @@ internal struct CopyRate
     private Moment _middle;
     private Moment _last;
 
-    /// <summary>
-    /// Bytes that became whole each second; 0 where it stands still, null before a second of it was seen.
-    /// </summary>
+    /// <summary>Bytes resynced per second; 0 if stalled, null during the first second.</summary>
     public readonly long? BytesPerSecond =>
         _from is not { } from || _last.Ns - from.Ns < ShortestNs ? null
         : (long)((from.Missing - _last.Missing) * (double)StoreFormat.RegionBytes * 1_000_000_000 /
             (_last.Ns - from.Ns));
 
-    /// <summary>Some time has passed.</summary>
+    /// <summary>Records a sample.</summary>
     /// <param name="missing">Regions that it misses; null while nothing is copied to it.</param>
     /// <param name="now">The clock.</param>
     public void Note(int? missing, long now)
@@ -37,7 +33,7 @@ internal struct CopyRate
         var moment = new Moment(now, left);
         if (_from is null || left > _last.Missing)
         {
-            _from = _middle = moment; // It has come anew, or the volume has grown.
+            _from = _middle = moment; // The replica has rejoined, or the volume has grown.
         }
         else if (now - _middle.Ns >= SpanNs)
         {

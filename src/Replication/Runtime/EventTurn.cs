@@ -2,19 +2,19 @@ using Ublk.Wire.Sessions;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Somebody to whom, or from whom, messages are under way within the process.</summary>
+/// <summary>A sender or receiver of in-process messages.</summary>
 internal interface ITurnParty
 {
-    /// <summary>Delivers what is under way.</summary>
+    /// <summary>Delivers queued messages.</summary>
     /// <returns>Whether there was anything.</returns>
     bool TryDeliver();
 }
 
 /// <summary>
-/// One event after the other for those who share replicas on a loop. What an event makes one of them say is
-/// delivered when the event has been dealt with, in the same round of the loop: so nobody is called back from
-/// within a call, and a write and its answers cost no round more than their disks do. What is for other nodes
-/// goes out then too. Used on the loop's thread.
+/// Serializes events for the parties that share replicas on a loop. Messages caused by an event are delivered
+/// after it is handled, in the same round of the loop. So there are no reentrant callbacks, and a write and
+/// its replies need no rounds beyond those of their disk I/O. Messages for other nodes are flushed then too.
+/// Used on the loop's thread.
 /// </summary>
 internal sealed class EventTurn
 {
@@ -22,10 +22,10 @@ internal sealed class EventTurn
     private readonly List<Session> _unflushed = [];
     private int _depth;
 
-    /// <summary>Somebody joins.</summary>
+    /// <summary>Adds a party.</summary>
     public void Add(ITurnParty party) => _parties.Add(party);
 
-    /// <summary>Somebody leaves.</summary>
+    /// <summary>Removes a party.</summary>
     public void Remove(ITurnParty party) => _parties.Remove(party);
 
     /// <summary>An event begins.</summary>
@@ -34,7 +34,7 @@ internal sealed class EventTurn
     /// <summary>An event has been dealt with.</summary>
     public void End()
     {
-        // Who is told of an answer may ask for more at once: only the outermost event delivers.
+        // A reply handler may submit more at once, so only the outermost event delivers.
         while (_depth == 1 && TryDeliver())
         {
         }
@@ -47,7 +47,7 @@ internal sealed class EventTurn
         _depth--;
     }
 
-    /// <summary>What a session was given goes out at the end of the event.</summary>
+    /// <summary>Flushes a session at the end of the event.</summary>
     /// <param name="session">The session.</param>
     public void FlushAtEnd(Session session)
     {

@@ -3,7 +3,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>The way from a replica to one of those who speak with it, for one session.</summary>
+/// <summary>The replica's side of one session with a peer.</summary>
 internal interface IReplicaSession
 {
     /// <summary>Sends a message without payload.</summary>
@@ -13,15 +13,15 @@ internal interface IReplicaSession
 
     /// <summary>Sends a message with payload.</summary>
     /// <param name="message">The message.</param>
-    /// <param name="payload">A share of the bytes, no longer the replica's.</param>
+    /// <param name="payload">A share of the payload; ownership passes to the session.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
     void Answer<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct;
 
-    /// <summary>What both sides can do beyond what every node can.</summary>
+    /// <summary>The optional features that both sides support.</summary>
     SessionFeatures Features { get; }
 
-    /// <summary>Ends the session; the replica hears nothing of it any more.</summary>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <summary>Ends the session; the replica gets no further calls for it.</summary>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">The human-readable message.</param>
     void End(CloseReason reason, string text);
 }

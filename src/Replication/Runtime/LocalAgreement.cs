@@ -1,18 +1,18 @@
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// What the replicas of a local volume say together of its configuration. No cluster keeps it for them: the
-/// one that counts is the newest that any of them has recorded, in force or not, because a volume never
-/// shrinks, and enough of them are open to know every one that ever was in force.
+/// The configuration of a local volume, derived from its replicas because no cluster stores it. The newest
+/// one recorded by any replica applies, in force or not: a volume never shrinks, and enough replicas are open
+/// to know every configuration that was ever in force.
 /// </summary>
-/// <param name="Number">Number of the configuration that all of them can take.</param>
+/// <param name="Number">A configuration number that all replicas can accept.</param>
 /// <param name="SizeBytes">Size of the volume in it.</param>
 /// <param name="IsRecorded">
 /// Whether a replica has recorded any; otherwise the size is the one they were formatted with.
 /// </param>
 internal readonly record struct LocalAgreement(ulong Number, long SizeBytes, bool IsRecorded)
 {
-    /// <summary>Asks replicas for what they know.</summary>
+    /// <summary>Derives the configuration from the replicas.</summary>
     /// <param name="replicas">Those that are or were open; null for others.</param>
     public static LocalAgreement Of(ReadOnlySpan<ReplicaFiles?> replicas)
     {
@@ -35,8 +35,8 @@ internal readonly record struct LocalAgreement(ulong Number, long SizeBytes, boo
             return new LocalAgreement(newest, formatted, IsRecorded: false);
         }
 
-        // A growth that was cut short may have left a number that nobody here knows more of, or one number
-        // with two sizes: then the next number says what all are to have.
+        // An interrupted growth may have left a number without a recorded configuration, or one number with
+        // two sizes. Then the next number sets the size for all.
         bool isAgreed = recorded == newest;
         foreach (ReplicaFiles? replica in replicas)
         {

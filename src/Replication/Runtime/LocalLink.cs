@@ -4,11 +4,11 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// The way between a writer and a replica of the same process. A session that ends takes along what was under
-/// way, as a broken connection would. Used on the loop's thread.
+/// The link between a writer and a replica in the same process. As on a broken connection, messages in flight
+/// are dropped when a session ends. Used on the loop's thread.
 /// </summary>
 /// <param name="replica">The replica.</param>
-/// <param name="memory">Where payload goes back to that nobody takes.</param>
+/// <param name="memory">Takes back undelivered payloads.</param>
 internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IReplicaLink, IReplicaSession
 {
     private const int None = -1;
@@ -26,7 +26,7 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
     public bool CanOpen => replica.IsOpen && !IsOpen && _ended == None;
 
     /// <inheritdoc/>
-    public bool CanPunch => replica.Driver?.CanPunch != false; // One that is away is sent nothing.
+    public bool CanPunch => replica.Driver?.CanPunch != false; // A closed replica is sent nothing.
 
     /// <inheritdoc/>
     public void Open() => _session = replica.Driver!.Open(this);

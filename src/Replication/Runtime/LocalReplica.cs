@@ -5,25 +5,25 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Where replicas of a process lie, and how they are opened.</summary>
-/// <param name="Direct">Whether images go past the page cache.</param>
-/// <param name="LiveDirectory">Where live pages lie: a directory of a memory filesystem.</param>
-/// <param name="Self">This life of this process, whose writers are alive.</param>
+/// <summary>How a process opens its replicas.</summary>
+/// <param name="Direct">Whether images bypass the page cache.</param>
+/// <param name="LiveDirectory">The directory for live pages, on a memory filesystem.</param>
+/// <param name="Self">Identifies this process, whose writers are alive.</param>
 internal readonly record struct LocalReplicaSettings(DirectMode Direct, string LiveDirectory, Writer Self);
 
-/// <summary>Keeps replicas of this process. Called within their turn.</summary>
+/// <summary>The owner of local replicas. Called within their turn.</summary>
 internal interface IReplicaKeeper
 {
-    /// <summary>Why opened files will not do; null when they do.</summary>
+    /// <summary>Why the opened files are refused; null if they are accepted.</summary>
     string? RefusalOf(LocalReplica replica, ReplicaFiles files);
 
-    /// <summary>It was opened anew.</summary>
+    /// <summary>The replica was opened or reopened.</summary>
     void OnOpened(LocalReplica replica);
 
     /// <summary>Its files are closed, or could not be opened.</summary>
     void OnClosed(LocalReplica replica);
 
-    /// <summary>Its disk has changed a block.</summary>
+    /// <summary>A corrupt block was found.</summary>
     void OnDamaged(LocalReplica replica);
 }
 
@@ -31,23 +31,23 @@ internal interface IReplicaKeeper
 internal interface IHostReader
 {
     /// <summary>A read has ended.</summary>
-    /// <param name="read">As it was named.</param>
-    /// <param name="lengthBytes">What was asked for.</param>
-    /// <param name="result">Bytes, or −errno; an error also where the bytes are no longer current.</param>
+    /// <param name="read">The read's identifier.</param>
+    /// <param name="lengthBytes">The requested length.</param>
+    /// <param name="result">Bytes, or −errno; also an error if the data is no longer current.</param>
     void OnHostReadEnded(ulong read, int lengthBytes, int result);
 }
 
 /// <summary>
-/// A replica of this process through all its lives: opened by another thread, because disks take their time,
-/// closed when its disk failed, and opened anew after longer and longer pauses. Used on the loop's thread.
+/// A replica of this process, across reopenings. It is opened on another thread because disks can block,
+/// closed if its disk fails, and reopened with exponential backoff. Used on the loop's thread.
 /// </summary>
 internal sealed class LocalReplica : IReplicaHome
 {
     private const long FirstPauseNs = 50_000_000;
     private const int MaxDoublings = 8; // 12.8 seconds.
 
-    // All that was hot is read and compared when a process has died, or its checksums would be unknown: 1 GiB
-    // of each replica takes half a second.
+    // After a process crash all hot data is read and compared, or its checksums would be unknown: 1 GiB per
+    // replica takes half a second.
     private static readonly IntentPolicyOptions s_intentsWithChecksums = new() { MaxHotGrains = 16 * 1024 };
 
     private readonly LocalReplicaSettings _settings;
@@ -59,13 +59,13 @@ internal sealed class LocalReplica : IReplicaHome
     private int _failures;
     private ReplicaFault _fault;
 
-    /// <summary>Closed, until it is attached or looked after.</summary>
+    /// <summary>Creates it closed; <see cref="Attach"/> or <see cref="LookAfter"/> opens it.</summary>
     /// <param name="image">Path of the image.</param>
     /// <param name="settings">How it is opened.</param>
     /// <param name="loop">The loop.</param>
     /// <param name="memory">Memory for payload.</param>
-    /// <param name="turn">The turn of those who share it.</param>
-    /// <param name="keeper">Hears of its lives.</param>
+    /// <param name="turn">The event turn shared by its users.</param>
+    /// <param name="keeper">Notified when it opens or closes.</param>
     public LocalReplica(
         string image, LocalReplicaSettings settings, Loop loop, VolumeMemory memory, EventTurn turn,
         IReplicaKeeper keeper)
@@ -81,30 +81,29 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Path of the image.</summary>
     public string Image { get; }
 
-    /// <summary>Its life now; null while its files are not open.</summary>
+    /// <summary>Its current driver; null while its files are closed.</summary>
     public ReplicaDriver? Driver { get; private set; }
 
-    /// <summary>Who reads it for the host; null for nobody.</summary>
+    /// <summary>Receives completions of host reads; may be null.</summary>
     public IHostReader? Reader { get; set; }
 
     /// <summary>Why it was closed or could not be opened.</summary>
     public string? Problem { get; set; }
 
-    /// <summary>The kind of that; an open one may lack room for what it is to write.</summary>
+    /// <summary>The kind of problem; even an open replica may be out of space.</summary>
     public ReplicaFault Fault => IsOpen && Driver!.Machine.LacksRoom ? ReplicaFault.NoSpace : _fault;
 
-    /// <summary>What its disk did to its bytes; null when nothing is known.</summary>
+    /// <summary>Describes known data corruption; null for none.</summary>
     public string? Damage { get; set; }
 
-    /// <summary>Whether it stays closed until somebody wants it open.</summary>
+    /// <summary>Whether automatic reopening is suspended.</summary>
     public bool IsHeld { get; set; }
 
     /// <summary>Whether its files are being opened by another thread.</summary>
     public bool IsOpening { get; private set; }
 
     /// <summary>
-    /// Whether it could not do what it was asked: its files are closed and opened anew, because what the open
-    /// ones answer may never be different.
+    /// Whether it failed a request and must reopen its files, because the open handles may keep failing.
     /// </summary>
     public bool MustReopen { get; set; }
 
@@ -114,7 +113,7 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Whether messages can be given to it.</summary>
     public bool IsOpen => Driver is { IsStopped: false };
 
-    /// <summary>Ends when its files are closed; at once where they are.</summary>
+    /// <summary>Completes when its files are closed; immediately if they already are.</summary>
     public Task Closed => Driver is null ? Task.CompletedTask
         : (_closed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
 
@@ -125,7 +124,7 @@ internal sealed class LocalReplica : IReplicaHome
         _failures++;
     }
 
-    /// <summary>All is well: the next failure is the first.</summary>
+    /// <summary>Clears the problem and resets the backoff.</summary>
     public void Recovered()
     {
         _failures = 0;
@@ -133,14 +132,14 @@ internal sealed class LocalReplica : IReplicaHome
         _fault = ReplicaFault.None;
     }
 
-    /// <summary>Somebody wants it now.</summary>
+    /// <summary>Makes the next attempt due immediately.</summary>
     public void Hurry()
     {
         _failures = 0;
         NextAttemptAt = 0;
     }
 
-    /// <summary>Takes opened files: its life begins.</summary>
+    /// <summary>Starts a driver on opened files.</summary>
     /// <param name="files">The files; owned from now on.</param>
     public void Attach(ReplicaFiles files)
     {
@@ -164,9 +163,9 @@ internal sealed class LocalReplica : IReplicaHome
         }
     }
 
-    /// <summary>Its life ends; its files are closed when the kernel has nothing of it.</summary>
+    /// <summary>Stops the driver; the files are closed once no I/O is in flight.</summary>
     /// <param name="hasFailed">Whether its disk failed.</param>
-    /// <param name="problem">Why.</param>
+    /// <param name="problem">The reason.</param>
     public void Lose(bool hasFailed, string problem)
     {
         if (IsOpen)
@@ -178,7 +177,7 @@ internal sealed class LocalReplica : IReplicaHome
         }
     }
 
-    /// <summary>Time passes: it may have failed, or be due to be opened.</summary>
+    /// <summary>Periodic check: closes a failed replica, or opens one that is due.</summary>
     public void LookAfter()
     {
         if (IsOpen)
@@ -187,7 +186,7 @@ internal sealed class LocalReplica : IReplicaHome
             if (Driver.IsLost || MustReopen)
             {
                 string problem = Driver.IsLost || Problem is null
-                    ? "bringing data to its disk failed" : Problem;
+                    ? "writing to its disk failed" : Problem;
                 Lose(hasFailed: true, problem);
             }
         }
@@ -197,7 +196,7 @@ internal sealed class LocalReplica : IReplicaHome
         }
     }
 
-    // A former process of this node had the image locked, as this one has now.
+    // An earlier process of this node must be dead: it held the image lock that this one holds now.
     private bool IsDead(Writer writer) =>
         writer.Node == _settings.Self.Node && writer.Nonce != _settings.Self.Nonce;
 
@@ -208,12 +207,12 @@ internal sealed class LocalReplica : IReplicaHome
             read.Name, (int)read.LengthBytes, isCurrent ? result : -Uring.Native.Errno.EIO);
     }
 
-    // Every read of it finds it again: what is told stays, and so does what is worse.
+    // Every read finds the corruption again; keep the existing report, which may be more serious.
     void IReplicaHome.OnCorrupt(long offsetBytes)
     {
         if (Damage is null)
         {
-            Damage = $"the 4 KiB at {offsetBytes} are not what was written; a scrub mends them";
+            Damage = $"the 4 KiB at {offsetBytes} are not what was written; a scrub repairs them";
             _keeper.OnDamaged(this);
         }
     }

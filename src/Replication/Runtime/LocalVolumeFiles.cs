@@ -7,14 +7,14 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// The replicas of a local volume as they were found: those that could be opened are of one volume, and there
-/// are enough of them to serve it. Which epoch is next, and who may be asked for it, is known from them.
+/// The opened replicas of a local volume, verified to belong to one volume and to be enough to serve it. They
+/// determine the next epoch, and which replicas may be asked to promise it.
 /// </summary>
 public sealed class LocalVolumeFiles : IDisposable
 {
     /// <summary>
-    /// Above what is known where a replica is not: attempts that nobody else heard of may have made it
-    /// promise a few more, and when it comes back it must not know of a higher epoch than the one served.
+    /// Epochs to skip if a replica is absent. It may have promised a few epochs that no other replica saw,
+    /// and when it returns it must not know a higher epoch than the one being served.
     /// </summary>
     private const ulong EpochGap = 1000;
 
@@ -36,7 +36,7 @@ public sealed class LocalVolumeFiles : IDisposable
     /// <summary>N and W.</summary>
     public QuorumRule Rule { get; private set; }
 
-    /// <summary>The opened replicas by their places; null where one could not be opened.</summary>
+    /// <summary>The opened replicas by their places; null if one could not be opened.</summary>
     public IReadOnlyList<ReplicaFiles?> Replicas => _files;
 
     /// <summary>Why a replica could not be opened, by places.</summary>
@@ -58,7 +58,7 @@ public sealed class LocalVolumeFiles : IDisposable
     internal LocalAgreement Agreement => LocalAgreement.Of(_files);
 
     /// <summary>
-    /// Too few replicas hold something: nothing is decided before every replica has said what it holds.
+    /// Whether too few replicas hold data, so that recovery must wait for every replica's claim.
     /// </summary>
     public bool NeedsAll { get; private set; }
 
@@ -108,13 +108,13 @@ public sealed class LocalVolumeFiles : IDisposable
         if (found.Identity.Cluster != wanted.Identity.Cluster ||
             found.Identity.Volume != wanted.Identity.Volume)
         {
-            return $"{files.Path} is of volume {found.Identity.Volume} in cluster " +
-                $"{found.Identity.Cluster}, and {Any.Path} of volume {wanted.Identity.Volume} in " +
+            return $"{files.Path} is part of volume {found.Identity.Volume} in cluster " +
+                $"{found.Identity.Cluster}, but {Any.Path} of volume {wanted.Identity.Volume} in " +
                 $"cluster {wanted.Identity.Cluster}";
         }
 
-        // A size that came with a configuration is one that the volume was to have; whoever was away then,
-        // or is new, grows. Without one nobody knows which size is right.
+        // A size recorded with a configuration was intended for the volume; a replica that was absent or is
+        // new grows to it. Without a configuration, the right size is unknown.
         LocalAgreement agreement = Agreement;
         MetadataState state = files.Opened.State;
         bool isSize = state.Configuration is not null || state.SizeBytes == agreement.SizeBytes ||
@@ -153,8 +153,8 @@ public sealed class LocalVolumeFiles : IDisposable
     }
 
     /// <summary>
-    /// Who is in each place: by its files, and for one that was not opened yet by what the others have
-    /// recorded. Null where nobody has.
+    /// The replica in each place, from its files or, if it has not been opened yet, from the others' records.
+    /// Null if unknown.
     /// </summary>
     internal ReplicaMember?[] Members()
     {
@@ -191,7 +191,7 @@ public sealed class LocalVolumeFiles : IDisposable
     /// <summary>A replica was opened, or opened again.</summary>
     /// <param name="files">Its files; not refused.</param>
     /// <param name="place">Its place.</param>
-    /// <returns>Whether another format of it, or none, was known here.</returns>
+    /// <returns>Whether its incarnation is new for this place.</returns>
     internal bool Replace(ReplicaFiles files, int place)
     {
         bool isNew = _files[place]?.Identity.Incarnation != files.Identity.Incarnation;
@@ -223,7 +223,7 @@ public sealed class LocalVolumeFiles : IDisposable
         return newest;
     }
 
-    // Two quorums of different rules may have nobody in common.
+    // Quorums under different rules may not overlap.
     private QuorumRule RuleOf(int wanted)
     {
         int count = _files.Length;
@@ -236,20 +236,20 @@ public sealed class LocalVolumeFiles : IDisposable
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
                 $"the volume has {recorded.Members.Length} replicas, and {count} are named; name all of " +
-                "them, also those that are lost");
+                "them, including lost ones");
         }
 
         if (wanted != 0 && wanted != recorded.WriteQuorum)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
-                $"the volume has a write quorum of {recorded.WriteQuorum}, and {wanted} is wanted; it " +
-                "stays what it was at the first start");
+                $"the volume has a write quorum of {recorded.WriteQuorum}, but {wanted} was requested; it " +
+                "cannot change after the first start");
         }
 
         return new QuorumRule(count, recorded.WriteQuorum);
     }
 
-    // With the kind of what is wrong where that is the same for all, so that it has its exit code.
+    // If all failures are of one kind, keep that kind, so that the exit code matches.
     private Exception TooFew(int open, Exception[] failures)
     {
         string text = $"{open} of {_files.Length} replicas can be opened, {Rule.PromiseQuorum} are needed: " +

@@ -4,11 +4,11 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// Messages on their way in one direction of a link within the process, in order: their heads as the bytes of
-/// the protocol, so that both ends take what a peer far away would have sent, their payload by reference.
-/// Used on one thread; no allocation once it has been as long as it gets.
+/// The ordered messages in one direction of an in-process link. Heads are encoded in the wire format, so both
+/// ends see what a remote peer would send; payloads pass by reference. Used on one thread; does not allocate
+/// after reaching its peak size.
 /// </summary>
-/// <param name="memory">Where payload is given back that nobody takes.</param>
+/// <param name="memory">Takes back undelivered payloads.</param>
 internal sealed class MessageQueue(VolumeMemory memory)
 {
     private const int InitialBytes = 16 << 10;
@@ -17,12 +17,12 @@ internal sealed class MessageQueue(VolumeMemory memory)
     private byte[] _bytes = new byte[InitialBytes];
     private int _end;
 
-    /// <summary>Whether nothing is under way.</summary>
+    /// <summary>Whether no message is queued.</summary>
     public bool IsEmpty => _frames.Count == 0;
 
     /// <summary>Sends a message.</summary>
     /// <param name="message">The message.</param>
-    /// <param name="payload">Its payload, no longer the sender's; empty without.</param>
+    /// <param name="payload">Its payload, if any; ownership passes to the queue.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
     public void Put<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct
     {
@@ -37,8 +37,8 @@ internal sealed class MessageQueue(VolumeMemory memory)
     }
 
     /// <summary>Takes the oldest message; it is valid until <see cref="Done"/>.</summary>
-    /// <param name="payload">Its payload, the taker's from now on.</param>
-    /// <exception cref="InvalidOperationException">What was sent is no message: a bug.</exception>
+    /// <param name="payload">Its payload; ownership passes to the caller.</param>
+    /// <exception cref="InvalidOperationException">The message is malformed, which is a bug.</exception>
     public MessageHead Dequeue(out IoBuffer payload)
     {
         Frame frame = _frames.Dequeue();
@@ -54,7 +54,7 @@ internal sealed class MessageQueue(VolumeMemory memory)
     /// <summary>The message that was taken has been dealt with.</summary>
     public void Done() => _end = IsEmpty ? 0 : _end;
 
-    /// <summary>Nothing of what is under way arrives.</summary>
+    /// <summary>Drops all queued messages.</summary>
     public void Clear()
     {
         while (_frames.TryDequeue(out Frame frame))

@@ -5,25 +5,25 @@ using Ublk.Replication.Store;
 namespace Ublk.Replication.Runtime;
 
 /// <content>
-/// Growth: first every open replica makes room, which changes nothing that counts and can be undone; then the
-/// next configuration is told, and counts when enough have it. Also where a replica comes back that knows of
-/// a growth which was cut short: sizes never fall, so the others follow it.
+/// Growth: first every open replica extends its files, which is harmless and reversible. Then the next
+/// configuration is sent, and comes into force once enough replicas have it. Also runs if a returning replica
+/// knows of an interrupted growth: sizes never decrease, so the others follow it.
 /// </content>
 public sealed partial class MirrorTarget
 {
-    /// <summary>Pause after a growth that an operator did not ask for and that could not be.</summary>
+    /// <summary>Delay before an automatic growth is tried after a failure.</summary>
     private const long GrowthPauseNs = 5_000_000_000;
 
     private Growth? _growth;
     private long _nextGrowthAt;
 
     /// <summary>Grows the volume while requests go on. The new part reads as zeros. Any thread.</summary>
-    /// <param name="sizeBytes">New size; the size it has changes nothing.</param>
+    /// <param name="sizeBytes">The new size; the current size changes nothing.</param>
     /// <returns>
-    /// Ends when the size is in force, or fails with <see cref="VolumeGrowthException"/>. Once all replicas
-    /// have room it waits, as requests do, for as long as fewer than a write quorum are there.
+    /// Completes when the size is in force, or fails with <see cref="VolumeGrowthException"/>. Once all
+    /// replicas have the space it waits, like requests, while no write quorum is available.
     /// </returns>
-    /// <exception cref="VolumeGrowthException">It cannot be.</exception>
+    /// <exception cref="VolumeGrowthException">The volume cannot grow.</exception>
     public async Task GrowAsync(long sizeBytes)
     {
         Task growth = await Loop.InvokeAsync(() => Grow(sizeBytes)).ConfigureAwait(false);
@@ -77,7 +77,7 @@ public sealed partial class MirrorTarget
             return new VolumeGrowthException(VolumeGrowthError.WrongSize,
                 sizeBytes < SizeBytes
                     ? $"{sizeBytes} bytes are less than the {SizeBytes} of the volume; it cannot shrink"
-                    : $"a volume of {sizeBytes} bytes cannot be: it has whole blocks of {block} bytes, " +
+                    : $"a volume of {sizeBytes} bytes is invalid: it needs whole blocks of {block} bytes, " +
                     $"and at most {StoreFormat.MaxVolumeBytes} bytes");
         }
 
@@ -97,14 +97,14 @@ public sealed partial class MirrorTarget
         if (unknown >= 0)
         {
             return new VolumeGrowthException(VolumeGrowthError.TooFew,
-                $"{_replicas[unknown].Image} was never open since the volume was made, so the others " +
-                "cannot be told of it; bring it back first");
+                $"{_replicas[unknown].Image} was never open since the volume was created, so the others " +
+                "cannot record it; bring it back first");
         }
 
         ReplicaMask there = Primary.Volume!.Replicas.InStream;
         return Group.HasWriteQuorum(there) ? null : new VolumeGrowthException(VolumeGrowthError.TooFew,
-            $"{there.Count} of {_replicas.Length} replicas are there, and {_found.Rule.WriteQuorum} must " +
-            "have recorded a size before it counts");
+            $"{there.Count} of {_replicas.Length} replicas are available, but {_found.Rule.WriteQuorum} " +
+            "must record the new size");
     }
 
     private VolumeGrowthException? ShortRingOf(long sizeBytes)
@@ -121,8 +121,8 @@ public sealed partial class MirrorTarget
         return null;
     }
 
-    // A replica that has more, or a newer number, than the volume is not asked for anything before the others
-    // have followed.
+    // A replica with a larger size or newer configuration than the volume is not used until the others have
+    // caught up.
     private bool IsAhead(LocalReplica replica)
     {
         MetadataState state = replica.Driver!.Machine.State;
@@ -147,7 +147,7 @@ public sealed partial class MirrorTarget
         }
     }
 
-    // Whoever has another size than the volume grows when it joins, and its files are left alone until then.
+    // A replica of a different size grows when it joins; its files are untouched until then.
     private void MakeRoom(Growth growth)
     {
         _growth = growth;
@@ -235,7 +235,7 @@ public sealed partial class MirrorTarget
     private void EndGrowth(VolumeGrowthException refusal)
     {
         _ = _growth?.Done.TrySetException(refusal);
-        _ = _growth?.Done.Task.Exception; // Not everybody waits for one.
+        _ = _growth?.Done.Task.Exception; // Mark it observed: the task may have no waiter.
         _growth = null;
     }
 
@@ -251,13 +251,15 @@ public sealed partial class MirrorTarget
 
         public bool IsAsked => isAsked;
 
-        /// <summary>Work of other threads that has not ended, and one for who begins it.</summary>
+        /// <summary>Unfinished tasks on other threads, plus one while they are being started.</summary>
         public int Waiting { get; set; }
 
-        /// <summary>Who has made room.</summary>
+        /// <summary>The result of extending each replica's files.</summary>
         public List<(ReplicaDriver Driver, ReplicaRoom Room)> Rooms { get; } = [];
 
-        /// <summary>Whether the replicas are being told the configuration: from then on it comes.</summary>
+        /// <summary>
+        /// Whether the configuration is being sent; the growth can then no longer be undone.
+        /// </summary>
         public bool IsTold { get; set; }
 
         public TaskCompletionSource Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);

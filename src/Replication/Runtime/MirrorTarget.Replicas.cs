@@ -9,7 +9,7 @@ public sealed partial class MirrorTarget
     private protected override bool IsQuiet =>
         !Array.Exists(_replicas, replica => replica.Driver is not null || replica.IsOpening);
 
-    /// <summary>How far each replica is.</summary>
+    /// <summary>The status of each replica.</summary>
     public IReadOnlyList<LocalReplicaStatus> Status()
     {
         var status = new LocalReplicaStatus[_replicas.Length];
@@ -40,9 +40,9 @@ public sealed partial class MirrorTarget
         return text;
     }
 
-    /// <summary>Takes a replica out: its files are closed, and stay so until they are wanted again.</summary>
+    /// <summary>Closes a replica's files until <see cref="ReopenReplica"/> is called.</summary>
     /// <param name="place">Its place.</param>
-    /// <returns>Ends when they are closed; that takes as long as its disk does.</returns>
+    /// <returns>Completes when they are closed, which waits for the disk.</returns>
     public Task CloseReplica(int place)
     {
         Turn.Begin();
@@ -122,7 +122,7 @@ public sealed partial class MirrorTarget
 
     private int PlaceOf(LocalReplica replica) => Array.IndexOf(_replicas, replica);
 
-    // Who was named by what others have recorded may turn out to be in another place.
+    // A replica placed from the others' records may turn out to be in another place.
     private void Name(int place, ReplicaFiles files)
     {
         var member = new ReplicaMember(files.Identity.Replica, files.Identity.Incarnation);
@@ -137,7 +137,7 @@ public sealed partial class MirrorTarget
         Tell(place, member);
     }
 
-    // Before the first attempt there is nobody to be told.
+    // Before the first attempt there is no writer to notify.
     private void Tell(int place, ReplicaMember member)
     {
         if (Writer is { HasBegun: true })

@@ -60,7 +60,7 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaKeeper
     /// <param name="files">The replicas; owned from now on, also when this throws.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="pool">Holds the payload of writes: at least 8 MiB, for this volume alone.</param>
-    /// <exception cref="LoopFullException">The loop has no room.</exception>
+    /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public static MirrorTarget Create(LocalVolumeFiles files, Loop loop, PayloadPool pool)
     {
         try

@@ -3,7 +3,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>The way to a place where nobody is, or nobody knows where.</summary>
+/// <summary>The link to an empty place, or to a replica of unknown location.</summary>
 internal sealed class NoLink : IReplicaLink
 {
     public static readonly NoLink Instance = new();
@@ -12,9 +12,9 @@ internal sealed class NoLink : IReplicaLink
 
     public bool CanOpen => false;
 
-    public bool CanPunch => true; // Nobody is held up.
+    public bool CanPunch => true; // An empty place must not prevent fast zeroing.
 
-    public void Open() => throw new InvalidOperationException("nobody is in this place");
+    public void Open() => throw new InvalidOperationException("this place has no reachable replica");
 
     public void Send<T>(in T message) where T : struct, IMessage<T>, allows ref struct => Open();
 

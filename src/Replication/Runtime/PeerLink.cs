@@ -7,13 +7,13 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// The way from a writer to a replica of another node. A connector keeps a connection whose two sides know
-/// each other; the writer opens the replica's session over it when it wants to, and each connection serves
-/// one such session. Used on the loop's thread, where its connections have to be.
+/// The link from a writer to a replica on another node. A connector maintains a connection that has completed
+/// its handshake; the writer opens a replica session over it when needed, one per connection. Used on the
+/// loop's thread, and its connections must belong to that loop.
 /// </summary>
 internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, IAsyncDisposable
 {
-    // What waits for memory waits for other replicas, each of which may wait for this one.
+    // Breaks deadlocks: waiting for memory means waiting for other replicas, which may wait for this one.
     private const long MemoryLimitNs = 5_000_000_000;
 
     private readonly Loop _loop;
@@ -31,12 +31,12 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     private long _waitsSince = long.MaxValue;
     private Task _run = Task.CompletedTask;
 
-    /// <summary>Connects to nobody before <see cref="Start"/>.</summary>
-    /// <param name="peer">Who and where.</param>
-    /// <param name="loop">The loop; the factory's connections are of it.</param>
+    /// <summary>Creates the link; it does not connect before <see cref="Start"/>.</summary>
+    /// <param name="peer">The peer's identity and address.</param>
+    /// <param name="loop">The loop that owns the factory's connections.</param>
     /// <param name="turn">The turn of the volume.</param>
     /// <param name="memory">Memory of the volume's payload.</param>
-    /// <param name="time">The clock of pauses.</param>
+    /// <param name="time">The clock for reconnect delays.</param>
     public PeerLink(
         ReplicaPeerOptions peer, Loop loop, EventTurn turn, VolumeMemory memory, TimeProvider time)
     {
@@ -60,7 +60,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     /// <summary>Called when a session can be opened.</summary>
     public Action? OnReachable { get; init; }
 
-    /// <summary>How the connection stands; any thread.</summary>
+    /// <summary>The state of the connection. Any thread.</summary>
     public PeerSnapshot Snapshot => _connector.Snapshot;
 
     /// <summary>Begins to connect.</summary>
@@ -73,7 +73,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
         _connector.Start();
     }
 
-    /// <summary>Time passes.</summary>
+    /// <summary>Checks timeouts.</summary>
     public void OnTick()
     {
         _running?.OnTick(_loop.NowNs);
@@ -85,7 +85,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     }
 
     /// <summary>
-    /// Connects no more, and ends what there is: until the kernel has nothing of it. Any thread.
+    /// Stops reconnecting, closes the session, and waits until no I/O is in flight. Any thread.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -101,7 +101,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     }
 
     /// <inheritdoc/>
-    public bool CanPunch => false; // Nodes do not tell each other.
+    public bool CanPunch => false; // The protocol does not report this.
 
     /// <inheritdoc/>
     public void Open() => IsOpen = true;
@@ -155,7 +155,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     {
         if (!IsOpen)
         {
-            // Nothing was asked yet.
+            // No request has been sent yet.
             session.Close(CloseReason.ProtocolError, $"{head.Kind} before a session was opened");
             _isThere = false;
             if (payload.LengthBytes > 0)
@@ -193,7 +193,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
 
     void ISessionMemory.Return(in IoBuffer buffer) => _memory.Return(buffer);
 
-    // What is sent while a message is taken goes out with the session's own flush.
+    // Messages sent while handling a received one go out with the session's own flush.
     private void FlushLater()
     {
         if (!_isReceiving)
@@ -226,7 +226,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
 
         return new PeerAttempt(
             opened.Task, ended.Task,
-            () => connection.Abort(new ConnectionAbortedException("the peer did not say in time who it is")));
+            () => connection.Abort(new ConnectionAbortedException("the peer's handshake timed out")));
     }
 
     private void Begin(
@@ -246,10 +246,10 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     }
 }
 
-/// <summary>A replica of another node: who it is and how it is reached.</summary>
+/// <summary>The identity and address of a replica on another node.</summary>
 public sealed record ReplicaPeerOptions
 {
-    /// <summary>What this side says of itself, and whom it wants.</summary>
+    /// <summary>This node's identity, and the expected peer.</summary>
     public required SessionOptions Session { get; init; }
 
     /// <summary>Makes connections that belong to the volume's loop.</summary>
@@ -258,6 +258,6 @@ public sealed record ReplicaPeerOptions
     /// <summary>Where the node listens.</summary>
     public required EndPoint EndPoint { get; init; }
 
-    /// <summary>How often it is tried.</summary>
+    /// <summary>The reconnect policy.</summary>
     public PeerConnectorOptions Connector { get; init; } = new();
 }

@@ -2,19 +2,19 @@ using Ublk.Replication.Primary;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>The scrub of a volume that somebody waits for, one at a time. On the loop's thread.</summary>
+/// <summary>Tracks a volume's running scrub for its caller; one at a time. On the loop's thread.</summary>
 internal sealed class PendingScrub
 {
     private TaskCompletionSource<ScrubReport>? _scrub;
     private Action<ScrubDifference>? _onDifference;
 
-    /// <summary>Begins one; within the volume's turn.</summary>
+    /// <summary>Starts a scrub; call within the volume's turn.</summary>
     /// <param name="primary">The writer.</param>
-    /// <param name="options">How fast.</param>
-    /// <param name="onDifference">Hears of each difference.</param>
+    /// <param name="options">The rate.</param>
+    /// <param name="onDifference">Called for each difference.</param>
     /// <param name="now">The clock.</param>
-    /// <returns>Ends with the scrub; broken off when the volume is not served any more.</returns>
-    /// <exception cref="InvalidOperationException">One is under way, or the volume is not served.</exception>
+    /// <returns>The report; marked as broken off if the volume stops being served.</returns>
+    /// <exception cref="InvalidOperationException">A scrub runs, or the volume is not served.</exception>
     public Task<ScrubReport> Begin(
         VolumePrimary primary, ScrubOptions options, Action<ScrubDifference> onDifference, long now)
     {

@@ -3,24 +3,24 @@ using Ublk.Uring;
 
 namespace Ublk.Replication.Runtime;
 
-/// <content>How it stands.</content>
+/// <content>Status reporting.</content>
 internal sealed partial class ReplicaDriver
 {
-    /// <summary>Whether it has failed, durably where that was possible: only opening it anew helps.</summary>
+    /// <summary>Whether it has failed, and recorded that if possible; only reopening helps.</summary>
     public bool IsLost => Machine.IsDead || (Machine.HasFailed &&
         (Machine.State.Condition & ReplicaCondition.Failed) != ReplicaCondition.Sound);
 
-    /// <summary>Whether the kernel and other threads have nothing of it.</summary>
+    /// <summary>Whether it has no I/O in flight and no work on other threads.</summary>
     public bool IsQuiet => _image.InFlightCount == 0 && _checksums is not { InFlightCount: > 0 } &&
         _metadataInFlight == 0 && _elsewhere == 0;
 
     /// <summary>Its image, to look for holes in.</summary>
     public BlockImage Image => _files.Image;
 
-    /// <summary>The first error that the kernel has answered, −errno; 0 for none.</summary>
+    /// <summary>The first error that the kernel returned, −errno; 0 for none.</summary>
     public int FirstError { get; private set; }
 
-    /// <summary>The machine in numbers, for who looks at a failure.</summary>
+    /// <summary>The machine's state, for diagnosing a failure.</summary>
     public string Describe() =>
         $"{OperationCount} operations, A {Machine.Applied}, D {Machine.Durable}, C {Machine.Committed}, " +
         $"promise {Machine.Promise.Epoch}, history {Machine.State.History.Last}, missing " +

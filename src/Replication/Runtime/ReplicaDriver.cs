@@ -7,9 +7,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// One life of a replica on the loop, from its opened files to their closing: carries out what its machine
-/// decides. Ring records are written with RWF_DSYNC, the image in place, syncs are fdatasync and never
-/// repeated. Used on the loop's thread.
+/// Drives a replica on the loop while its files are open, and carries out its machine's decisions. Ring
+/// records are written with RWF_DSYNC and the image in place; syncs use fdatasync and are never retried. Used
+/// on the loop's thread.
 /// </summary>
 internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwner, IDisposable
 {
@@ -39,9 +39,9 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <param name="options">Settings.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="memory">Memory for payload.</param>
-    /// <param name="turn">The turn of those who share it.</param>
-    /// <param name="home">Hears of what happens.</param>
-    /// <exception cref="LoopFullException">The loop has no room.</exception>
+    /// <param name="turn">The event turn shared by its users.</param>
+    /// <param name="home">Receives its callbacks.</param>
+    /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaDriver(
         ReplicaFiles files, ReplicaOptions options, Loop loop, VolumeMemory memory, EventTurn turn,
         IReplicaHome home)
@@ -86,11 +86,11 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <summary>Its files.</summary>
     public ReplicaFiles Files => _files;
 
-    /// <summary>Whether it is being closed: its machine hears of nothing any more.</summary>
+    /// <summary>Whether it is closing; its machine gets no more events.</summary>
     public bool IsStopped { get; private set; }
 
-    /// <summary>Somebody is about to speak with it.</summary>
-    /// <param name="session">The way back.</param>
+    /// <summary>Registers a new session.</summary>
+    /// <param name="session">Carries the replies.</param>
     /// <returns>Number of the session, never used before.</returns>
     public int Open(IReplicaSession session)
     {
@@ -108,7 +108,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         }
     }
 
-    /// <summary>A message for it, with payload that is its own from now on.</summary>
+    /// <summary>Delivers a message; the replica takes ownership of the payload.</summary>
     /// <param name="session">The session.</param>
     /// <param name="head">The message.</param>
     /// <param name="payload">Its payload; empty without.</param>
@@ -118,10 +118,10 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         Machine.OnMessage(session, head, payload, _loop.NowNs);
     }
 
-    /// <summary>Reads for the host, past the machine; the caller has asked whether that is allowed.</summary>
+    /// <summary>Reads for the host, bypassing the machine; the caller has checked that it may.</summary>
     /// <param name="read">Names the read.</param>
     /// <param name="offsetBytes">Start.</param>
-    /// <param name="buffer">Where the bytes go; also a buffer that is registered only.</param>
+    /// <param name="buffer">The destination; may be a registered-only buffer.</param>
     public void ReadForHost(ulong read, long offsetBytes, in IoBuffer buffer)
     {
         _hostReads++;
@@ -135,10 +135,10 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <summary>Operations of the stream that were begun in the image, since it was opened.</summary>
     public long OperationCount { get; private set; }
 
-    /// <summary>Whether reads of the host are under way.</summary>
+    /// <summary>Whether host reads are in flight.</summary>
     public bool IsReadByHost => _hostReads > 0;
 
-    /// <summary>Whether bytes of a pool are with it: being written, or waiting for that.</summary>
+    /// <summary>Whether it holds buffers of a pool for running or queued writes.</summary>
     /// <param name="pool">The pool.</param>
     public bool Holds(PayloadPool pool) => _payloads.Holds(pool);
 
@@ -147,12 +147,11 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     public void Forget(PayloadPool pool) => _payloads.Forget(pool);
 
     /// <summary>
-    /// Has another thread do something with the files, because the filesystem may take its time; they stay
-    /// open until it has ended.
+    /// Runs file operations that may block on another thread. The files stay open until they finish.
     /// </summary>
-    /// <param name="work">What; throws nothing.</param>
-    /// <param name="onEnd">Hears of its end on the loop's thread, whatever has become of the replica.</param>
-    /// <typeparam name="T">What it answers.</typeparam>
+    /// <param name="work">The work; must not throw.</param>
+    /// <param name="onEnd">Called on the loop's thread afterwards, even if the replica has stopped.</param>
+    /// <typeparam name="T">The result of the work.</typeparam>
     public void WorkElsewhere<T>(Func<T> work, Action<T> onEnd)
     {
         _elsewhere++;
@@ -171,11 +170,11 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     }
 
     /// <summary>
-    /// Ends its life and all its sessions: nothing new is begun, and when what the kernel has is done, its
-    /// home hears of it.
+    /// Stops the replica and ends all its sessions. No new I/O starts, and its home is notified once the I/O
+    /// in flight completes.
     /// </summary>
-    /// <param name="hasFailed">Whether its disk failed: then its live page is worth nothing.</param>
-    /// <param name="text">Why, for people.</param>
+    /// <param name="hasFailed">Whether its disk failed, which invalidates its live page.</param>
+    /// <param name="text">The human-readable reason.</param>
     public void Stop(bool hasFailed, string text)
     {
         if (IsStopped)
@@ -206,13 +205,13 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
 
         while (_checksums?.TryTakeWaiting(out _) == true)
         {
-            // Nobody hears of it any more.
+            // Dropped: the stopped machine needs no completions.
         }
 
         TellIfQuiet();
     }
 
-    /// <summary>Closes the files; nothing may be with the kernel.</summary>
+    /// <summary>Closes the files; no I/O may be in flight.</summary>
     public void Dispose()
     {
         if (_isDisposed)

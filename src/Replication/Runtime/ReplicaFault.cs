@@ -5,11 +5,11 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// Why a replica's files are not open, or were not just before. Other nodes are told the number.
+/// Why a replica's files are, or recently were, closed. The numeric value is sent to other nodes.
 /// </summary>
 public enum ReplicaFault
 {
-    /// <summary>They are, or it is another reason.</summary>
+    /// <summary>The files are open, or the reason is not listed here.</summary>
     None,
     /// <summary>Its image or its metadata file is not there.</summary>
     FileMissing,
@@ -17,13 +17,13 @@ public enum ReplicaFault
     DiskFailed,
     /// <summary>There is no space for what it has to write.</summary>
     NoSpace,
-    /// <summary>Its metadata are damaged: it is quarantined.</summary>
+    /// <summary>Its metadata is corrupt, so it is quarantined.</summary>
     StoreDamaged,
-    /// <summary>What lies there is another replica, or a later format of it.</summary>
+    /// <summary>The files belong to another replica, or have a newer format.</summary>
     WrongReplica,
 }
 
-/// <summary>Tells faults by what has failed.</summary>
+/// <summary>Maps failures to faults.</summary>
 internal static class ReplicaFaults
 {
     /// <summary>Files could not be opened.</summary>
@@ -39,7 +39,7 @@ internal static class ReplicaFaults
         _ => ReplicaFault.DiskFailed,
     };
 
-    /// <summary>The kernel has failed what the replica asked for.</summary>
+    /// <summary>An I/O operation of the replica failed.</summary>
     /// <param name="result">−errno.</param>
     public static ReplicaFault Of(int result) =>
         result is -Errno.ENOSPC or -Errno.EDQUOT ? ReplicaFault.NoSpace : ReplicaFault.DiskFailed;

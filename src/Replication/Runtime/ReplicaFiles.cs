@@ -5,11 +5,10 @@ using Ublk.Wire.Ids;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// The opened files of one replica that is to be used: image, metadata and checksums locked for this process
-/// alone before anything was read, the live page mapped. Opening reads and syncs, so it is done away from the
-/// loop. The live page lies in a directory of a memory filesystem, and what is next to the image only points
-/// there: a page mapped from the replica's own disk would take the process along when the disk goes away,
-/// because a store into it could no longer be made.
+/// The open files of one replica: image, metadata and checksums, exclusively locked before any read, and the
+/// mapped live page. Opening reads and syncs, so it runs off the loop. The live page is on a memory
+/// filesystem, with only a symlink next to the image: if it were mapped from the replica's disk, a store into
+/// it would crash the process when that disk disappears.
 /// </summary>
 public sealed class ReplicaFiles : IDisposable
 {
@@ -35,30 +34,32 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>The image.</summary>
     public BlockImage Image { get; }
 
-    /// <summary>What was found.</summary>
+    /// <summary>The state read when the files were opened.</summary>
     public OpenedReplica Opened { get; }
 
-    /// <summary>Boot id and backing device of now.</summary>
+    /// <summary>The current boot id and backing device.</summary>
     public BootEntry Boot { get; }
 
     /// <summary>Whether the replica keeps checksums.</summary>
     public bool HasChecksums => Opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
 
-    /// <summary>Who it is.</summary>
+    /// <summary>The replica's identity.</summary>
     public ReplicaIdentity Identity => Opened.Superblock.Identity;
 
     internal BlockImage Metadata { get; }
 
-    /// <summary>The checksums, through the page cache; null where the replica keeps none.</summary>
+    /// <summary>The checksums, through the page cache; null if the replica keeps none.</summary>
     internal BlockImage? Checksums { get; }
 
     internal ReplicaLiveFile Live { get; }
 
-    /// <summary>Opens a replica; takes as long as its disk does.</summary>
+    /// <summary>Opens a replica; blocks on disk I/O.</summary>
     /// <param name="path">Path of the image.</param>
-    /// <param name="direct">Whether to go past the page cache.</param>
-    /// <param name="liveDirectory">Where live pages lie: a memory filesystem; made if need be.</param>
-    /// <exception cref="ReplicaStoreException">With what is wrong, where, and what mends it.</exception>
+    /// <param name="direct">Whether to bypass the page cache.</param>
+    /// <param name="liveDirectory">
+    /// Directory for live pages, on a memory filesystem; created if needed.
+    /// </param>
+    /// <exception cref="ReplicaStoreException">The message names the problem, file and remedy.</exception>
     /// <exception cref="BlockImageException">One of the files cannot be used.</exception>
     /// <exception cref="IOException">There is no room for the live page.</exception>
     public static ReplicaFiles Open(string path, DirectMode direct, string liveDirectory)
@@ -68,7 +69,7 @@ public sealed class ReplicaFiles : IDisposable
         {
             using (StoreFiles.OpenMetadata(path, FileAccess.Read))
             {
-                // It tells what is missing.
+                // The call throws an error that names the missing file.
             }
         }
 
@@ -98,15 +99,15 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>
-    /// The disk has failed: what the live page says is not to be trusted any more, since what was applied may
-    /// have gone with the filesystem's own metadata.
+    /// Discards the live page after a disk failure: applied writes may have been lost with the filesystem's
+    /// own metadata.
     /// </summary>
     public void DistrustLive() => File.Delete(_livePath);
 
-    /// <summary>Unmaps the live page; the other files are closed by who uses them.</summary>
+    /// <summary>Unmaps the live page; the other files are closed by their owners.</summary>
     internal void CloseLive() => Live.Dispose();
 
-    /// <summary>Closes all, for files that nobody uses.</summary>
+    /// <summary>Closes all files, if no driver has taken them over.</summary>
     public void Dispose()
     {
         CloseLive();
@@ -115,14 +116,14 @@ public sealed class ReplicaFiles : IDisposable
         Image.Dispose();
     }
 
-    // What is wrong with one that is not there is told when the replica is read.
+    // A missing file is reported when the replica is loaded.
     private static BlockImage? OpenChecksums(string image)
     {
         string path = ChecksumFile.PathOf(image);
         return File.Exists(path) ? BlockImage.Open(path, readOnly: false, DirectMode.Off) : null;
     }
 
-    // Where the image cannot do the volume's blocks past the page cache, it goes through it.
+    // Falls back to the page cache if direct I/O needs larger blocks than the volume's.
     private static BlockImage Fitting(BlockImage image, int blockBytes, DirectMode direct)
     {
         if (image.DirectAlignBytes <= blockBytes)
@@ -133,8 +134,8 @@ public sealed class ReplicaFiles : IDisposable
         if (direct == DirectMode.On)
         {
             throw new BlockImageException(BlockImageError.NotDirect,
-                $"{image.Path} can be written past the page cache only in blocks of " +
-                $"{image.DirectAlignBytes} bytes, and the volume's have {blockBytes}; use --direct off");
+                $"{image.Path} supports direct I/O only in blocks of " +
+                $"{image.DirectAlignBytes} bytes, but the volume uses {blockBytes}; use --direct off");
         }
 
         string path = image.Path;
@@ -154,7 +155,8 @@ public sealed class ReplicaFiles : IDisposable
             File.CreateSymbolicLink(pointer, file);
         }
 
-        // Empty, it is no live page yet; through the pointer it could not be made.
+        // Create the file here, which is not possible through the symlink. An empty file is not a live page
+        // yet.
         using (new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite))
         {
             return file;

@@ -4,10 +4,10 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>A replica whose files were made ready for a volume that may grow, or could not be.</summary>
-/// <param name="FormerBytes">Length of the image before, where it was made longer; else 0.</param>
+/// <summary>The result of preparing a replica's files for growth.</summary>
+/// <param name="FormerBytes">The previous length of the image if it was extended; otherwise 0.</param>
 /// <param name="FormerChecksumBytes">Length of its checksums before, likewise.</param>
-/// <param name="Problem">Why it could not be; null when it was.</param>
+/// <param name="Problem">The error message; null on success.</param>
 internal readonly record struct ReplicaRoom(long FormerBytes, long FormerChecksumBytes, string? Problem)
 {
     /// <summary>Whether a file was made longer.</summary>
@@ -18,11 +18,11 @@ internal readonly record struct ReplicaRoom(long FormerBytes, long FormerChecksu
 internal static class ReplicaGrowth
 {
     /// <summary>
-    /// Looks whether a replica can grow, by making the room: nothing that counts is changed, and
+    /// Checks that a replica can grow by extending its files. Its data and state do not change, and
     /// <see cref="GiveBack"/> undoes it. Blocks.
     /// </summary>
     /// <param name="files">The replica.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
+    /// <param name="sizeBytes">The new size of the volume.</param>
     public static ReplicaRoom MakeRoom(ReplicaFiles files, long sizeBytes)
     {
         BlockImage image = files.Image;
@@ -51,7 +51,7 @@ internal static class ReplicaGrowth
                     $"no space for {ChecksumFile.PathOf(files.Path)}: {Errno.Describe(result)}");
             }
 
-            // The page is mapped anew when the replica grows; its space is there from now on.
+            // Reserve the page's space now; it is remapped when the replica grows.
             string page = ReplicaFormat.LivePath(image.Path);
             using FileHandle live = FileHandle.Open(page, FileAccess.ReadWrite);
             result = live.Reserve(0, LivePageLayout.BytesOf(MetadataState.RegionsOf(sizeBytes)));
@@ -65,20 +65,20 @@ internal static class ReplicaGrowth
     }
 
     /// <summary>
-    /// Why a replica's metadata are too short for a larger volume; null where they are not.
+    /// An error if a replica's metadata file is too short for the new size; otherwise null.
     /// </summary>
     /// <param name="files">The replica.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
+    /// <param name="sizeBytes">The new size of the volume.</param>
     public static VolumeGrowthException? ShortRingOf(ReplicaFiles files, long sizeBytes) =>
         RingSpace.IsEnough(files.Opened.Superblock.RingRecords, sizeBytes) ? null
             : new VolumeGrowthException(VolumeGrowthError.NoSpace,
                 $"{ReplicaFormat.MetadataPath(files.Path)} is too short for a volume of " +
-                $"{sizeBytes} bytes; make each replica anew, one after the other, with " +
+                $"{sizeBytes} bytes; recreate each replica, one at a time, with " +
                 $"qublk replica format {files.Path} --replacement --overwrite --max-size {sizeBytes}");
 
-    /// <summary>The volume does not grow after all. Blocks.</summary>
+    /// <summary>Undoes <see cref="MakeRoom"/> after a cancelled growth. Blocks.</summary>
     /// <param name="files">The replica.</param>
-    /// <param name="room">What was made.</param>
+    /// <param name="room">The result of that call.</param>
     /// <returns>0, or −errno: then files stay longer than the volume, which harms nothing.</returns>
     public static int GiveBack(ReplicaFiles files, ReplicaRoom room)
     {
@@ -100,12 +100,12 @@ internal static class ReplicaGrowth
     }
 
     /// <summary>
-    /// Makes an image at least so long, on stable media, and then its checksums. What is added reads as
-    /// zeros, also where the image was longer than the volume: all replicas must have the same bytes. Blocks.
+    /// Durably extends an image to at least the new size, then its checksums. The added range reads as zeros,
+    /// even if the image was longer than the volume: all replicas must have the same bytes. Blocks.
     /// </summary>
     /// <param name="files">The replica; a block device must be long enough.</param>
     /// <param name="formerBytes">Size of the volume before.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
+    /// <param name="sizeBytes">The new size of the volume.</param>
     /// <returns>0, or −errno.</returns>
     public static int Extend(ReplicaFiles files, long formerBytes, long sizeBytes)
     {
@@ -139,7 +139,7 @@ internal static class ReplicaGrowth
 
     /// <summary>Makes a live page long enough; it is in memory.</summary>
     /// <param name="live">The page.</param>
-    /// <param name="sizeBytes">Size of the volume then.</param>
+    /// <param name="sizeBytes">The new size of the volume.</param>
     /// <returns>0, or −errno.</returns>
     public static int ExtendLive(ReplicaLiveFile live, long sizeBytes)
     {

@@ -3,11 +3,11 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Hears of the end of operations on a replica's image.</summary>
+/// <summary>Receives completions of operations on a replica's image.</summary>
 internal interface IReplicaImageOwner
 {
     /// <summary>An operation ended.</summary>
-    /// <param name="operation">As it was asked for; of a range of zeros, what was left at the end.</param>
+    /// <param name="operation">The operation; for zeros written in pieces, the remaining range.</param>
     /// <param name="result">Bytes of a read or write, 0 of another operation, or −errno.</param>
     void OnImageOperationEnded(in ImageOperation operation, int result);
 }
@@ -24,13 +24,13 @@ internal enum ImageAction : byte
     Punch,
     /// <summary>Zeros that keep their space.</summary>
     Zero,
-    /// <summary>Zeros that are written, where the filesystem can do neither.</summary>
+    /// <summary>Writes zeros, if the filesystem supports neither of the above.</summary>
     Fill,
 }
 
 /// <summary>One operation on an image.</summary>
-/// <param name="Action">What.</param>
-/// <param name="Name">As its asker named it.</param>
+/// <param name="Action">The kind of operation.</param>
+/// <param name="Name">The caller's identifier for it.</param>
 /// <param name="OffsetBytes">Start; 0 for a sync.</param>
 /// <param name="LengthBytes">Length; 0 for a sync.</param>
 /// <param name="Buffer">Bytes of a read or write.</param>
@@ -38,14 +38,13 @@ internal readonly record struct ImageOperation(
     ImageAction Action, ulong Name, long OffsetBytes, long LengthBytes, IoBuffer Buffer);
 
 /// <summary>
-/// The image of one replica on the loop: so many operations at once as the loop has set aside for it, the
-/// others in line. An operation that failed is never tried again, least of all a sync; only how zeros are
-/// made is found out by trying. No allocation per operation once the line has been as long as it gets.
-/// Used on the loop's thread.
+/// One replica's image on the loop. Runs as many operations at once as the loop has reserved, and queues the
+/// rest. A failed operation, above all a sync, is never retried; only the zeroing method is found by trial.
+/// Does not allocate per operation after the queue reaches its peak size. Used on the loop's thread.
 /// </summary>
 internal sealed class ReplicaImage : IDisposable
 {
-    /// <summary>Operations with the kernel at once: more than a disk takes at a time.</summary>
+    /// <summary>Maximum operations in flight: more than a disk handles at once.</summary>
     public const int MaxInFlight = 256;
 
     private const int FillBytes = 256 << 10;
@@ -60,8 +59,8 @@ internal sealed class ReplicaImage : IDisposable
     /// <summary>Puts an image on a loop.</summary>
     /// <param name="image">The image; owned from now on, but not when this throws.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
-    /// <param name="owner">Hears of what ends.</param>
-    /// <exception cref="LoopFullException">The loop has no room.</exception>
+    /// <param name="owner">Receives completions.</param>
+    /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaImage(BlockImage image, Loop loop, IReplicaImageOwner owner)
     {
         _owner = owner;
@@ -69,17 +68,16 @@ internal sealed class ReplicaImage : IDisposable
         _file = new BlockFile<Ending>(image, loop, MaxInFlight, isInTable: false);
     }
 
-    /// <summary>Operations with the kernel.</summary>
+    /// <summary>Operations in flight.</summary>
     public int InFlightCount { get; private set; }
 
     /// <summary>
-    /// Whether it is known that zeros need not be written: those that give their space back. Whether others
-    /// need not either is found out by trying.
+    /// Whether hole punching is known to work. Support for zeroing a range in place is found by trial.
     /// </summary>
     public bool CanPunch => _canPunch;
 
-    /// <summary>Starts an operation, or puts it in line.</summary>
-    /// <param name="operation">It; its bytes stay as they are until the end.</param>
+    /// <summary>Starts or queues an operation.</summary>
+    /// <param name="operation">The operation; its buffer must not change until it completes.</param>
     public void Start(in ImageOperation operation)
     {
         if (InFlightCount == MaxInFlight)
@@ -92,11 +90,11 @@ internal sealed class ReplicaImage : IDisposable
         Issue(operation);
     }
 
-    /// <summary>Takes an operation that the kernel does not have yet out of the line.</summary>
+    /// <summary>Dequeues an operation that has not been submitted yet.</summary>
     /// <param name="operation">The oldest.</param>
     public bool TryTakeWaiting(out ImageOperation operation) => _waiting.TryDequeue(out operation);
 
-    /// <summary>Leaves the loop and closes the image; nothing may be with the kernel.</summary>
+    /// <summary>Leaves the loop and closes the image; no I/O may be in flight.</summary>
     public void Dispose()
     {
         _file.Dispose();

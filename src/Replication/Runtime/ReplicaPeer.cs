@@ -6,8 +6,8 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// One connection of another node: its first message says with which replica it wants to speak, and from then
-/// on it belongs to that. Used on the loop's thread.
+/// One connection from another node. Its first message selects a replica, to which it then stays bound. Used
+/// on the loop's thread.
 /// </summary>
 internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSession
 {
@@ -17,11 +17,11 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     private int _number;
     private bool _isReceiving;
 
-    /// <summary>Nothing is said before the session runs.</summary>
+    /// <summary>Creates the peer; nothing is sent until the session runs.</summary>
     /// <param name="server">Knows the replicas.</param>
     /// <param name="connection">The connection; owned from now on.</param>
-    /// <param name="options">What this side is.</param>
-    /// <param name="onOpened">To be called when the peer has said who it is.</param>
+    /// <param name="options">This node's session options.</param>
+    /// <param name="onOpened">Called when the peer has identified itself.</param>
     public ReplicaPeer(
         ReplicaServer server, ConnectionContext connection, SessionOptions options, Action onOpened)
     {
@@ -33,7 +33,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     /// <summary>The session.</summary>
     public Session Session { get; }
 
-    /// <summary>The replica that it speaks with; null before it has said which.</summary>
+    /// <summary>The selected replica; null before the first message.</summary>
     public ServedReplica? Replica => _replica;
 
     void IReplicaSession.Answer<T>(in T message)
@@ -84,7 +84,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         _replica.Turn.Begin();
         _replica.Replica.Driver?.OnSessionEnded(_number);
 
-        // The writer has seen that it cannot do what it is asked.
+        // The writer saw the replica fail a request.
         _replica.Replica.MustReopen |= end is { Cause: SessionEndCause.Peer, Reason: CloseReason.Failed };
         _replica.Turn.End();
     }
@@ -96,7 +96,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return _replica.Memory.Incoming!.TryRent(lengthBytes, out buffer);
         }
 
-        // Before it is known for whom it is, nothing has payload.
+        // No payload is allowed before a replica is selected.
         Session.Close(CloseReason.ProtocolError, ReplicaServer.MustOpen);
         buffer = default;
         return false;
@@ -138,7 +138,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         return true;
     }
 
-    // What is sent while a message is taken goes out with the session's own flush.
+    // Messages sent while handling a received one go out with the session's own flush.
     private void FlushLater()
     {
         if (!_isReceiving)

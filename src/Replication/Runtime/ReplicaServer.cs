@@ -9,29 +9,29 @@ namespace Ublk.Replication.Runtime;
 /// <summary>How a node serves its replicas.</summary>
 public sealed record ReplicaServerOptions
 {
-    /// <summary>What this side says of itself to whoever comes.</summary>
+    /// <summary>This node's options for incoming sessions.</summary>
     public required SessionOptions Session { get; init; }
 
-    /// <summary>This life of this process, as its writers say it; 0 where it has none.</summary>
+    /// <summary>The nonce of this process's writers; 0 if it has none.</summary>
     public ulong Nonce { get; init; }
 
-    /// <summary>Where live pages lie: a directory of a memory filesystem.</summary>
+    /// <summary>The directory for live pages, on a memory filesystem.</summary>
     public required string LiveDirectory { get; init; }
 
-    /// <summary>Whether images go past the page cache.</summary>
+    /// <summary>Whether images bypass the page cache.</summary>
     public DirectMode Direct { get; init; }
 
-    /// <summary>Bytes for what other nodes write, for each replica: at least one longest payload.</summary>
+    /// <summary>Buffer bytes per replica for incoming writes; at least one maximum payload.</summary>
     public long IncomingBytes { get; init; } = 16L << 20;
 
-    /// <summary>Time between two looks at everything that waits for time to pass.</summary>
+    /// <summary>The interval of the timer that checks timeouts.</summary>
     public TimeSpan Tick { get; init; } = TimeSpan.FromMilliseconds(50);
 }
 
 /// <summary>
-/// The replicas of a node on one loop, for the writers of other nodes: whoever connects opens a session on
-/// one of them. A replica whose disk failed is closed and opened anew, as often as it takes. On the loop's
-/// thread, except where said.
+/// Serves a node's replicas on one loop to writers on other nodes; each connection opens a session on one
+/// replica. A replica whose disk fails is closed and reopened as often as needed. Used on the loop's thread,
+/// except where noted.
 /// </summary>
 public sealed class ReplicaServer : ISessionHost
 {
@@ -44,9 +44,9 @@ public sealed class ReplicaServer : ISessionHost
     private readonly List<(ReplicaPeer Peer, Task Run)> _peers = [];
     private bool _isStopping;
 
-    /// <summary>Serves nothing yet.</summary>
+    /// <summary>Creates a server without replicas.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
-    /// <param name="options">How.</param>
+    /// <param name="options">The options.</param>
     public ReplicaServer(Loop loop, ReplicaServerOptions options)
     {
         loop.AssertOwner();
@@ -55,7 +55,7 @@ public sealed class ReplicaServer : ISessionHost
         _timer = new LoopTimer(OnTimer);
     }
 
-    /// <summary>What is served.</summary>
+    /// <summary>The served replicas.</summary>
     public IReadOnlyList<ServedReplica> Replicas => _replicas;
 
     /// <summary>Sessions of other nodes.</summary>
@@ -75,11 +75,10 @@ public sealed class ReplicaServer : ISessionHost
     }
 
     /// <summary>
-    /// Serves a replica no more: whoever speaks with it is told, and its files are closed; they stay where
-    /// they are. Any thread.
+    /// Stops serving a replica: ends its sessions and closes its files, without deleting them. Any thread.
     /// </summary>
     /// <param name="replica">One of <see cref="Replicas"/>.</param>
-    /// <returns>Ends when its files are closed; that takes as long as its disk does.</returns>
+    /// <returns>Completes when its files are closed, which waits for the disk.</returns>
     /// <exception cref="InvalidOperationException">
     /// Its volume is attached to this node, and has it as one of its replicas.
     /// </exception>
@@ -90,7 +89,7 @@ public sealed class ReplicaServer : ISessionHost
         await _loop.InvokeAsync(replica.Free).ConfigureAwait(false);
     }
 
-    /// <summary>Begins the session of a connection that has come. Any thread.</summary>
+    /// <summary>Runs the session of an accepted connection. Any thread.</summary>
     /// <inheritdoc/>
     public async Task<SessionEnd> RunAsync(ConnectionContext connection, Action onOpened)
     {
@@ -109,13 +108,13 @@ public sealed class ReplicaServer : ISessionHost
         return await run.ConfigureAwait(false);
     }
 
-    /// <summary>Ends all sessions and closes all replicas. Any thread; the caller accepts no more.</summary>
+    /// <summary>Ends all sessions and closes all replicas. Stop accepting first. Any thread.</summary>
     public async Task StopAsync()
     {
         Task sessions = await _loop.InvokeAsync(EndSessions).ConfigureAwait(false);
         await sessions.ConfigureAwait(false);
         Task replicas = await _loop.InvokeAsync(
-            () => Task.WhenAll(_replicas.ConvertAll(replica => replica.Close("the node ends"))))
+            () => Task.WhenAll(_replicas.ConvertAll(replica => replica.Close("the node is stopping"))))
             .ConfigureAwait(false);
         await replicas.ConfigureAwait(false);
         await _loop.InvokeAsync(() =>
@@ -126,7 +125,7 @@ public sealed class ReplicaServer : ISessionHost
         }).ConfigureAwait(false);
     }
 
-    /// <summary>The replica of a volume on this loop; null where none is open.</summary>
+    /// <summary>The replica of a volume on this loop; null if none is open.</summary>
     internal ServedReplica? Find(VolumeId volume, ReplicaId replica) => _replicas.Find(
         served => served.Identity is { } known && known.Volume == volume && known.Replica == replica);
 
@@ -138,7 +137,7 @@ public sealed class ReplicaServer : ISessionHost
         KeepTicking();
         if (_isStopping)
         {
-            peer.Session.Close(CloseReason.Shutdown, "the node ends");
+            peer.Session.Close(CloseReason.Shutdown, "the node is stopping");
         }
 
         return run;
@@ -151,7 +150,7 @@ public sealed class ReplicaServer : ISessionHost
             throw new InvalidOperationException($"the volume of {replica.Image} is attached to this node");
         }
 
-        // Nobody finds it any more; whoever has found it holds its memory until the session has ended.
+        // New sessions no longer find it; existing ones hold its memory until they end.
         _replicas.Remove(replica);
         List<(ReplicaPeer Peer, Task Run)> peers = _peers.FindAll(peer => peer.Peer.Replica == replica);
         peers.ForEach(peer =>
@@ -164,7 +163,7 @@ public sealed class ReplicaServer : ISessionHost
         _isStopping = true;
         foreach ((ReplicaPeer peer, _) in _peers)
         {
-            peer.Session.Close(CloseReason.Shutdown, "the node ends");
+            peer.Session.Close(CloseReason.Shutdown, "the node is stopping");
         }
 
         return Task.WhenAll(_peers.ConvertAll(peer => peer.Run));
@@ -186,7 +185,7 @@ public sealed class ReplicaServer : ISessionHost
         KeepTicking();
     }
 
-    // A node without replicas does not wake up for them.
+    // A node without replicas or sessions needs no timer wakeups.
     private void KeepTicking()
     {
         if (!_timer.IsScheduled && _replicas.Count + _peers.Count > 0)

@@ -4,15 +4,15 @@ using Ublk.Uring;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// One replica of a node, with the memory of its volume here and the turn of all who speak with it: writers
-/// of other nodes, and one of this process. Used on the loop's thread.
+/// One replica of a node, with the payload memory and event turn shared by its writers: those on other nodes,
+/// and one in this process. Used on the loop's thread.
 /// </summary>
 public sealed class ServedReplica : IReplicaKeeper
 {
-    // A disk that fails as soon as it is used is left alone for longer and longer.
+    // The backoff resets only after this long, so a disk that fails on first use is retried ever less often.
     private const long SoundAfterNs = 10_000_000_000;
 
-    // A writer that is started anew is back by then.
+    // A restarted writer reconnects within this time.
     private const long KeepsMemoryNs = 10_000_000_000;
 
     private readonly Loop _loop;
@@ -32,40 +32,39 @@ public sealed class ServedReplica : IReplicaKeeper
     /// <summary>Path of its image.</summary>
     public string Image => Replica.Image;
 
-    /// <summary>Who it is; null before it was opened.</summary>
+    /// <summary>Its identity; null until it has been opened.</summary>
     public ReplicaIdentity? Identity => _identity;
 
-    /// <summary>Whether it can be spoken with.</summary>
+    /// <summary>Whether it accepts messages.</summary>
     public bool IsOpen => Replica.IsOpen;
 
-    /// <summary>
-    /// Whether the volume is attached to this node, and has it as one of its replicas: then it stays.
-    /// </summary>
+    /// <summary>Whether a volume attached to this node uses it, which prevents its removal.</summary>
     public bool IsOfHost { get; internal set; }
 
-    /// <summary>Why it is not open, or was not before; null when all is well.</summary>
+    /// <summary>Why it is, or recently was, closed; null if all is well.</summary>
     public string? Problem => Replica.Problem;
 
-    /// <summary>The kind of that.</summary>
+    /// <summary>The kind of problem.</summary>
     public ReplicaFault Fault => Replica.Fault;
 
     /// <summary>
-    /// Whether it lost in a power cut what it had acknowledged and not flushed, and is not in sync since.
+    /// Whether a power cut may have lost its acknowledged but unflushed writes, and it has not been in sync
+    /// since.
     /// </summary>
     public bool IsVoided => IsOpen &&
         (Replica.Driver!.Machine.State.Condition & ReplicaCondition.Voided) != ReplicaCondition.Sound;
 
-    /// <summary>What its disk did to its bytes; null when nothing is known.</summary>
+    /// <summary>Describes known data corruption; null for none.</summary>
     public string? Damage => Replica.Damage;
 
     /// <summary>Regions of 1 MiB that it misses; 0 while it is closed.</summary>
     public int MissingRegions => IsOpen ? Replica.Driver!.Machine.State.Missing.Count : 0;
 
     /// <summary>
-    /// Makes room for a volume that is to grow: nothing that counts is changed, and files that stay longer
-    /// than the volume harm nothing.
+    /// Extends the files before the volume grows. Data and state do not change, and files longer than the
+    /// volume are harmless.
     /// </summary>
-    /// <param name="sizeBytes">Size of the volume then.</param>
+    /// <param name="sizeBytes">The new size of the volume.</param>
     /// <returns>Ends when there is room, or fails with <see cref="VolumeGrowthException"/>.</returns>
     public Task MakeRoom(long sizeBytes)
     {
@@ -94,7 +93,7 @@ public sealed class ServedReplica : IReplicaKeeper
         return made.Task;
     }
 
-    /// <summary>It in numbers, for who looks at a failure.</summary>
+    /// <summary>Its state, for diagnosing a failure.</summary>
     public string Describe() => Replica.Driver?.Describe() ?? $"closed: {Problem}";
 
     internal EventTurn Turn { get; } = new();
@@ -137,7 +136,9 @@ public sealed class ServedReplica : IReplicaKeeper
         return closed;
     }
 
-    /// <summary>Its life is over. An attached volume that goes on without it does so in its memory.</summary>
+    /// <summary>
+    /// Frees its memory, unless an attached volume that continues without the replica still uses it.
+    /// </summary>
     internal void Free()
     {
         _isOver = true;
@@ -148,7 +149,7 @@ public sealed class ServedReplica : IReplicaKeeper
         }
     }
 
-    /// <summary>The volume is attached to this node no more.</summary>
+    /// <summary>Called when the volume is detached from this node.</summary>
     internal void LeaveHost()
     {
         IsOfHost = false;

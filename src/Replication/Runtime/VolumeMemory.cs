@@ -3,24 +3,23 @@ using Ublk.Uring;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// The memory of a volume's payload on one loop. Several pools, because what replicas answer must never wait
-/// for what the host holds: a host's read that waits for a peer would otherwise wait for memory that only its
-/// own end sets free. Every block has holders (the host's request, the window, messages under way, replicas),
-/// and is free when the last of them has returned it. What is owned here is there from its first use on, so
-/// that a replica nobody writes to takes next to none; what answers need goes when there were none for a
-/// while. Used on the loop's thread.
+/// A volume's payload memory on one loop. Replies have their own pool and never wait for memory that the host
+/// holds; otherwise a host read from a peer could wait for memory that only its own completion frees. A block
+/// is free when its last holder (host request, window, message in flight, replica) returns it. The pools
+/// owned here are allocated on first use, so an idle replica needs almost no memory, and the reply pool is
+/// released after an idle period. Used on the loop's thread.
 /// </summary>
 internal sealed class VolumeMemory
 {
-    // As many regions as are copied at once, each in one piece, a few reads of the host, and the questions.
+    // Enough for all regions copied at once, each contiguous, a few host reads, and request payloads.
     private const long AnswerBytes = 12 * PayloadPool.MaxBlockBytes;
 
-    // To make the arena takes some milliseconds.
+    // Allocating the arena takes a few milliseconds.
     private const long KeepsAnswersNs = 10_000_000_000;
 
     /// <summary>
-    /// Kept of the answers for short questions with payload, in bytes: 256 pages, where a writer has at most
-    /// 8 regions under way to 7 replicas.
+    /// Bytes of the reply pool reserved for short request payloads: 256 pages, since a writer has at most 8
+    /// regions in flight to 7 replicas.
     /// </summary>
     private const long QuestionBytes = PayloadPool.MaxBlockBytes;
 
@@ -33,25 +32,25 @@ internal sealed class VolumeMemory
         (_answers, _incoming) = (answers, incoming);
 
     /// <summary>
-    /// Where the host's writes lie: shared with the frontend, and its owner's; null while the volume is not
-    /// attached here.
+    /// The pool for host writes, shared with the frontend and not owned here; null while the volume is not
+    /// attached to this node.
     /// </summary>
     public PayloadPool? Host { get; set; }
 
-    /// <summary>Where what other nodes write lies.</summary>
+    /// <summary>The pool for writes from other nodes.</summary>
     public PayloadPool? Incoming => _incoming;
 
-    /// <summary>Where answers lie.</summary>
+    /// <summary>The pool for replies.</summary>
     public PayloadPool Answers => _answers;
 
-    /// <summary>Has nothing yet but room for it.</summary>
+    /// <summary>Creates the pools without allocating their memory yet.</summary>
     /// <param name="loop">The loop.</param>
     /// <param name="incomingBytes">Bytes for what writers of other nodes send; 0 for no such writers.</param>
     public static VolumeMemory Of(Loop loop, long incomingBytes = 0) => new(
         new PayloadPool(AnswerBytes, loop.Buffers, isLazy: true),
         incomingBytes == 0 ? null : new PayloadPool(incomingBytes, loop.Buffers, isLazy: true));
 
-    /// <summary>Takes a block for an answer that comes; false when there is none now.</summary>
+    /// <summary>Rents a block for an incoming reply; false if none is free.</summary>
     /// <param name="lengthBytes">1 to 1 MiB.</param>
     /// <param name="buffer">The block.</param>
     public bool TryRentAnswer(int lengthBytes, out IoBuffer buffer)
@@ -62,8 +61,8 @@ internal sealed class VolumeMemory
     }
 
     /// <summary>
-    /// Takes a block for what a replica here reads for others; false when there is none now. It leaves room
-    /// for others of this length: a session that has none for an answer brings nothing else either.
+    /// Rents a block for a read that a local replica serves; false if none is free. Leaves space for more
+    /// blocks of this length, because a session without memory for a reply delivers nothing else either.
     /// </summary>
     /// <param name="lengthBytes">1 to 1 MiB.</param>
     /// <param name="buffer">The block.</param>
@@ -75,7 +74,7 @@ internal sealed class VolumeMemory
             TryRentAnswer(lengthBytes, out buffer);
     }
 
-    /// <summary>Time passes.</summary>
+    /// <summary>Releases the reply pool's memory if it has been idle.</summary>
     /// <param name="now">The clock.</param>
     public void OnTick(long now)
     {
@@ -90,15 +89,15 @@ internal sealed class VolumeMemory
         }
     }
 
-    /// <summary>A block with a copy of short bytes.</summary>
+    /// <summary>Copies a short payload into a block.</summary>
     /// <param name="bytes">At most a page.</param>
-    /// <exception cref="InvalidOperationException">More questions are under way than was agreed.</exception>
+    /// <exception cref="InvalidOperationException">Too many requests are in flight.</exception>
     public IoBuffer CopyOf(ReadOnlySpan<byte> bytes)
     {
         _hasAnswered = true;
         if (!_answers.TryRent(bytes.Length, out IoBuffer buffer))
         {
-            throw new InvalidOperationException("there is no memory for the payload of another question");
+            throw new InvalidOperationException("there is no memory for the payload of another request");
         }
 
         bytes.CopyTo(buffer.Span);
@@ -113,29 +112,29 @@ internal sealed class VolumeMemory
     /// <param name="buffer">A block of one of the pools.</param>
     public void Return(in IoBuffer buffer) => PoolOf(buffer).Return(buffer);
 
-    /// <summary>Nobody needs what is owned here for now: what is not in use is given back.</summary>
+    /// <summary>Releases the unused memory of the pools owned here.</summary>
     public void Trim()
     {
         _answers.Trim();
         _incoming?.Trim();
     }
 
-    /// <summary>Frees what is owned here; nobody holds anything of it.</summary>
+    /// <summary>Frees the pools owned here; no block may still be held.</summary>
     public void Free()
     {
         _answers.Dispose();
         _incoming?.Dispose();
     }
 
-    /// <summary>The pool that a block is of.</summary>
+    /// <summary>The pool that owns a block.</summary>
     /// <param name="buffer">The block.</param>
     public PayloadPool PoolOf(in IoBuffer buffer) => _answers.Owns(buffer) ? _answers
         : _incoming is not null && _incoming.Owns(buffer) ? _incoming : Host!;
 }
 
 /// <summary>
-/// What one party (the writer, or a replica) holds of a volume's memory: its machine returns block by block,
-/// and when the machine is given up the rest goes back at once.
+/// Tracks the blocks that one party (the writer or a replica) holds. Its machine returns them one by one;
+/// when the machine is discarded, the rest are returned together.
 /// </summary>
 /// <param name="memory">The memory.</param>
 internal sealed class PayloadHolder(VolumeMemory memory)
@@ -157,8 +156,8 @@ internal sealed class PayloadHolder(VolumeMemory memory)
         }
     }
 
-    /// <summary>A share of a block is this party's from now on.</summary>
-    /// <param name="buffer">The block; an empty one is none.</param>
+    /// <summary>Takes ownership of a share of a block.</summary>
+    /// <param name="buffer">The block; an empty one is ignored.</param>
     public void Hold(in IoBuffer buffer)
     {
         if (buffer.LengthBytes > 0)
@@ -167,7 +166,7 @@ internal sealed class PayloadHolder(VolumeMemory memory)
         }
     }
 
-    /// <summary>A share of a block is somebody else's from now on.</summary>
+    /// <summary>Passes a share of a block to another owner.</summary>
     /// <param name="buffer">The block.</param>
     public void Pass(in IoBuffer buffer) => AccountOf(buffer).Remove(buffer);
 
@@ -179,7 +178,7 @@ internal sealed class PayloadHolder(VolumeMemory memory)
         memory.Return(buffer);
     }
 
-    /// <summary>The party is given up.</summary>
+    /// <summary>Returns all blocks when the party is discarded.</summary>
     public void ReturnAll()
     {
         foreach ((_, PayloadAccount account) in _accounts)

@@ -7,28 +7,28 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Hears what a writer comes to. Called within its turn.</summary>
+/// <summary>Callbacks from a writer. Called within its turn.</summary>
 internal interface IWriterHome
 {
-    /// <summary>The writer has come to another stage.</summary>
+    /// <summary>The writer's stage has changed.</summary>
     void OnStage(PrimaryStage stage);
 
     /// <summary>The writer ends a session.</summary>
-    /// <param name="place">To whom.</param>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">The human-readable message.</param>
     void OnClosing(int place, CloseReason reason, string text);
 
     /// <summary>A session has ended, and the writer knows of it.</summary>
-    /// <param name="place">To whom.</param>
+    /// <param name="place">The replica's place.</param>
     void OnSessionEnded(int place);
 
     /// <summary>A configuration has come into force.</summary>
     void OnConfigured();
 
-    /// <summary>What is known of a replica's bytes: its disk or memory cannot be trusted.</summary>
-    /// <param name="place">Which.</param>
-    /// <param name="damage">What it did.</param>
+    /// <summary>A replica's data is corrupt: its disk or memory cannot be trusted.</summary>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="damage">Describes the corruption.</param>
     void OnDamaged(int place, string damage);
 
     /// <summary>A scrub has found a difference.</summary>
@@ -57,13 +57,13 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private bool _hasStageChanged;
     private bool _isLocalGone;
 
-    /// <summary>Asks for nothing before <see cref="Begin"/>.</summary>
+    /// <summary>Creates the driver; it sends nothing before <see cref="Begin"/>.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="turn">The turn of the volume.</param>
     /// <param name="memory">Memory of the volume's payload.</param>
-    /// <param name="links">To each place.</param>
+    /// <param name="links">The link to each place.</param>
     /// <param name="local">The replica that the host reads; null without one.</param>
-    /// <param name="home">Hears what it comes to.</param>
+    /// <param name="home">Receives its callbacks.</param>
     public WriterDriver(
         Loop loop, EventTurn turn, VolumeMemory memory, IReplicaLink[] links, LocalReplica? local,
         IWriterHome home)
@@ -81,13 +81,13 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
     }
 
-    /// <summary>What decides now.</summary>
+    /// <summary>The state machine of the current attempt.</summary>
     public VolumePrimary Primary => _primary!;
 
     /// <summary>Whether an attempt was begun.</summary>
     public bool HasBegun => _primary is not null;
 
-    /// <summary>How far a replica is that can be spoken with.</summary>
+    /// <summary>The stage of a reachable replica.</summary>
     /// <param name="place">Its place.</param>
     public ReplicaStage StageOf(int place)
     {
@@ -103,8 +103,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private long Now => _loop.NowNs;
 
     /// <summary>
-    /// Begins an attempt; what the one before held goes back, and what it has not answered is asked for again
-    /// once this one serves.
+    /// Begins an attempt. Returns the previous attempt's buffers, and resubmits its unanswered requests once
+    /// this one is serving.
     /// </summary>
     /// <param name="options">The attempt: an epoch of its own.</param>
     public void Begin(PrimaryOptions options)
@@ -114,7 +114,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _primary = new VolumePrimary(options, this);
     }
 
-    /// <summary>The local replica is none of the volume's any more: nothing is read from it again.</summary>
+    /// <summary>Stops reading from the local replica, which has left the volume.</summary>
     public void LeaveLocal() => _isLocalGone = true;
 
     /// <summary>Opens a session to a place that can have one.</summary>
@@ -126,8 +126,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     }
 
     /// <summary>Ends all sessions: the next attempt begins with new ones.</summary>
-    /// <param name="reason">Why.</param>
-    /// <param name="text">For people.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="text">The human-readable message.</param>
     public void CloseAll(CloseReason reason, string text)
     {
         foreach (IReplicaLink link in _links)
@@ -137,11 +137,11 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     }
 
     /// <summary>
-    /// Takes a request of the host. Of a write's payload the writer holds a share of its own until every
-    /// replica that follows has it.
+    /// Submits a host request. The writer holds its own share of a write's payload until every replica in the
+    /// stream has it.
     /// </summary>
     /// <param name="request">In range and aligned; the volume is served, or was.</param>
-    /// <param name="completion">Hears of the end.</param>
+    /// <param name="completion">Called when the request completes.</param>
     public void Submit(in BlockRequest request, IBlockCompletion completion)
     {
         if (Primary.Volume is null)
@@ -179,12 +179,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         Submit(request with { Flags = request.Flags & ~BlockRequestFlags.OnlyFast }, completion);
     }
 
-    /// <summary>What the local replica has at an offset; data where a read would not come from it.</summary>
+    /// <summary>The local replica's extent at an offset; reports data if reads would go elsewhere.</summary>
     /// <param name="target">The volume.</param>
     /// <param name="offsetBytes">Below its size, a multiple of its block.</param>
     public BlockExtent ExtentAt(IBlockTarget target, long offsetBytes)
     {
-        // One write under way makes data of no more than this.
+        // Limits how much of a hole is reported as data because of one write in flight.
         const long MaxHoleBytes = 256 << 20;
         if (_isLocalGone || _local is not { IsOpen: true, Driver: { } driver } ||
             Primary.Volume is not { } volume)
@@ -200,7 +200,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>A replica has sent a message.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="head">The message.</param>
-    /// <param name="payload">Its payload, the writer's from now on; empty without.</param>
+    /// <param name="payload">Its payload, if any; ownership passes to the writer.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload)
     {
         _payloads.Hold(payload);
@@ -208,14 +208,14 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     }
 
     /// <summary>A session has ended.</summary>
-    /// <param name="place">To whom.</param>
+    /// <param name="place">The replica's place.</param>
     public void OnSessionEnded(int place)
     {
         Primary.OnSessionEnded(place, Now);
         _home.OnSessionEnded(place);
     }
 
-    /// <summary>Nothing of it is needed any more.</summary>
+    /// <summary>Fails waiting requests and returns all buffers.</summary>
     public void Free()
     {
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
@@ -250,7 +250,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         return true;
     }
 
-    // Where somebody else has written since, the host remembers what is no more.
+    // If another writer has written meanwhile, the host's cached data is stale.
     private void GoOn()
     {
         if (_served.Value > 0 && Primary.WasWrittenSince(_served))
@@ -316,7 +316,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     void IPrimaryEffects.StillDiffers(int replica, int region) => _home.OnDamaged(
         replica,
-        $"what was copied to region {region} reads back as something else: its disk or memory is bad");
+        $"data copied to region {region} reads back differently: its disk or memory is bad");
 
     void IPrimaryEffects.BlockLost(int replica, long offsetBytes) => _home.OnDamaged(
         replica,
@@ -328,10 +328,10 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     void IPrimaryEffects.ScrubEnded(ScrubReport report) => _home.OnScrubbed(report);
 
     /// <summary>
-    /// How a volume serves whose writes come from a pool. A block of the pool may be up to twice as long as
-    /// its payload, and 4 KiB for 512 bytes: with a quarter of the pool for the window, and no more
-    /// operations than pages in another quarter, at least half of the pool is left for what waits to get in.
-    /// So the window is full before the pool is, and whoever holds it up alone leaves the stream.
+    /// Sizes the write window for a pool. A block may be up to twice as long as its payload, and 4 KiB for
+    /// 512 bytes. The window gets a quarter of the pool, and at most as many operations as another quarter
+    /// has pages, which leaves at least half for waiting writes. So the window fills before the pool does,
+    /// and a replica that alone stalls it leaves the stream.
     /// </summary>
     /// <param name="poolBytes">Size of the pool.</param>
     public static VolumeOptions WindowOf(long poolBytes)
