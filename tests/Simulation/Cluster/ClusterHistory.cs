@@ -319,7 +319,11 @@ internal sealed partial class ClusterHistory
         for (int place = 0; place < _hosts.Count; place++)
         {
             bool counts = volume.Replicas.Counting.Has(place);
-            if (counts && !_inSync.Has(place))
+            if (counts && !_inSync.Has(place) && !primary.HasLivePeer(place))
+            {
+                _world.Checker.CountedWhileDead(place);
+            }
+            else if (counts && !_inSync.Has(place))
             {
                 _world.Checker.InSync(place);
             }

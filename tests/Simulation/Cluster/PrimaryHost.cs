@@ -84,6 +84,9 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
 
     private long Now => _node.Clock.Now;
 
+    /// <summary>Whether the session to a place ends in a replica process that still runs.</summary>
+    public bool HasLivePeer(int place) => _sessions[place]?.Peer is { IsAlive: true };
+
     /// <summary>Submits a request of the host.</summary>
     public void Submit(in BlockRequest request, IBlockCompletion completion) =>
         Machine.Submit(request, completion, Now);

@@ -185,6 +185,13 @@ internal sealed class HistoryChecker
     /// <param name="node">Its number.</param>
     public void InSync(int node) => _lostAt[node] = 0;
 
+    /// <summary>
+    /// The writer counts a node because of a message that its dead process had sent. A loss of that node
+    /// stands, and the writer has yet to notice it (second-loss seed 6186135).
+    /// </summary>
+    /// <param name="node">The node's number.</param>
+    public void CountedWhileDead(int node) => _isNoted[node] = false;
+
     /// <summary>A new writer has reconciled the replicas, and begins to serve.</summary>
     public void Recovered() => Recovered([([.. Enumerable.Range(0, _lostAt.Length)], _writeQuorum)]);
 

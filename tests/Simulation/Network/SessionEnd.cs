@@ -38,6 +38,9 @@ internal sealed class SessionEnd
     /// <summary>How long a message takes from here to the other end.</summary>
     public LatencyModel Latency { get; set; }
 
+    /// <summary>Whether the process that owns this end still runs.</summary>
+    public bool IsAlive => Node.IsRunning && Node.Process == _process;
+
     /// <summary>Messages from here that have not arrived.</summary>
     public int UnderWayCount => _wire.Count;
 
@@ -170,7 +173,7 @@ internal sealed class SessionEnd
 
     private bool CanSend => Peer is null
         ? throw new InvalidOperationException("the session is not open yet")
-        : IsOpen && !IsReset && Node.IsRunning && Node.Process == _process;
+        : IsOpen && !IsReset && IsAlive;
 
     private void Put(Frame frame, long delay = 0)
     {
@@ -230,7 +233,7 @@ internal sealed class SessionEnd
 
     private void Receive(Frame frame)
     {
-        if (!IsOpen || !Node.IsRunning || Node.Process != _process)
+        if (!IsOpen || !IsAlive)
         {
             Drop(frame);
             return;

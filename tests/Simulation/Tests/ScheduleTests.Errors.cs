@@ -333,4 +333,28 @@ public sealed partial class ScheduleTests
         GoOnWithoutZero(history);
         history.ReadDone(Two);
     }
+
+    // A write fails on 0 and 1, so 2 finds no source when it comes late. Only a new epoch with the claims of
+    // all three helps. Second-loss seed 6147936.
+    private static void ALatecomerEndsAnImpasse(ClusterHistory history)
+    {
+        history.Kill(2);
+        history.Serve(0);
+        history.WriteDone(One);
+        history.FlushDone();
+        history.FailWrites(0);
+        history.FailWrites(1);
+        history.Write(One);
+        for (int place = 0; place < 2; place++)
+        {
+            ReplicaHost host = history[place];
+            history.Until(() => host.Machine is { State.Missing.Count: > 0 });
+            history.Mend(place);
+        }
+
+        history.Restart(2);
+        history.Until(() => !history.IsServedBy(0));
+        history.Serve(0);
+        history.ReadDone(One);
+    }
 }

@@ -75,4 +75,26 @@ public sealed partial class ScheduleTests
         history.Serve(0);
         history.ReadDone(One);
     }
+
+    // 2 applies a write in a region that it misses, then gets that region from 0, which lacks the write. If 2
+    // kept the write's version, it would seem equal to 1, which has it. Second-loss seed 6620752.
+    private static void ACopyDropsAFormerEpochsVersion(ClusterHistory history)
+    {
+        history.RegionsBeforeServing = 0;
+        Lag(history, lagging: 2);
+        history.CutBetween(0, 1);
+        history.Write(Three);
+        history.Pass(50);
+        history.Kill(0);
+        history.Kill(1);
+        history.Heal(0);
+        history.Restart(0);
+        history.CopyIntervalMs = 0;
+        history.Serve(0);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        history.Kill(0);
+        history.Restart(1);
+        history.Serve(2);
+        history.ReadDone(Three);
+    }
 }
