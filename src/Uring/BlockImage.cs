@@ -337,7 +337,7 @@ public sealed partial class BlockImage : IDisposable
         }
         catch (IOException)
         {
-            return false; // A partition has no queue directory of its own; it goes without discard.
+            return false; // Without sysfs, the device is served without discard.
         }
     }
 }

@@ -11,8 +11,7 @@ internal static class DeviceLink
     public static void Make(string path, int device)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        string fresh = $"{path}.new";
-        File.Delete(fresh);
+        string fresh = $"{path}.{Path.GetRandomFileName()}";
         File.CreateSymbolicLink(fresh, TargetOf(device));
         File.Move(fresh, path, overwrite: true);
     }

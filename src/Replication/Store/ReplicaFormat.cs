@@ -193,11 +193,22 @@ public static class ReplicaFormat
                 $"{image} does not exist, so nothing can be imported from it");
         }
 
+        bool isCreated = false;
         try
         {
             using FileStream made = new(image, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None);
+            isCreated = true;
             made.SetLength(options.SizeBytes);
             made.Flush(flushToDisk: true);
+        }
+        catch (Exception failure) when (isCreated && failure is IOException or ArgumentOutOfRangeException)
+        {
+            // .NET reports a size above the filesystem's limit (EFBIG) as a bad argument.
+            File.Delete(image);
+            string reason = failure is IOException ? failure.Message : "too large for its filesystem";
+            throw new ReplicaStoreException(ReplicaStoreError.Failed,
+                $"cannot create {image} with {options.SizeBytes} bytes: {reason}; choose a smaller size " +
+                "or another filesystem");
         }
         catch (IOException) when (File.Exists(image))
         {

@@ -33,4 +33,13 @@ public sealed class DeviceLinkTests : IDisposable
     }
 
     public void Dispose() => _directory.Delete(recursive: true);
+
+    [Fact]
+    public void AFileBesideTheLinkIsKept()
+    {
+        DeviceLink.Make(Link, 4);
+        File.WriteAllText($"{Link}.new", "kept");
+        DeviceLink.Make(Link, 5);
+        Assert.Equal("kept", File.ReadAllText($"{Link}.new"));
+    }
 }
