@@ -69,13 +69,16 @@ write_fstab() {
 END
 }
 
+last_written() { tail -n 1 "$store/written/$1" 2>/dev/null || echo 0; }
+
 # write_lines KIND: appends lines, and syncs occasionally. A line is recorded only after it was written.
+# It continues from the record, which is on another disk, so a line that a reboot lost stays missing.
 write_lines() {
     local number
-    number=$(wc -l 2>/dev/null <"/mnt/$1/lines" || echo 0)
+    number=$(last_written "$1")
     while true; do
         echo $((++number)) >>"/mnt/$1/lines"
-        echo "$number" >"$store/written/$1"
+        echo "$number" >>"$store/written/$1"
         ((number % 20 > 0)) || sync "/mnt/$1/lines"
         sleep 0.02
     done
@@ -83,10 +86,11 @@ write_lines() {
 
 # All lines that were ever written are there, and none that was not.
 has_all_lines() {
-    local lines written
-    written=$(cat "$store/written/$1") lines=$(wc -l <"/mnt/$1/lines")
-    ((written > 0 && lines >= written)) || fail "$1: $lines lines of $written"
-    cmp <(head -n "$written" "/mnt/$1/lines") <(seq "$written") || fail "$1: other lines than were written"
+    local written
+    written=$(last_written "$1")
+    ((written > 0)) || fail "$1: nothing was written"
+    # A writer that was stopped before it could record a line writes that line again.
+    cmp <(uniq "/mnt/$1/lines" | head -n "$written") <(seq "$written") || fail "$1: not the $written lines that were written"
     say "$1: all of $written lines"
 }
 
@@ -135,9 +139,9 @@ run_host() {
         (cd /mnt/hand && sha256sum --quiet -c "$store/sum") || fail 'what was written to the mount by hand is lost'
     fi
     for kind in "${kinds[@]}"; do
-        before=$(cat "$store/written/$kind" 2>/dev/null || echo 0)
+        before=$(last_written "$kind")
         # shellcheck disable=SC2016 # for the inner shell
-        within 60 bash -c '(($(cat "$1") > $2 + 30))' - "$store/written/$kind" "$before"
+        within 60 bash -c '(($(tail -n 1 "$1") > $2 + 30))' - "$store/written/$kind" "$before"
     done
     # Not synced: that is for the unmount.
     head -c 2M /dev/urandom >/mnt/hand/bytes
