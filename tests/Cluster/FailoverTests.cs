@@ -57,7 +57,7 @@ public sealed class FailoverTests
 
             await cluster.Alpha.ReadyAsync();
             await TestCluster.UntilServedAsync(cluster.Beta, "db", cluster.Alpha);
-            Assert.All(cluster.Nodes, node => Assert.DoesNotContain("gets it", node.ReadLog()));
+            Assert.All(cluster.Nodes, node => Assert.DoesNotContain("takes over", node.ReadLog()));
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(cluster.Alpha, "db");
         });

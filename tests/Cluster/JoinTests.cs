@@ -100,7 +100,7 @@ public sealed class JoinTests
         byte[] moved = MovedTo(Bytes(await other.TokenAsync()), cluster.Alpha.Address);
         await RefusedAsync(
             late, Prefix + Base64Url.EncodeToString(moved), NoPermission,
-            "not of the cluster that the token is for");
+            "not in the cluster that the token is for");
         await Task.Delay(s_expiry);
         await RefusedAsync(late, expiring, NoPermission, "expired");
 
@@ -184,7 +184,7 @@ public sealed class JoinTests
             if (port == FirstPort + 1)
             {
                 Assert.Contains("403", answer);
-                Assert.Contains("its certificate is not of this cluster", answer);
+                Assert.Contains("its certificate is not from this cluster", answer);
             }
             else
             {
@@ -194,7 +194,7 @@ public sealed class JoinTests
 
         await Wait.UntilAsync(
             () => Task.FromResult(node.ReadLog().Contains(
-                "its certificate is not of this cluster", StringComparison.Ordinal)),
+                "its certificate is not from this cluster", StringComparison.Ordinal)),
             () => $"{node.Name} does not say whom it has refused", TimeSpan.FromSeconds(20));
     }
 

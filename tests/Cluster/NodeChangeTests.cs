@@ -115,7 +115,7 @@ public sealed class NodeChangeTests
         await removed.KillAsync();
         await removed.StartAsync();
         (await removed.AskAsync("volume", "create", "mine", "--size", "16M")).Refused(
-            Failure, "not of this cluster, or was removed");
+            Failure, "not in this cluster, or was removed");
         await Wait.UntilAsync(
             () => Task.FromResult(asked.ReadLog().Contains("was refused: node", StringComparison.Ordinal)),
             () => $"{asked.Name} does not tell whom it has refused");

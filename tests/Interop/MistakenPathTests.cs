@@ -7,8 +7,8 @@ public sealed class MistakenPathTests
 {
     // As when the option's value was forgotten, and the first of two images is taken for it.
     [Theory]
-    [InlineData("export", "--nbd", "is no socket")]
-    [InlineData("attach", "--link", "is no symbolic link")]
+    [InlineData("export", "--nbd", "is not a socket")]
+    [InlineData("attach", "--link", "is not a symbolic link")]
     public async Task AFileThatIsThereStays(string verb, string option, string complaint)
     {
         await using Export export = Export.Prepare();

@@ -82,8 +82,8 @@ public sealed class NbdExportTests
 
     [Theory]
     [InlineData("2 exports need as many names", "a", "b", "--nbd", "s")]
-    [InlineData("two exports have one name", "a", "b", "--nbd", "s", "--name", "x", "--name", "x")]
-    [InlineData("go only with --mirror", "a", "--nbd", "s", "--quorum", "1")]
+    [InlineData("two exports have the same name", "a", "b", "--nbd", "s", "--name", "x", "--name", "x")]
+    [InlineData("require --mirror", "a", "--nbd", "s", "--quorum", "1")]
     [InlineData("a mirror needs 8M", "a", "--mirror", "--nbd", "s", "--memory", "4M")]
     [InlineData("not with a mirror", "a", "--mirror", "--nbd", "s", "--read-only")]
     [InlineData("named twice", "a", "a", "--mirror", "--nbd", "s")]

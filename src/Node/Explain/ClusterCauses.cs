@@ -27,7 +27,7 @@ internal static class ClusterCauses
             yield return new Finding(FindingCode.NoLeader, Severity.Warning,
                 $"the cluster's metadata has no leader: {who}. If volume {s.Volume} is served, I/O " +
                 $"continues, but it cannot be attached, moved or changed without a leader. {mend} This " +
-                $"report is based on revision {s.Facts.Record.Version} and may be out of date.",
+                "report is based on this node's copy of the metadata and may be out of date.",
                 silent.Count == 0 ? OperatorCommand.ShowMetadata : OperatorCommand.StartDaemon);
         }
     }
@@ -79,8 +79,9 @@ internal static class ClusterCauses
         s.Nodes.Where(node => node.CertificateExpiresAt <= s.Facts.Now).Select(node => new Finding(
             FindingCode.CertificateExpired, Severity.Warning,
             $"the certificate of node {node.Name} expired on {Date(node)}: other nodes refuse its new " +
-            $"connections, so volume {s.Volume} loses access to that node when a connection breaks.",
-            s.IsCurrent ? OperatorCommand.Rotate(node.Name) : OperatorCommand.ShowMetadata));
+            $"connections, so volume {s.Volume} loses access to that node when a connection breaks. " +
+            "Restart the daemon on that node: it renews an expired certificate when it starts.",
+            OperatorCommand.ShowNode(node.Name)));
 
     private static IEnumerable<Finding> CertificateNotRenewed(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt > s.Facts.Now && node.CertificateProblem is not null)

@@ -327,7 +327,7 @@ internal static class FindingCode
     public const string DiskShort = "node-disk-short";
 
     /// <summary>A node's certificate has expired. Other nodes refuse its new connections.</summary>
-    /// <remarks>Run <c>qublk node rotate NODE</c>, or restart its daemon, which renews it.</remarks>
+    /// <remarks>Restart the daemon on that node. It renews the certificate when it starts.</remarks>
     public const string CertificateExpired = "node-certificate-expired";
 
     /// <summary>A node's certificate expires within 14 days.</summary>

@@ -19,8 +19,8 @@ internal static class ClockGap
     public static string? ProblemOf(
         string one, DateTimeOffset shown, string other, DateTimeOffset otherShown) =>
         (shown - otherShown).Duration() <= Longest ? null
-            : $"the clock of {one} says {Text(shown)}, and that of {other} says {Text(otherShown)}; fix " +
-            "the wrong one";
+            : $"the clock of {one} says {Text(shown)}, and that of {other} says {Text(otherShown)}; set " +
+            "the clock that is wrong";
 
     /// <summary>Formats a time for messages.</summary>
     /// <param name="moment">The moment.</param>

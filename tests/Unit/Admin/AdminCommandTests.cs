@@ -25,7 +25,7 @@ public sealed class AdminCommandTests
         cluster        cccccccccccccccccccccccccccccccc
         this node      a, version 0.1.0
         metadata       revision 42, led by a
-        overcommit     free room may be promised to volumes once
+        overcommit     free space may be promised to volumes once
 
 
         """ + Nodes + "\n\n" + Volumes + "\n\n" + """
@@ -41,7 +41,7 @@ public sealed class AdminCommandTests
         block          4096 bytes, checksums
         writes         wait for 2 of 2, durable
         quorum loss    writes fail
-        failover       auto: attached elsewhere by itself when its node is gone
+        failover       auto: the cluster attaches it to another node if its node fails
         configuration  3
         attached       a: /dev/ublkb0, nbd://a:10809/web (serving, epoch 7)
 
@@ -84,18 +84,18 @@ public sealed class AdminCommandTests
     [InlineData("status", Status, "status")]
     [InlineData("node list", Nodes, "nodes")]
     [InlineData("node show a", Node, "node a")]
-    [InlineData("node cordon a", "a is cordoned; take it back with 'qublk node uncordon a'",
+    [InlineData("node cordon a", "a is cordoned; undo this with 'qublk node uncordon a'",
         "cordon a True")]
-    [InlineData("node uncordon a", "a is used again", "cordon a False")]
-    [InlineData("cluster set --overcommit 1.5", "free room may be promised to volumes once",
+    [InlineData("node uncordon a", "a accepts new replicas and attachments again", "cordon a False")]
+    [InlineData("cluster set --overcommit 1.5", "free space may be promised to volumes once",
         "change {'overcommit':1.5}")]
-    [InlineData("cluster set --overcommit 250%", "free room may be promised to volumes once",
+    [InlineData("cluster set --overcommit 250%", "free space may be promised to volumes once",
         "change {'overcommit':2.5}")]
     [InlineData("node set a --domain rack2", "a is in failure domain rack1", "change a {'domain':'rack2'}")]
-    [InlineData("node rotate a", "a has a new key and certificate, good until 2031-02-03 04:05:06Z",
+    [InlineData("node rotate a", "a has a new key and certificate, valid until 2031-02-03 04:05:06Z",
         "rotate a")]
     [InlineData("token list", Tokens, "tokens")]
-    [InlineData("token revoke 0123456789abcdef", "token 0123456789abcdef is void",
+    [InlineData("token revoke 0123456789abcdef", "token 0123456789abcdef is revoked",
         "revoke 0123456789abcdef")]
     [InlineData("volume list", Volumes, "volumes")]
     [InlineData("volume show web", Volume, "volume web")]
@@ -193,7 +193,7 @@ public sealed class AdminCommandTests
         await using AdminHost host = await AdminHost.StartAsync();
         CommandResult run = await host.RunAsync("token create --ttl 7d --uses 2");
         Assert.Equal(new CommandResult(0, "qublk-join-secret",
-            "token 0123456789abcdef lets 2 nodes in until 2031-02-03 04:05:06Z; on a new node: " +
+            "token 0123456789abcdef lets 2 nodes join until 2031-02-03 04:05:06Z; on a new node: " +
             "qublk node join - --address HOST"), run);
         Assert.Equal(["token {'ttlSeconds':604800,'uses':2}"], host.Operations.Calls, StringComparer.Ordinal);
         foreach (string line in (string[])
@@ -228,7 +228,7 @@ public sealed class AdminCommandTests
         await using AdminHost host = await AdminHost.StartAsync();
         host.Operations.Cluster = host.Operations.Cluster with { Cluster = null, Node = null };
         CommandResult run = await host.RunAsync("status");
-        Assert.StartsWith("this node belongs to no cluster; make one with 'qublk node init",
+        Assert.StartsWith("this node belongs to no cluster; create one with 'qublk node init",
             run.Output, StringComparison.Ordinal);
         run = await host.RunAsync("node rotate");
         Assert.Equal((int)ExitCode.NotFound, run.Code);
@@ -240,32 +240,32 @@ public sealed class AdminCommandTests
         await using AdminHost host = await AdminHost.StartAsync();
         host.Operations.Cluster =
             host.Operations.Cluster with { Nodes = [], Volumes = [], Jobs = [], Leader = null };
-        Assert.Equal("no volumes; make one with 'qublk volume create NAME --size SIZE'",
+        Assert.Equal("no volumes; create one with 'qublk volume create NAME --size SIZE'",
             (await host.RunAsync("volume list")).Output);
         Assert.StartsWith("no nodes;", (await host.RunAsync("node list")).Output, StringComparison.Ordinal);
-        Assert.Contains("led by nobody", (await host.RunAsync("status")).Output, StringComparison.Ordinal);
+        Assert.Contains("no leader", (await host.RunAsync("status")).Output, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("volume create WEB --size 1G", "volume: 'WEB' is no name")]
+    [InlineData("volume create WEB --size 1G", "volume: 'WEB' is not a valid name")]
     [InlineData("volume create web --size 513", "size: a volume of 513 bytes")]
-    [InlineData("volume create web --size 1X", "'1X' is no size")]
+    [InlineData("volume create web --size 1X", "'1X' is not a valid size")]
     [InlineData("volume create web", "Option '--size' is required")]
     [InlineData("volume create web --size 1G --ack never", "--ack: applied or durable")]
     [InlineData("volume create web --size 1G --ack 1", "--ack: applied or durable")]
     [InlineData("volume create web --size 1G --failure-domain no", "'no' not recognized")]
-    [InlineData("volume create web --size 1G --replicas 8", "replicas: 8, and it can be 0 to 7")]
-    [InlineData("volume attach web --nbd x.sock", "a whole path")]
+    [InlineData("volume create web --size 1G --replicas 8", "replicas: 8 is not in range 0 to 7")]
+    [InlineData("volume attach web --nbd x.sock", "an absolute path")]
     [InlineData("volume attach web --what", "there is no option '--what'")]
-    [InlineData("volume set web", "nothing is to be set")]
+    [InlineData("volume set web", "no setting given")]
     [InlineData("volume what", "Unrecognized command or argument 'what'")]
     [InlineData("volume remove-replica web x --yes", "Cannot parse argument 'x'")]
-    [InlineData("token create --ttl 5", "'5' is no duration; write a number with s, m, h or d")]
-    [InlineData("token create --ttl 31d", "ttlSeconds: 2678400, and it can be 1 to 2592000")]
-    [InlineData("token create --uses 0", "uses: 0, and it can be 1 to 1000")]
+    [InlineData("token create --ttl 5", "'5' is not a valid duration; write a number with s, m, h or d")]
+    [InlineData("token create --ttl 31d", "ttlSeconds: 2678400 is not in range 1 to 2592000")]
+    [InlineData("token create --uses 0", "uses: 0 is not in range 1 to 1000")]
     [InlineData("token revoke x", "16 hexadecimal digits")]
     [InlineData("node init", "Option '--address' is required")]
-    [InlineData("node init --address a:99999", "address: 'a:99999' is no address")]
+    [InlineData("node init --address a:99999", "address: 'a:99999' is not an address")]
     [InlineData("job x", "Cannot parse argument 'x'")]
     [InlineData("events --after x", "Cannot parse argument 'x'")]
     public async Task WrongUseNeedsNoDaemon(string line, string text)

@@ -22,7 +22,7 @@ public sealed class AdminConsentTests
         await using AdminHost host = await AdminHost.StartAsync();
         CommandResult run = await host.RunAsync(line);
         Assert.Equal(((int)ExitCode.Usage, ""), (run.Code, run.Output));
-        Assert.Contains("nobody can be asked here, so it needs --yes", run.Error, StringComparison.Ordinal);
+        Assert.Contains("confirmation here, so it needs --yes", run.Error, StringComparison.Ordinal);
         Assert.Contains(name, run.Error, StringComparison.Ordinal);
 
         // With --json a program reads the output, so there is no prompt either.
@@ -72,7 +72,7 @@ public sealed class AdminConsentTests
         await using AdminHost host = await AdminHost.StartAsync();
         CommandResult run = await host.RunAsync(line, "x");
         Assert.Equal((int)ExitCode.Usage, run.Code);
-        Assert.Contains("is no name", run.Error, StringComparison.Ordinal);
+        Assert.Contains("is not a valid name", run.Error, StringComparison.Ordinal);
         Assert.Empty(host.Operations.Calls);
     }
 }

@@ -83,14 +83,14 @@ public sealed class AdminErrorTests
         await Refused("7", "the body is a number");
         await Refused("\"x\"", "the body is a string");
         await Refused("{", "LineNumber: 0");
-        await Refused(good + "x", "the body is no JSON object");
-        await Refused("{\"a\":1e}", "no JSON object");
-        await Refused(good.Replace("}", ",\"colour\":1}"), "there is no member 'colour'; there are ");
+        await Refused(good + "x", "the body is not a JSON object");
+        await Refused("{\"a\":1e}", "not a JSON object");
+        await Refused(good.Replace("}", ",\"colour\":1}"), "there is no member 'colour'; expected ");
         await Refused(good, "Content-Type: application/json", 415, "text/plain");
         await Refused($"{{\"a\":\"{new string('x', RequestReader.MaxBodyBytes)}\"}}", "too large", 413);
-        await Refused(new string('[', 10_000), "no JSON object");
+        await Refused(new string('[', 10_000), "not a JSON object");
         string first = good.Split('"')[1];
-        await Refused(good.Insert(1, $"\"{first}\":null,"), "no JSON object");
+        await Refused(good.Insert(1, $"\"{first}\":null,"), "not a JSON object");
         Assert.Single(host.Operations.Calls);
         Assert.Empty(host.Logged);
     }
@@ -126,44 +126,45 @@ public sealed class AdminErrorTests
     [InlineData("POST", "/v1/node", "{}", "the member 'address' is missing")]
     [InlineData("POST", "/v1/node", """{"address":null}""", "the member 'address' may not be null")]
     [InlineData("POST", "/v1/node", """{"address":"a:65535"}""", "1 to 65533")]
-    [InlineData("POST", "/v1/node", """{"address":"a","name":"A"}""", "name: 'A' is no name")]
+    [InlineData("POST", "/v1/node", """{"address":"a","name":"A"}""", "name: 'A' is not a valid name")]
     [InlineData("POST", "/v1/node", """{"address":"a","token":"x"}""", "begins with 'qublk-join-'")]
     [InlineData("POST", "/v1/node", """{"address":"a","domain":"X"}""", "domain: 'X'")]
-    [InlineData("POST", "/v1/tokens", """{"ttlSeconds":0}""", "ttlSeconds: 0, and it can be 1 to 2592000")]
-    [InlineData("POST", "/v1/tokens", """{"uses":1001}""", "uses: 1001, and it can be 1 to 1000")]
+    [InlineData("POST", "/v1/tokens", """{"ttlSeconds":0}""", "ttlSeconds: 0 is not in range 1 to 2592000")]
+    [InlineData("POST", "/v1/tokens", """{"uses":1001}""", "uses: 1001 is not in range 1 to 1000")]
     [InlineData("POST", "/v1/tokens", """{"uses":"1"}""", "'uses' is not a whole number up to 2147483647")]
     [InlineData("POST", "/v1/volumes", """{"name":"w"}""", "the member 'sizeBytes' is missing")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":513}""", "whole blocks of 4096 bytes")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"blockBytes":1}""", "512 or 4096")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"replicas":8}""", "0 to 7")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"replicas":2,"writeQuorum":3}""",
-        "a write quorum of 3: 1 to 2")]
+        "a write quorum of 3 is out of range: use 1 to 2")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"nodes":["a","a"]}""", "each once")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"nodes":["a"],"replicas":2}""",
         "name as many, or none")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"nodes":["a",1]}""",
         "the member 'nodes[1]' is not a list of strings")]
-    [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"nodes":["a",null]}""", "no name")]
+    [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"nodes":["a",null]}""", "valid name")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"acknowledges":"never"}""",
         "the member 'acknowledges' is not 'applied' or 'durable'")]
     [InlineData("POST", "/v1/volumes", """{"name":"w","sizeBytes":4096,"onQuorumLoss":1}""",
         "the member 'onQuorumLoss' is not 'suspend' or 'error'")]
-    [InlineData("POST", "/v1/volumes/web/attach", "{}", "attached as what?")]
-    [InlineData("POST", "/v1/volumes/web/attach", """{"nbd":"x.sock"}""", "a whole path, from / on")]
+    [InlineData("POST", "/v1/volumes/web/attach", "{}", "choose a frontend")]
+    [InlineData("POST", "/v1/volumes/web/attach", """{"nbd":"x.sock"}""", "an absolute path")]
     [InlineData("POST", "/v1/volumes/web/attach", """{"nbd":"a:b"}""", "neither HOST:PORT nor a path")]
-    [InlineData("POST", "/v1/volumes/WEB/scrub", null, "volume: 'WEB' is no name")]
-    [InlineData("POST", "/v1/volumes/web/replicas/0/replace", "{}", "'0' is no number of a replica")]
-    [InlineData("POST", "/v1/volumes/web/replicas/4294967296/replace", "{}", "no number of a replica")]
+    [InlineData("POST", "/v1/volumes/WEB/scrub", null, "volume: 'WEB' is not a valid name")]
+    [InlineData("POST", "/v1/volumes/web/replicas/0/replace", "{}", "'0' is not a replica number")]
+    [InlineData("POST", "/v1/volumes/web/replicas/4294967296/replace", "{}", "not a replica number")]
     [InlineData("POST", "/v1/volumes/web/replicas/1/remove", """{"node":"a"}""", "replace it instead")]
-    [InlineData("POST", "/v1/volumes/web/replicas", """{"writeQuorum":8}""", "a write quorum of 8: 1 to 7")]
-    [InlineData("PATCH", "/v1/volumes/web", "{}", "nothing is to be set")]
+    [InlineData("POST", "/v1/volumes/web/replicas", """{"writeQuorum":8}""",
+        "a write quorum of 8 is out of range: use 1 to 7")]
+    [InlineData("PATCH", "/v1/volumes/web", "{}", "no setting given")]
     [InlineData("PATCH", "/v1/volumes/web", """{"writeQuorum":0}""", "1 to 7")]
     [InlineData("DELETE", "/v1/tokens/xyz", null, "16 hexadecimal digits")]
-    [InlineData("GET", "/v1/jobs/x", null, "'x' is no number of a job")]
-    [InlineData("GET", "/v1/jobs/1?after=-1", null, "after: '-1' is no number")]
-    [InlineData("GET", "/v1/jobs/1?afer=1", null, "there is no parameter 'afer'; there is 'after'")]
+    [InlineData("GET", "/v1/jobs/x", null, "'x' is not a job number")]
+    [InlineData("GET", "/v1/jobs/1?after=-1", null, "after: '-1' is not a number")]
+    [InlineData("GET", "/v1/jobs/1?afer=1", null, "there is no parameter 'afer'; use 'after'")]
     [InlineData("GET", "/v1/status?after=1", null, "there is no parameter 'after'")]
-    [InlineData("GET", "/v1/events?after=x", null, "after: 'x' is no number")]
+    [InlineData("GET", "/v1/events?after=x", null, "after: 'x' is not a number")]
     public async Task WrongUseIsToldWithItsPlace(string method, string path, string? body, string text)
     {
         await using AdminHost host = await AdminHost.StartAsync();
@@ -189,9 +190,9 @@ public sealed class AdminErrorTests
     [InlineData("GET", "/v1", 404, "openapi.json")]
     [InlineData("GET", "/v2/status", 404, "there is no GET /v2/status")]
     [InlineData("GET", "/v1/volumes/web/what", 404, "there is no GET")]
-    [InlineData("POST", "/v1/status", 405, "of that path there is GET")]
+    [InlineData("POST", "/v1/status", 405, "that path supports GET")]
     [InlineData("PUT", "/v1/volumes/web", 405, "DELETE, GET, PATCH")]
-    [InlineData("GET", "/v1/volumes/web/attach", 405, "of that path there is POST")]
+    [InlineData("GET", "/v1/volumes/web/attach", 405, "that path supports POST")]
     public async Task WhatThereIsNotIsToldAsAProblem(string method, string path, int status, string text)
     {
         await using AdminHost host = await AdminHost.StartAsync();

@@ -71,7 +71,7 @@ public sealed class AdminSocketTests : IDisposable
         Directory.CreateDirectory(Path.GetDirectoryName(Socket)!);
         await File.WriteAllTextAsync(Socket, "precious");
         CommandException refused = await Assert.ThrowsAsync<CommandException>(() => StartAsync(Socket));
-        Assert.Contains("is no socket; remove it", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("is not a socket; remove it", refused.Message, StringComparison.Ordinal);
         Assert.Equal("precious", await File.ReadAllTextAsync(Socket));
         File.Delete(Socket);
         Directory.CreateDirectory(Socket);
@@ -109,12 +109,12 @@ public sealed class AdminSocketTests : IDisposable
         listener.Listen();
         (string Answer, string Text)[] strange =
         [
-            ("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n[", "is no daemon of this program"),
-            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nnull", "is no daemon of this program"),
-            ("HTTP/1.1 502 Bad\r\nContent-Length: 0\r\n\r\n", "it answers 502"),
-            ("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{", "has gone away without an answer"),
-            ("", "has gone away without an answer"),
-            ("SSH-2.0-x\r\n", "has gone away without an answer"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n[", "is not a qublk daemon"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nnull", "is not a qublk daemon"),
+            ("HTTP/1.1 502 Bad\r\nContent-Length: 0\r\n\r\n", "HTTP status 502"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{", "disconnected without a reply"),
+            ("", "disconnected without a reply"),
+            ("SSH-2.0-x\r\n", "disconnected without a reply"),
         ];
         foreach ((string answer, string text) in strange)
         {

@@ -69,7 +69,7 @@ public sealed class AdminStreamTests
         await AdminApiTests.Until(() => host.Operations.Calls.Count == 2);
         await host.StopServerAsync().WaitAsync(AdminHost.Patience);
         CommandException met = await Assert.ThrowsAsync<CommandException>(() => next);
-        Assert.Contains("has gone away", met.Message, StringComparison.Ordinal);
+        Assert.Contains("disconnected", met.Message, StringComparison.Ordinal);
         met = await Assert.ThrowsAsync<CommandException>(() => job);
         Assert.Contains("the daemon is being stopped", met.Message, StringComparison.Ordinal);
         Assert.Empty(host.Logged);
@@ -150,7 +150,7 @@ public sealed class AdminStreamTests
         CommandResult result = await run.WaitAsync(AdminHost.Patience);
         Assert.Equal((int)ExitCode.Interrupted, result.Code);
         Assert.Contains(
-            "the work goes on, watch it with 'qublk job 4'", result.Error, StringComparison.Ordinal);
+            "the job continues, watch it with 'qublk job 4'", result.Error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -164,7 +164,7 @@ public sealed class AdminStreamTests
         await end.CancelAsync();
         CommandResult result = await run.WaitAsync(AdminHost.Patience);
         Assert.Equal((int)ExitCode.Interrupted, result.Code);
-        Assert.Contains("may still be done, see 'qublk status'", result.Error, StringComparison.Ordinal);
+        Assert.Contains("be carried out, see 'qublk status'", result.Error, StringComparison.Ordinal);
     }
 
     [Theory]

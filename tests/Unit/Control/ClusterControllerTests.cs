@@ -33,7 +33,7 @@ public sealed class ClusterControllerTests
         Assert.Empty(Pass(5000, 1, 2, 3).Actions);
         ControlPlan plan = Pass(2000, 1, 2);
         var taken = Assert.IsType<TakeOverAction>(Assert.Single(plan.Actions));
-        Assert.Equal("node c, which has volume v, is silent; node a gets it", taken.Reason);
+        Assert.Equal("node c, which has volume v, is silent; node a takes over", taken.Reason);
         Assert.Contains(plan.Notes, note => note is { Kind: "node-silent", Subject: "c" });
         Assert.Contains(plan.Notes, note => note is { Kind: "failover", Subject: "v" });
         _cluster.Done(taken.Command);
@@ -104,8 +104,8 @@ public sealed class ClusterControllerTests
 
     [Theory]
     [InlineData(true, false, false, null)]
-    [InlineData(false, true, false, "1 of its 3 replicas are there, and 2 are needed")]
-    [InlineData(false, false, true, "no other node can have it")]
+    [InlineData(false, true, false, "1 of its 3 replicas are reachable, and 2 are needed")]
+    [InlineData(false, false, true, "no other node can take over")]
     public void ItStaysWhereItIsAndThatIsTold(
         bool isManual, bool lacksReplicas, bool lacksDevices, string? why)
     {

@@ -44,8 +44,8 @@ internal static class AttachmentScenarios
         new("silent-failover-waits", "unknown", Healthy.Away("gamma").Silent()
             .Record(record => record with { Failover = FailoverPolicy.Auto }).With(facts => facts with
             {
-                Control = "node alpha, which has volume db, is silent; 1 of its 3 replicas are there, and " +
-                    "2 are needed; not there: node alpha, node gamma",
+                Control = "node alpha, which has volume db, is silent; 1 of its 3 replicas are reachable, " +
+                    "and 2 are needed; unreachable: node alpha, node gamma",
             })),
         new("failed-over", "healthy", Healthy.Record(record => record with
         {

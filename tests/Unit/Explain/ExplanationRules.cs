@@ -109,7 +109,7 @@ internal static partial class ExplanationRules
         {
             Assert.NotEqual(VolumeStanding.Ready, facts.Record.Standing);
             Assert.True(facts.MetadataAnswer);
-            Assert.Matches("nothing that was written is lost|its data were given up", finding.Text);
+            Assert.Matches("nothing that was written is lost|its data is discarded", finding.Text);
         }
     }
 

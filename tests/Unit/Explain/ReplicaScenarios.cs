@@ -42,7 +42,7 @@ internal static class ReplicaScenarios
         new("stage-unknown", "degraded", Healthy.Replica(2, replica => replica with { Stage = null })),
         new("damaged", "degraded", Healthy.Replica(2, replica => replica with
         {
-            Damage = "the 4 KiB at 8192 are not what was written; a scrub mends them",
+            Damage = "the 4 KiB at 8192 are not what was written; a scrub repairs them",
         })),
         new("damaged-without-checksums", "degraded", Healthy
             .Record(record => record with { HasChecksums = false })

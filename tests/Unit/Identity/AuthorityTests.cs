@@ -122,7 +122,8 @@ public sealed class AuthorityTests : IDisposable
     {
         ClusterWorld world = ClusterWorld.Of(1);
         var next = new AuthorityRecord("next", "next key");
-        world.Not(CommandStatus.Invalid, "no authority", new ReplaceAuthority("certificate", new("x", "")));
+        world.Not(CommandStatus.Invalid, "incomplete authority",
+            new ReplaceAuthority("certificate", new("x", "")));
         world.Not(CommandStatus.Conflict, "meanwhile", new ReplaceAuthority("another", next));
         Assert.Equal(0, world.State.Level);
         world.Done(new ReplaceAuthority("certificate", next));

@@ -46,7 +46,7 @@ public sealed class ClusterTrustTests : IDisposable
     {
         using var other = ClusterAuthority.Create(new ClusterId(7), _time);
         (_, string request) = NewKey();
-        Refused("not of this cluster's authority", Certificate(other.Issue(new NodeId(1), request)));
+        Refused("not from this cluster's authority", Certificate(other.Issue(new NodeId(1), request)));
         Assert.NotEqual(_authority.Hash, other.Hash, StringComparer.Ordinal);
     }
 
@@ -55,7 +55,7 @@ public sealed class ClusterTrustTests : IDisposable
     {
         (_, string request) = NewKey();
         X509Certificate2 next = Certificate(_authority.Issue(new NodeId(1), request));
-        Refused("is not one of node a, or was taken back", next);
+        Refused("does not belong to node a, or was revoked", next);
 
         // During a rotation both keys are valid, afterwards only the new one.
         string[] both = [.. _world.State.Node(1)!.Keys, ClusterAuthority.HashOfRequest(request)];
@@ -63,7 +63,7 @@ public sealed class ClusterTrustTests : IDisposable
         Assert.Null(Identify(First).Refusal);
         Assert.Null(Identify(next).Refusal);
         _world.Done(new ChangeNode(1, _world.State.Node(1)!.Version) { Keys = both[1..] });
-        Refused("taken back", First);
+        Refused("revoked", First);
         Assert.Null(Identify(next).Refusal);
     }
 
@@ -71,7 +71,7 @@ public sealed class ClusterTrustTests : IDisposable
     public void ANodeThatWasRemovedIsNone()
     {
         _world.Done(new ChangeNode(1, _world.State.Node(1)!.Version) { Standing = NodeStanding.Removed });
-        Refused("node 1 is not of this cluster, or was removed", First);
+        Refused("node 1 is not in this cluster, or was removed", First);
     }
 
     [Fact]

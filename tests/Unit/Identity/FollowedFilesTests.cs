@@ -30,7 +30,7 @@ public sealed class FollowedFilesTests : IDisposable
         Turn(Key, key);
         files.LookAgain();
         Assert.Equal(first, files.Now.Thumbprint);
-        Assert.Contains("what was read before stays in use", Assert.Single(_told), StringComparison.Ordinal);
+        Assert.Contains("the previous version stays in use", Assert.Single(_told), StringComparison.Ordinal);
         Turn(Certificate, certificate);
         files.LookAgain();
         Assert.NotEqual(first, files.Now.Thumbprint, StringComparer.Ordinal);

@@ -54,10 +54,10 @@ public sealed class ReadmissionTests : IAsyncLifetime
 
         // A certificate request is not secret, and may have been copied.
         await RefusedAsync(null, Second, RequestOf(ended), "it shows no certificate");
-        await RefusedAsync(stranger, Second, RequestOf(ended), "not of this cluster's authority");
-        await RefusedAsync(stranger, Second, RequestOf(stranger), "not of this cluster's authority");
+        await RefusedAsync(stranger, Second, RequestOf(ended), "not from this cluster's authority");
+        await RefusedAsync(stranger, Second, RequestOf(stranger), "not from this cluster's authority");
         await RefusedAsync(null, Second, RequestOf(stranger), "it shows no certificate");
-        await RefusedAsync(stranger, 0, "nothing", "not of this cluster's authority");
+        await RefusedAsync(stranger, 0, "nothing", "not from this cluster's authority");
     }
 
     [Fact]
@@ -76,9 +76,9 @@ public sealed class ReadmissionTests : IAsyncLifetime
     {
         X509Certificate2 copied = Read(_cluster.Nodes[1]);
         _ = await First.Operations.RotateAsync("b", CancellationToken.None);
-        await RefusedAsync(copied, Second, RequestOf(copied), "or was taken back");
+        await RefusedAsync(copied, Second, RequestOf(copied), "or was revoked");
         _ = await OffForMonthsAsync();
-        await RefusedAsync(copied, Second, RequestOf(copied), "or was taken back");
+        await RefusedAsync(copied, Second, RequestOf(copied), "or was revoked");
     }
 
     [Fact]
@@ -86,7 +86,7 @@ public sealed class ReadmissionTests : IAsyncLifetime
     {
         X509Certificate2 ended = await OffForMonthsAsync();
         _ = await First.Operations.RemoveNodeAsync("b", CancellationToken.None);
-        await RefusedAsync(ended, Second, RequestOf(ended), "not of this cluster, or was removed");
+        await RefusedAsync(ended, Second, RequestOf(ended), "not in this cluster, or was removed");
         await _cluster.Nodes[1].StartAsync();
         await _cluster.PassAsync(TimeSpan.Zero);
         Assert.True(_cluster.Nodes[1].Runtime.Credentials.Life.EndsAt < _cluster.Clock.GetUtcNow());

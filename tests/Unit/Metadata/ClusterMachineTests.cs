@@ -16,8 +16,8 @@ public sealed class ClusterMachineTests
         var world = new ClusterWorld();
         world.Not(CommandStatus.Refused, "no cluster yet", Volume("v", 1));
         var nameless = new MakeCluster("", Authority, Candidate("a"));
-        world.Not(CommandStatus.Invalid, "no name for a cluster", nameless);
-        world.Not(CommandStatus.Invalid, "no authority",
+        world.Not(CommandStatus.Invalid, "invalid cluster ID", nameless);
+        world.Not(CommandStatus.Invalid, "incomplete authority",
             nameless with { Cluster = Id(7), Authority = new AuthorityRecord("", "") });
         world.Done(new MakeCluster(Id(7), Authority, Candidate("a")));
         world.Done(new MakeCluster(Id(7), Authority, Candidate("a")));
@@ -38,7 +38,7 @@ public sealed class ClusterMachineTests
         // The answer was lost: the same key is the same node.
         Assert.Equal(2u, world.Done(new AdmitNode("once", Hash("s"), 500, Candidate("b"))).Number);
         Assert.Equal(2, world.State.Nodes.Count);
-        world.Not(CommandStatus.Exists, "there is a node b",
+        world.Not(CommandStatus.Exists, "node b already exists",
             new AdmitNode("t", Hash("secret"), 1, Candidate("b") with { Key = Hash("other") }));
         world.Done(new RevokeToken("t"));
         world.Not(CommandStatus.Refused, "not known", new AdmitNode("t", Hash("secret"), 1, Candidate("d")));
@@ -71,8 +71,8 @@ public sealed class ClusterMachineTests
     }
 
     [Theory]
-    [InlineData("no name", "V", 4096, 1)]
-    [InlineData("no name", "-v", 4096, 1)]
+    [InlineData("not a valid name", "V", 4096, 1)]
+    [InlineData("not a valid name", "-v", 4096, 1)]
     [InlineData("blocks of 1000", "v", 1000, 1)]
     [InlineData("a write quorum of 0", "v", 4096, 0)]
     [InlineData("a write quorum of 3", "v", 4096, 3)]
@@ -88,7 +88,7 @@ public sealed class ClusterMachineTests
         world.Not(CommandStatus.NotFound, "no node 3", Volume("v", 1, 3));
         world.Done(Volume("v", 1, 2));
         world.Done(Volume("v", 1, 2)); // The answer was lost.
-        world.Not(CommandStatus.Exists, "there is a volume v", Volume("v", 1, 2) with { Id = Id(99) });
+        world.Not(CommandStatus.Exists, "v already exists", Volume("v", 1, 2) with { Id = Id(99) });
     }
 
     [Fact]
@@ -131,15 +131,15 @@ public sealed class ClusterMachineTests
         var next = new GroupRecord([2, 3, 4], 2);
         ConfigurationRecord joint = first with { Number = 2, Next = next };
         ConfigurationRecord last = first with { Number = 3, Group = next };
-        world.Not(CommandStatus.Invalid, "both groups together",
+        world.Not(CommandStatus.Invalid, "joint configuration",
             new Configure("v", world.Version("v"), last with { Number = 2 }));
-        world.Not(CommandStatus.Refused, "decides", new DropReplica("v", world.Version("v"), 1));
+        world.Not(CommandStatus.Refused, "voting replica", new DropReplica("v", world.Version("v"), 1));
         world.Done(new Configure("v", world.Version("v"), joint));
         world.Not(CommandStatus.Refused, "not in force", new Configure("v", world.Version("v"), last));
         world.Not(CommandStatus.Conflict, "no configuration 3", new ConfirmConfiguration("v", 3));
         world.Done(new ConfirmConfiguration("v", 2));
         world.Done(new Configure("v", world.Version("v"), last));
-        world.Not(CommandStatus.Refused, "may do so", new DropReplica("v", world.Version("v"), 1));
+        world.Not(CommandStatus.Refused, "may still be", new DropReplica("v", world.Version("v"), 1));
         world.Done(new ConfirmConfiguration("v", 3));
         world.Done(new DropReplica("v", world.Version("v"), 1));
         Assert.Equal([2u, 3, 4], world.State.Volume("v")!.Replicas.Select(replica => replica.Id));
@@ -156,7 +156,7 @@ public sealed class ClusterMachineTests
         ClusterWorld world = WithVolume();
         ConfigurationRecord first = world.State.Volume("v")!.Configuration;
         ConfigurationRecord larger = first with { Number = 2, SizeBytes = first.SizeBytes * 2 };
-        world.Not(CommandStatus.Invalid, "not the next number",
+        world.Not(CommandStatus.Invalid, "wrong configuration number",
             new Configure("v", world.Version("v"), larger with { Number = 3 }));
         world.Not(CommandStatus.Invalid, "whole blocks",
             new Configure("v", world.Version("v"), larger with { SizeBytes = larger.SizeBytes + 1 }));

@@ -61,13 +61,13 @@ public sealed class MetadataCommandsTests
         _ = await cluster.SettledAsync();
         await client.StopAsync();
         string missing = client.Root + "-not";
-        await RefusedAsync(ExitCode.NotFound, "is not there", missing);
+        await RefusedAsync(ExitCode.NotFound, "does not exist", missing);
         Directory.CreateDirectory(missing);
-        await RefusedAsync(ExitCode.BadImage, "belongs to no node", missing);
+        await RefusedAsync(ExitCode.BadImage, "is not a cluster node", missing);
         Assert.Empty(Directory.EnumerateFileSystemEntries(missing));
 
         string data = MakeNodeOf(client);
-        await RefusedAsync(ExitCode.BadImage, $"is no voter", data);
+        await RefusedAsync(ExitCode.BadImage, $"is not a metadata voter", data);
         await RefusedAsync(ExitCode.BadImage, cluster.First.Address, data);
         MetadataReport seen = await ReportAsync("metadata", "show", "--data", data, "--json");
         Assert.Equal((2, null), (seen.Nodes, seen.LastIndex));

@@ -35,8 +35,8 @@ public sealed class PlacementTests
             DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
         Assert.Empty(nodes);
         Assert.Equal("2 replicas of 100 B cannot be placed, only 1: a: has room; b: has 99 B free; " +
-            "c: cannot be reached; d: is Cordoned; e: has a replica already. To mend it, make room, add a " +
-            "node, or let volumes share what they may not all need: qublk cluster set --overcommit 1.1",
+            "c: cannot be reached; d: is Cordoned; e: has a replica already. To fix this, make room, add a " +
+            "node, or allow volumes to overcommit disk space: qublk cluster set --overcommit 1.1",
             problem);
 
         ClusterState together = InDomains("x", "x");

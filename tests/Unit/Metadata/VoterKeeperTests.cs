@@ -103,7 +103,7 @@ public sealed class VoterKeeperTests
         Assert.True(lost.Metadata.IsVoter);
         MetadataException stays = await Assert.ThrowsAsync<MetadataException>(
             () => lost.Metadata.DismissAsync());
-        Assert.Contains("as far as it can find out", stays.Message, StringComparison.Ordinal);
+        Assert.Contains("as far as it knows", stays.Message, StringComparison.Ordinal);
         lost.IsCutOff = false;
         await RaftTestCluster.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
         await cluster.SettledAsync();
@@ -131,7 +131,7 @@ public sealed class VoterKeeperTests
         await lost.StartAsync();
         MetadataException refused = await Assert.ThrowsAsync<MetadataException>(
             () => lost.Metadata.InviteAsync(leader.Metadata.Voters));
-        Assert.Contains("has lost its part of the log", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("has lost its copy of the log", refused.Message, StringComparison.Ordinal);
         Assert.False(Directory.Exists(lost.LogPath));
         await ReplaceAsync(cluster, lost.Address);
         await ThreeAsync(cluster);
@@ -152,7 +152,7 @@ public sealed class VoterKeeperTests
             () => follower.Keeper.ReplaceAsync(leader.Address));
         Assert.Equal((MetadataError.NotLeader, leader.Address), (refused.Error, refused.Leader));
         await ExpectAsync("it leads", () => leader.Keeper.ReplaceAsync(leader.Address));
-        await ExpectAsync("is no voter", () => leader.Keeper.ReplaceAsync(spare.Address));
+        await ExpectAsync("is not a voter", () => leader.Keeper.ReplaceAsync(spare.Address));
         await spare.StopAsync();
         await follower.StopAsync();
         await ExpectAsync("no other node", () => leader.Keeper.ReplaceAsync(follower.Address));

@@ -37,9 +37,9 @@ public sealed class DecodeVerbTests : IDisposable
     public async Task WhatCannotBeReadIsTold()
     {
         string missing = Path.Combine(_directory, "missing");
-        Assert.Equal((5, "", $"qublk: {missing} is not there\n"), await Run([], missing));
+        Assert.Equal((5, "", $"qublk: {missing} does not exist\n"), await Run([], missing));
         missing = Path.Combine(missing, "deeper");
-        Assert.Equal((5, "", $"qublk: {missing} is not there\n"), await Run([], missing));
+        Assert.Equal((5, "", $"qublk: {missing} does not exist\n"), await Run([], missing));
         string complaint = $"qublk: {_directory} is a directory; name a captured stream\n";
         Assert.Equal((7, "", complaint), await Run([], _directory));
     }

@@ -106,7 +106,7 @@ say 'checksums that are not of this replica'
 cp "${images[0]}.qsums" /tmp/kept.qsums
 rm "${images[0]}.qsums"
 expect_code 7 "$qublk" replica check "${images[0]}"
-says 'is not there, and the replica keeps checksums'
+says 'does not exist, but the replica keeps checksums'
 cp "${images[1]}.qsums" "${images[0]}.qsums"
 expect_code 7 "$qublk" replica check "${images[0]}"
 says 'belongs to another replica'

@@ -41,7 +41,7 @@ for place in 0 1 2; do
 done
 truncate -s 256M /mnt/d0/bare.img
 expect_code 5 "$qublk" local mirror /mnt/d0/bare.img
-says 'is no replica'
+says 'is not a replica'
 "$qublk" replica format /mnt/d0/other.img --size 256M --cluster "$cluster" --volume "${volume%1}2" \
     --replica 9 >/dev/null
 expect_code 7 "$qublk" local mirror "${images[@]:1}" /mnt/d0/other.img

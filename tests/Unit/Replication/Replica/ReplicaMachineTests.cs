@@ -215,7 +215,7 @@ public sealed class ReplicaMachineTests : IDisposable
         ulong places = (ulong)new ReplicaOptions { Volume = default, BlockBytes = 512 }.MaxOperations;
         _bench.StartAt(places + 1);
         _bench.Write(0);
-        Assert.Contains("has its place still", Assert.Single(_bench.Complaints), StringComparison.Ordinal);
+        Assert.Contains("occupies the slot", Assert.Single(_bench.Complaints), StringComparison.Ordinal);
     }
 
     // Growing an image cannot be undone, so the ring's capacity is checked first.

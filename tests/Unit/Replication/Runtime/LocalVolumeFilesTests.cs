@@ -105,7 +105,7 @@ public sealed class LocalVolumeFilesTests
         volume.WriteQuorum = 2;
         var refused = Assert.Throws<ReplicaStoreException>(() => LocalVolumeFiles.Open(volume.Options));
         Assert.Equal(ReplicaStoreError.WrongReplica, refused.Error);
-        Assert.Contains("a write quorum of 3, and 2 is wanted", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("quorum of 3, but 2 was requested", refused.Message, StringComparison.Ordinal);
         refused = Assert.Throws<ReplicaStoreException>(
             () => LocalVolumeFiles.Open(volume.Options with { Images = volume.Images[..2] }));
         Assert.Equal(ReplicaStoreError.WrongReplica, refused.Error);

@@ -113,7 +113,7 @@ public sealed class ChecksumFileTests : IDisposable
     {
         Format(ImageContent.New);
         File.Delete(_file);
-        Refuse(ReplicaStoreError.Damaged, "is not there", "--replacement");
+        Refuse(ReplicaStoreError.Damaged, "does not exist", "--replacement");
     }
 
     [Fact]
@@ -127,7 +127,7 @@ public sealed class ChecksumFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData(0, ReplicaStoreError.Damaged, "does not begin")]
+    [InlineData(0, ReplicaStoreError.Damaged, "no checksum file header")]
     [InlineData(12, ReplicaStoreError.Damaged, "damaged header")]
     [InlineData(20, ReplicaStoreError.Damaged, "damaged header")]
     [InlineData(4095, ReplicaStoreError.Damaged, "damaged header")]

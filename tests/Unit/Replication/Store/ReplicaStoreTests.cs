@@ -164,9 +164,9 @@ public sealed class ReplicaStoreTests : IDisposable
     }
 
     [Theory]
-    [InlineData(-4096, "was cut or extended")]
-    [InlineData(4096, "was cut or extended")]
-    [InlineData(-200_000, "was cut or extended")]
+    [InlineData(-4096, "was truncated or extended")]
+    [InlineData(4096, "was truncated or extended")]
+    [InlineData(-200_000, "was truncated or extended")]
     public void AWrongLengthIsRefused(long change, string words)
     {
         Superblock made = Format(ImageContent.New);
@@ -182,13 +182,13 @@ public sealed class ReplicaStoreTests : IDisposable
     public void AShortImageIsRefused()
     {
         Format(ImageContent.New);
-        Refuse(ReplicaStoreError.WrongSize, () => Load(Size - 512), "it was cut");
+        Refuse(ReplicaStoreError.WrongSize, () => Load(Size - 512), "it was truncated");
         using (FileStream file = File.OpenWrite(_image))
         {
             file.SetLength(Size - 512);
         }
 
-        Refuse(ReplicaStoreError.WrongSize, () => ReplicaStore.Inspect(_image, s_boot), "it was cut");
+        Refuse(ReplicaStoreError.WrongSize, () => ReplicaStore.Inspect(_image, s_boot), "it was truncated");
     }
 
     [Fact]
@@ -298,7 +298,7 @@ public sealed class ReplicaStoreTests : IDisposable
         Assert.Equal(LivePageTrust.Trusted, grown.Trust);
         Assert.Equal(2000, grown.State.Versions.Regions);
         Assert.Equal(5ul, live.Page.Version(39));
-        Refuse(ReplicaStoreError.WrongSize, () => Load(), "it was cut");
+        Refuse(ReplicaStoreError.WrongSize, () => Load(), "it was truncated");
     }
 
     [Fact]

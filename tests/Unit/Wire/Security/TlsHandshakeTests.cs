@@ -92,7 +92,7 @@ public sealed class TlsHandshakeTests : IDisposable
             EnabledSslProtocols = SslProtocols.Tls12,
             ServerCertificateContext = _cluster.Far.Certificate(),
         });
-        Refused.Says("no TLS 1.3 with the peer", between.RefusalOf(ours));
+        Refused.Says("cannot negotiate TLS 1.3 with the peer", between.RefusalOf(ours));
         between.Await(older.ContinueWith(_ => { }, TaskScheduler.Default));
     }
 

@@ -119,7 +119,7 @@ public sealed class TlsStreamTests : IDisposable
         Task<TlsConnection> server = TlsConnection.AcceptAsync(
             second.Server, _cluster.Far, TimeProvider.System);
         second.Await(second.Client.Output.WriteAsync(first.ToServer.ToArray()).AsTask());
-        Refused.Says("no TLS 1.3 with the peer", second.RefusalOf(server));
+        Refused.Says("cannot negotiate TLS 1.3 with the peer", second.RefusalOf(server));
     }
 
     [Fact]
