@@ -78,13 +78,15 @@ internal sealed partial class Admissions
 
             for (int tries = 0; tries < WantedAtOnce && take(backlog) is >= 0 and int region; tries++)
             {
-                int source = SourceFor(_turn, region);
+                // Pieces of a failed copy would make the target refuse part of the next one, whose other
+                // pieces would do the same to the one after it, for ever (second-loss seed 6391458).
+                int source = Copies.HasPieceInFlight(_turn, region) ? -1 : SourceFor(_turn, region);
                 if (source >= 0)
                 {
                     return CopyOf(region, source, _turn, join);
                 }
 
-                backlog.Return(region, isLater: true); // No connected replica has it now.
+                backlog.Return(region, isLater: true);
             }
         }
 

@@ -15,11 +15,17 @@ namespace Ublk.Replication.Primary;
 /// </param>
 internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted)
 {
-    private readonly HashSet<uint>[] _sent = [.. Enumerable.Range(0, ReplicaMask.Places).Select(_ =>
-        new HashSet<uint>())];
+    // For each place, the region of every unanswered piece by its request ID.
+    private readonly Dictionary<uint, int>[] _sent =
+        [.. Enumerable.Range(0, ReplicaMask.Places).Select(_ => new Dictionary<uint, int>())];
 
     private readonly Queue<(CopyChunk Chunk, IoBuffer Payload)>[] _waiting =
         [.. Enumerable.Range(0, ReplicaMask.Places).Select(_ => new Queue<(CopyChunk, IoBuffer)>())];
+
+    /// <summary>Whether a replica has yet to answer a piece of a region.</summary>
+    /// <param name="place">The replica's place.</param>
+    /// <param name="region">The region.</param>
+    public bool IsInFlight(int place, int region) => _sent[place].ContainsValue(region);
 
     /// <summary>Sends a piece, now or when others are answered.</summary>
     /// <param name="place">The replica's place.</param>
@@ -60,7 +66,7 @@ internal sealed class PushLine(IPrimaryEffects effects, Predicate<uint> isWanted
                 continue; // Its region has failed meanwhile.
             }
 
-            _ = _sent[place].Add(next.Chunk.Id.Value);
+            _sent[place][next.Chunk.Id.Value] = ReplicaContext.RegionOf(next.Chunk.OffsetBytes);
             if (next.Payload.LengthBytes > 0)
             {
                 effects.Send(place, next.Chunk, next.Payload);

@@ -63,6 +63,9 @@ internal sealed class RegionCopies
     /// <summary>Whether none is in flight.</summary>
     public bool IsIdle => _current.Count == 0;
 
+    /// <inheritdoc cref="PushLine.IsInFlight"/>
+    public bool HasPieceInFlight(int place, int region) => _pushes.IsInFlight(place, region);
+
     /// <summary>Starts as many copies as are allowed now.</summary>
     public void Begin()
     {

@@ -1,4 +1,5 @@
 using Ublk.Tests.Simulation.Cluster;
+using Ublk.Tests.Simulation.World;
 
 namespace Ublk.Tests.Simulation.Tests;
 
@@ -96,6 +97,29 @@ public sealed partial class ScheduleTests
         history.SlowDisk(2, 1);
         history.Pass(2000);
         history.SlowDisk(1, 1);
+    }
+
+    // The session to the source is reset while the slow disk of 2 writes the pieces of a region. A new copy
+    // that met them would fail halfway, and leave pieces for the next one to meet. Second-loss seed 6391458.
+    private static void ACopyWaitsForThePiecesOfAFailedOne(ClusterHistory history)
+    {
+        history.Serve(3);
+        history.Kill(2);
+        foreach (int block in (int[])[0, 64, 128, 192, RegionBlocks - 1])
+        {
+            history.WriteDone(block);
+        }
+
+        history[2].Image.Latency = new LatencyModel(LatencyModel.Millisecond, 400 * LatencyModel.Millisecond);
+        history.Restart(2);
+        history.Until(() => history.Writer.CopiesPushed > 0);
+        history.Pass(20);
+        int pieces = history.Writer.CopiesPushed;
+        history.Reset(3, 0);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        int pushed = history.Writer.CopiesPushed;
+        ClusterHistory.Expect(pushed <= 2 * pieces, $"at most twice {pieces} pieces, not {pushed}");
+        history.SlowDisk(2, 1);
     }
 
     private static void WriteInRegions(ClusterHistory history, int regions, int blocks)

@@ -135,6 +135,10 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 6", AGhostKeepsItsIntent),
         new("section 6", ADroppedWriteLeavesNoVersion),
         new("section 7", ALatecomerEndsAnImpasse),
+        new("section 7", ACopyWaitsForThePiecesOfAFailedOne)
+        {
+            World = s_spareHost with { RewriteStreak = 0 },
+        },
         new("section 7", ALostDiskIsReplaced),
         new("S12", AResyncCopiesWhatChanged),
         new("section 7", ACopyYieldsToTheHost),
