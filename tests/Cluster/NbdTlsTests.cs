@@ -19,7 +19,7 @@ public sealed class NbdTlsTests
             string[] attach = ["volume", "attach", "db", "--nbd", "127.0.0.1:0"];
             await alpha.DoAsync("volume", "create", "db", "--size", "16M");
             (await alpha.AskAsync([.. attach, .. files.Options[..4]])).Refused(Usage, "used together");
-            (await alpha.AskAsync([.. attach[..3], .. files.Options])).Refused(Usage, "only with --nbd");
+            (await alpha.AskAsync([.. attach[..3], .. files.Options])).Refused(Usage, "requires --nbd");
             (await alpha.AskAsync([.. attach, .. files.OptionsWith("no.pem")])).Refused(NotFound, "no.pem");
 
             await alpha.DoAsync([.. attach, .. files.Options]);
