@@ -38,6 +38,8 @@ if [[ ! -e fs/postgres ]]; then
     as_postgres initdb -D fs/postgres --data-checksums --auth trust --locale C --encoding UTF8 >/dev/null
 fi
 chown postgres run
+# Process numbers repeat in each new namespace, so the lock files of a killed server can name a live process.
+rm -f fs/postgres/postmaster.pid run/.s.PGSQL.*.lock
 as_postgres postgres -D fs/postgres -c listen_addresses= -c "unix_socket_directories=$directory/run" \
     -c shared_buffers=16MB >>log 2>&1 &
 database=$!
