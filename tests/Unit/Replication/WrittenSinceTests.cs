@@ -40,16 +40,24 @@ public sealed class WrittenSinceTests
         Assert.Equal((Region + Block, 512), _written.Within(1, (Region, Left)));
     }
 
-    // Two bytes for each MiB, and only where something was written.
     [Fact]
-    public void ATebibyteTakesTwoMebibytes()
+    public void RegionsBeyondTheLimitAreComparedWhole()
     {
-        const long Tebibyte = 1L << 40;
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        _written.Add(Tebibyte / 2, Block);
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 1, 64 << 10);
-        _written.Add(0, Tebibyte);
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 2 << 20, 5 << 19);
+        const int Listed = 128 << 10, Far = 5 << 20;
+        for (int region = Listed - 1; region >= 0; region--)
+        {
+            _written.Add(8L * region * Region + Block, Block);
+        }
+
+        Assert.Equal((0, Block), Within(1));
+        _written.Add(Region + 9 * Block, Block);
+        Assert.Equal((0, Region), Within(1));
+
+        // More room for a larger volume must not hide the write that was not listed.
+        _written.Add((long)Far * Region, Block);
+        _written.Add(Region, Block);
+        _written.Add(8L * Region + 2 * Block, Block);
+        Assert.Equal([(0, Region), (0, Region), (Block, 2 * Block)], [Within(Far), Within(1), Within(8)]);
     }
 
     private (long, int) Within(int region)
