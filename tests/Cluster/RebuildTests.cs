@@ -25,12 +25,18 @@ public sealed class RebuildTests
                 $"has its replicas on {string.Join(", ", wanted)}");
             await TestCluster.UntilInSyncAsync(host, "db");
 
+            // The controller may drop the old replica before the job does.
+            Assert.Contains("has replaced", (await host.DoAsync("job", "1")).Output);
+
             // The returning node reports its obsolete file.
             await gone.StartAsync();
             await Wait.UntilAsync(
                 async () => (await host.DoAsync("node", "show", gone.Name)).Output.Contains("orphan"),
                 () => $"{gone.Name} does not tell of what it has left");
             await load.FinishAsync();
+            await TestCluster.UntilInSyncAsync(host, "db");
+            await host.DoAsync("node", "clean", gone.Name);
+            Assert.Empty(Directory.GetFiles(Path.Combine(gone.Data, "replicas")));
             await cluster.DetachAndCompareAsync(host, "db");
         });
     }

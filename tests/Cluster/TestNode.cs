@@ -39,7 +39,7 @@ internal sealed class TestNode(string name, string address, string directory, st
     public string Name => name;
 
     /// <summary>Its IP address.</summary>
-    public string Address => address;
+    public string Address { get; set; } = address;
 
     public string Data { get; } = Path.Combine(directory, "data");
 
@@ -73,7 +73,8 @@ internal sealed class TestNode(string name, string address, string directory, st
         string[] enter = space is null ? [] : ["nsenter", $"--net=/run/netns/{space}"];
         string[] command =
         [
-            .. enter, .. Program, "serve", "--data", Data, "--listen", address, "--log", "text",
+            .. enter, .. Program, "serve", "--data", Data, "--log", "text",
+            "--listen", Settings.GetValueOrDefault("listen", Address),
         ];
         var start = new ProcessStartInfo(
             "/bin/sh", ["-c", "exec \"$@\" >>\"$LOG\" 2>&1 </dev/null", "sh", .. command])
@@ -215,6 +216,14 @@ internal sealed class TestNode(string name, string address, string directory, st
         string stat = File.ReadAllText(Path.Combine(thread, "stat"));
         return stat[stat.LastIndexOf(')') + 2] == 'T';
     });
+
+    /// <summary>Kills the daemon and erases all that the host had.</summary>
+    public async Task DestroyAsync()
+    {
+        await KillAsync();
+        Directory.Delete(Data, recursive: true);
+        Directory.Delete(Run, recursive: true);
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -63,6 +63,16 @@ internal sealed class AdminClient : IClusterOperations, IDisposable
     public Task<NodeView> RotateAsync(string node, CancellationToken cancellationToken) =>
         PostAsync($"{Node(node)}/rotate", s_json.NodeView, cancellationToken);
 
+    public Task<NodeView> MoveNodeAsync(
+        string node, AddressChange request, CancellationToken cancellationToken) =>
+        PostAsync($"{Node(node)}/address", RequestRules.Checked(request), s_json.AddressChange,
+            s_json.NodeView, cancellationToken);
+
+    public Task<NodeView> CleanNodeAsync(
+        string node, CleanRequest request, CancellationToken cancellationToken) =>
+        PostAsync($"{Node(node)}/clean", RequestRules.Checked(request), s_json.CleanRequest,
+            s_json.NodeView, cancellationToken);
+
     public Task<TokenView> CreateTokenAsync(TokenRequest request, CancellationToken cancellationToken) =>
         PostAsync("tokens", RequestRules.Checked(request), s_json.TokenRequest, s_json.TokenView,
             cancellationToken);
@@ -115,6 +125,11 @@ internal sealed class AdminClient : IClusterOperations, IDisposable
         _connection.SendAsync(HttpMethod.Patch, Volume(volume),
             Body(RequestRules.Checked(settings), s_json.VolumeSettings), s_json.VolumeView,
             cancellationToken);
+
+    public Task<LossView> AcceptLossAsync(
+        string volume, LossRequest request, CancellationToken cancellationToken) =>
+        PostAsync($"{Volume(volume)}/accept-loss", RequestRules.Checked(request), s_json.LossRequest,
+            s_json.LossView, cancellationToken);
 
     public Task<JobView> ScrubAsync(string volume, CancellationToken cancellationToken) =>
         PostAsync($"{Volume(volume)}/scrub", s_json.JobView, cancellationToken);

@@ -34,6 +34,13 @@ internal static class AdminTables
                 NotRenewed(node));
         }
 
+        foreach (NodeView node in cluster.Nodes.Where(node => node.Orphans.Count > 0))
+        {
+            output.Say($"node {node.Name} uses {Bytes(node.OrphanBytes)} for orphans of " +
+                $"{string.Join(", ", node.Orphans.Select(image => OwnerOf(image, cluster)))}; delete them " +
+                $"with 'qublk node clean {node.Name}'");
+        }
+
         output.Say("");
         Volumes(cluster.Volumes, output);
         if (cluster.Jobs.Count > 0)
@@ -45,6 +52,10 @@ internal static class AdminTables
             }));
         }
     }
+
+    /// <summary>A node's address, and its data address if it has one.</summary>
+    public static string Addresses(NodeView node) =>
+        node.Address + (node.DataAddress is { } data ? $", replication at {data}" : "");
 
     /// <summary>Formats a factor.</summary>
     public static string Times(double factor) => factor == 1 ? "once" : $"{factor:0.##} times";
@@ -71,7 +82,7 @@ internal static class AdminTables
     public static void Node(NodeView node, Output output)
     {
         output.Row("node", $"{node.Name} (number {node.Id})");
-        output.Row("address", node.Address);
+        output.Row("address", Addresses(node));
         output.Row("state", State(node) + (node.Problem is { } problem ? $": {problem}" : ""));
         output.Row("metadata", Role(node) == None ? "not kept here" : Role(node));
         output.Row("domain", Or(node.Domain));
@@ -216,6 +227,10 @@ internal static class AdminTables
         replicas.All(replica => replica.MissingRegions is null) ? None
         : Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
+
+    private static string OwnerOf(string image, ClusterView cluster) =>
+        cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??
+        $"an unknown volume ({Path.GetFileName(image)})";
 
     private static bool IsWell(ReplicaView replica) =>
         replica.Stage is ReplicaStage.InSync or ReplicaStage.Open;

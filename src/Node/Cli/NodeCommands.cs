@@ -8,51 +8,17 @@ namespace Ublk.Node.Cli;
 /// <param name="names">Names that can be completed.</param>
 internal sealed class NodeCommands(CompletionNames names)
 {
-    private readonly Option<string> _address = new("--address")
-    {
-        Description = "Address at which other nodes reach this node. It uses PORT (default: " +
-            $"{NodePorts.Default}) and the next two ports",
-        HelpName = "HOST[:PORT]",
-        Required = true,
-    };
-
-    private readonly Option<string?> _name = new("--name")
-    {
-        Description = "Name of the node (default: the host name)",
-    };
-
-    private readonly Option<string> _domain = new("--domain")
-    {
-        Description = "Failure domain: a name for nodes that can fail together, such as a rack",
-        DefaultValueFactory = _ => "",
-    };
-
     /// <summary>The command group.</summary>
     public Command Build()
     {
+        var joins = new JoinCommands();
         var node = new Command("node",
             "Nodes: create or join a cluster; list, drain and remove nodes")
         {
-            Init(), Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(), Remove(),
-            Rotate(),
+            joins.Init(), joins.Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(),
+            Clean(), Remove(), Rotate(),
         };
         return node.AsksDaemon();
-    }
-
-    private Command Init() => new Command("init", "Create a cluster with this node as its first node")
-    {
-        _address, _name, _domain,
-    }.Runs(session => BeginAsync(session, null));
-
-    private Command Join()
-    {
-        var token = new Argument<string>("TOKEN")
-        {
-            Description = "Join token from 'qublk token create'; - reads it from standard input, which " +
-                "keeps it out of the process list",
-        };
-        return new Command("join", "Join this node to a cluster") { token, _address, _name, _domain }
-            .Runs(session => BeginAsync(session, ReadToken(session, session.Value(token))));
     }
 
     private static Command List() => new Command("list", "List all nodes").Runs(async session =>
@@ -71,22 +37,58 @@ internal sealed class NodeCommands(CompletionNames names)
     private Command Set()
     {
         Argument<string> name = Name();
-        var domain = new Option<string>("--domain")
+        var domain = new Option<string?>("--domain")
         {
             Description = "Failure domain, such as a rack; '' for none",
-            Required = true,
         };
+        Option<string?> address = JoinCommands.Address(isRequired: false), data = JoinCommands.DataAddress();
         return new Command("set",
-            "Set a node's failure domain. Replicas are not moved; 'volume explain' shows which should move")
+            "Set a node's addresses or failure domain. Replicas are not moved; 'volume explain' shows " +
+            "which should move")
         {
-            name, domain,
-        }.Runs(async session => session.Answer(
-            await session.Cluster.ChangeNodeAsync(
-                session.Value(name), new NodeChange(session.Value(domain)!), session.Ended)
-                .ConfigureAwait(false),
-            AdminJson.Default.NodeView, (node, output) => output.Say(
-                $"{node.Name} is in {(node.Domain.Length == 0 ? "no failure domain"
-                    : $"failure domain {node.Domain}")}")));
+            name, domain, address, data,
+        }.Runs(session => SetAsync(
+            session, session.Value(name), new AddressChange(session.Value(address), session.Value(data)),
+            session.Value(domain) is { } given ? RequestRules.Checked(new NodeChange(given)) : null));
+    }
+
+    private static async Task<int> SetAsync(
+        AdminSession session, string name, AddressChange addresses, NodeChange? change)
+    {
+        NodeView? node = null;
+        var done = new List<string>();
+        if (addresses is not (null, null))
+        {
+            node = await session.Cluster.MoveNodeAsync(name, addresses, session.Ended).ConfigureAwait(false);
+            done.Add($"at {AdminTables.Addresses(node)}");
+        }
+
+        if (change is not null)
+        {
+            node = await session.Cluster.ChangeNodeAsync(name, change, session.Ended).ConfigureAwait(false);
+            done.Add(node.Domain.Length == 0 ? "in no failure domain" : $"in failure domain {node.Domain}");
+        }
+
+        return session.Answer(
+            node ?? throw new CommandException(ExitCode.Usage, "give --domain, --address or --data-address"),
+            AdminJson.Default.NodeView,
+            (view, output) => output.Say($"{view.Name} is {string.Join(", ", done)}"));
+    }
+
+    private Command Clean()
+    {
+        var force = new Option<bool>("--force")
+        {
+            Description = "Also delete orphans whose volume is not healthy or is unknown; they may be the " +
+                "last copy of its data",
+        };
+        Command command =
+            Order("clean", "Delete a node's orphans: replica files that no volume uses any more",
+            (session, node) => session.Cluster.CleanNodeAsync(
+                node, new CleanRequest(session.Value(force)), session.Ended),
+            node => $"{node.Name} has no orphans; {Sizes.Format(node.FreeBytes)} are free");
+        command.Options.Add(force);
+        return command;
     }
 
     private Command Cordon() => Order("cordon",
@@ -176,33 +178,6 @@ internal sealed class NodeCommands(CompletionNames names)
         return new Command(verb, description) { name }.Runs(async session => session.Answer(
             await order(session, session.Value(name)).ConfigureAwait(false),
             AdminJson.Default.NodeView, (node, output) => output.Say(done(node))));
-    }
-
-    private async Task<int> BeginAsync(AdminSession session, string? token)
-    {
-        var request = new NodeRequest
-        {
-            Name = session.Value(_name),
-            Address = session.Value(_address)!,
-            Domain = session.Value(_domain)!,
-            Token = token,
-        };
-        NodeView node = await session.Cluster.BeginNodeAsync(request, session.Ended).ConfigureAwait(false);
-        return session.Answer(node, AdminJson.Default.NodeView, (_, output) => output.Say(token is null
-            ? $"{node.Name} ({node.Address}) is the first node of a new cluster; to add nodes, create a " +
-            "token with 'qublk token create'"
-            : $"{node.Name} ({node.Address}) is node {node.Id} of the cluster"));
-    }
-
-    private static string ReadToken(AdminSession session, string token)
-    {
-        if (token != "-")
-        {
-            return token;
-        }
-
-        return session.Around.Input.ReadLine()?.Trim() is { Length: > 0 } line ? line
-            : throw new CommandException(ExitCode.Usage, "there is no token on standard input");
     }
 
     private static async Task<string> ThisNodeAsync(AdminSession session) =>

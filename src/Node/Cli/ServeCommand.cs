@@ -25,6 +25,10 @@ internal static class ServeCommand
         Setting("data", "The node's data directory, for this daemon only (default: /var/lib/qublk)"),
         Setting("run", "Directory for sockets and files that last until reboot (default: /run/qublk)"),
         Setting("listen", "IP address to listen on (default: 0.0.0.0)"),
+        Setting("address", "New address of this node, HOST[:PORT]; it tells the other nodes"),
+        Setting("data-address", "New host address of this node on a network for replication; '' for none"),
+        Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
+            "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
         Setting("direct", "Whether image I/O bypasses the page cache: auto, on or off"),
         Setting("loops", "Number of I/O threads; each serves some of the volumes (default: half the " +
@@ -38,6 +42,8 @@ internal static class ServeCommand
             "attached elsewhere (default: 1.8s, a little less than a lease)"),
         Setting("rebuild", "How long a node may be silent before its replicas are rebuilt elsewhere, or " +
             "'never' (default: 10m)"),
+        Setting("orphans", "How long the files of a replica that was rebuilt elsewhere are kept, or " +
+            "'never' (default: 7d)"),
         Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
             "its certificate after two thirds of it (default: 90d)"),
     ];
@@ -98,6 +104,8 @@ internal static class ServeCommand
             settings.AdminSocket, operations, logs, time, CancellationToken.None).ConfigureAwait(false);
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
+        using var ending = new CancellationTokenSource();
+        Task upkeep = operations.RunAsync(settings.OrphanLife, ending.Token);
         report.Serve(() => host.Runtime?.Doing ?? "waits for 'qublk node init' or 'qublk node join'");
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
         string? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time)
@@ -125,6 +133,8 @@ internal static class ServeCommand
 
         async Task StopAsync()
         {
+            await ending.CancelAsync().ConfigureAwait(false);
+            await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await control.DisposeAsync().ConfigureAwait(false);
             await host.StopAsync().ConfigureAwait(false);
             await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
@@ -163,7 +173,7 @@ internal static class ServeCommand
     }
 
     private static string Standing(NodeLifecycle host) => host.Runtime is { } runtime
-        ? $"node {runtime.Identity.Name} of cluster {runtime.Identity.Cluster} at {runtime.Identity.Address}"
+        ? $"node {runtime.Identity.Name} of cluster {runtime.Identity.Cluster} at {runtime.Contact.Address}"
         : "no node yet: waits for 'qublk node init' or 'qublk node join'";
 }
 

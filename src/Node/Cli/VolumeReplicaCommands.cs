@@ -3,7 +3,7 @@ using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>Commands for the replicas of a volume; each starts a job.</summary>
+/// <summary>Commands for the replicas of a volume.</summary>
 /// <param name="names">Names that can be completed.</param>
 internal sealed class VolumeReplicaCommands(CompletionNames names)
 {
@@ -16,7 +16,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     };
 
     /// <summary>The verbs.</summary>
-    public IEnumerable<Command> Build() => [Scrub(), Add(), Remove(), Replace()];
+    public IEnumerable<Command> Build() => [Scrub(), Add(), Remove(), Replace(), AcceptLoss()];
 
     private Command Scrub()
     {
@@ -75,6 +75,53 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
             await session.Cluster.ReplaceReplicaAsync(
                 session.Value(name), session.Value(id), new ReplicaRequest(session.Value(node)),
                 session.Ended).ConfigureAwait(false)).ConfigureAwait(false));
+    }
+
+    private Command AcceptLoss()
+    {
+        Argument<string> name = names.Volume();
+        Option<string[]> keep = Nodes("--keep", "The nodes whose replicas remain");
+        Option<string[]> off = Nodes("--is-off",
+            "The nodes of all other replicas. You confirm that they will never run with their data again");
+        var plan = new Option<bool>("--plan") { Description = "Only show what may be missing" };
+        return new Command("accept-loss",
+            "Continue a volume after too many of its replicas are lost for good. Writes that only they had " +
+            "are lost, and the volume's users must be restarted")
+        {
+            name, keep, off, plan, AdminVerb.Yes,
+        }.Runs(async session =>
+        {
+            string volume = session.Value(name);
+            var request = new LossRequest(session.Value(keep)!, session.Value(off)!);
+            LossView loss = await session.Cluster.AcceptLossAsync(
+                volume, request with { IsPlan = true }, session.Ended).ConfigureAwait(false);
+            if (session.Value(plan))
+            {
+                return session.Answer(loss, AdminJson.Default.LossView, (_, output) => output.Say(loss.Text));
+            }
+
+            session.Confirm(loss.Text, "volume", volume);
+            loss = await session.Cluster.AcceptLossAsync(volume, request, session.Ended)
+                .ConfigureAwait(false);
+            return session.Answer(loss, AdminJson.Default.LossView, (_, output) =>
+            {
+                output.Say(loss.Text);
+                output.Say(AdminTables.Attached(loss.Volume));
+                output.Say($"check its data, and add replicas with 'qublk volume add-replica {volume}'");
+            });
+        });
+    }
+
+    private Option<string[]> Nodes(string name, string description)
+    {
+        var option = new Option<string[]>(name)
+        {
+            Description = description, HelpName = "NODE", Required = true,
+            AllowMultipleArgumentsPerToken = true,
+            CustomParser = result => [.. result.Tokens.SelectMany(token => token.Value.Split(','))],
+        };
+        option.CompletionSources.Add(_ => names.Nodes);
+        return option;
     }
 
     private static Argument<uint> Id() => new("ID")

@@ -45,11 +45,23 @@ internal static class NodePorts
     /// <param name="text">HOST or HOST:PORT.</param>
     public static string? Normalize(string text)
     {
+        // Without brackets, an IPv6 address cannot have a port.
+        text = text.AsSpan().Count(':') > 1 && text[0] != '[' ? $"[{text}]" : text;
         bool hasPort = text.LastIndexOf(':') > text.LastIndexOf(']');
         string whole = hasPort ? text : string.Create(CultureInfo.InvariantCulture, $"{text}:{Default}");
         return HostPort.TryParse(whole, out EndPoint? endPoint) && PortOf(endPoint) <= Highest
             ? HostPort.Format(endPoint) : null;
     }
+
+    /// <summary>Whether a text is a host name or IP address without a port.</summary>
+    public static bool IsHost(string text) => Normalize(text) is not null &&
+        (text[0] == '[' ? text[^1] == ']' : text.AsSpan().Count(':') != 1);
+
+    /// <summary>A host with the port of an address; null for no host.</summary>
+    /// <param name="host">A checked host or address; null or empty for none.</param>
+    /// <param name="address">The address that supplies the port, checked.</param>
+    public static string? WithPortOf(string? host, string address) => Normalize(host ?? "") is { } whole
+        ? whole[..whole.LastIndexOf(':')] + address[address.LastIndexOf(':')..] : null;
 
     private static int PortOf(EndPoint endPoint) => endPoint is IPEndPoint ip ? ip.Port
         : ((DnsEndPoint)endPoint).Port;

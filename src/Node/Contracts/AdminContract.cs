@@ -8,22 +8,6 @@ namespace Ublk.Node.Contracts;
 // A member with a default uses 'set': the generated reader always assigns 'init' members, and would overwrite
 // the default if the JSON omits the member.
 
-/// <summary>A request to create or join a cluster.</summary>
-internal sealed record NodeRequest
-{
-    /// <summary>Name of the node; null for the host name.</summary>
-    public string? Name { get; init; }
-
-    /// <summary>Where other nodes reach it: HOST or HOST:PORT.</summary>
-    public required string Address { get; init; }
-
-    /// <summary>Its failure domain; empty if it shares none with other nodes.</summary>
-    public string Domain { get; set; } = "";
-
-    /// <summary>The join token; null creates a cluster.</summary>
-    public string? Token { get; init; }
-}
-
 /// <summary>A request to create a join token.</summary>
 /// <param name="TtlSeconds">How long it is valid, 1 s to 30 days.</param>
 /// <param name="Uses">How many nodes it admits, 1 to 1000.</param>
@@ -126,10 +110,6 @@ internal sealed record ResizeRequest(long SizeBytes);
 /// <param name="WriteQuorum">The new write quorum; 0 for a majority, or unchanged for a replacement.</param>
 internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0);
 
-/// <summary>A request to change a node's settings.</summary>
-/// <param name="Domain">Its failure domain, such as a rack; empty if it shares none.</param>
-internal sealed record NodeChange(string Domain);
-
 /// <summary>Settings of a volume; null leaves a setting unchanged.</summary>
 internal sealed record VolumeSettings
 {
@@ -140,67 +120,6 @@ internal sealed record VolumeSettings
     public FailoverPolicy? Failover { get; init; }
 
     public int? WriteQuorum { get; init; }
-}
-
-/// <summary>A node as the cluster sees it.</summary>
-internal sealed record NodeView
-{
-    public required uint Id { get; init; }
-
-    public required string Name { get; init; }
-
-    public required string Address { get; init; }
-
-    public required string Domain { get; init; }
-
-    public required NodeStanding Standing { get; init; }
-
-    /// <summary>Whether it answers.</summary>
-    public required bool IsReachable { get; init; }
-
-    /// <summary>Why it is unreachable; null if it answers.</summary>
-    public string? Problem { get; init; }
-
-    /// <summary>Whether it keeps the cluster's metadata.</summary>
-    public required bool IsVoter { get; init; }
-
-    /// <summary>Whether it is the metadata leader.</summary>
-    public required bool IsLeader { get; init; }
-
-    /// <summary>Version of its program; null while it does not answer.</summary>
-    public string? Version { get; init; }
-
-    /// <summary>Free bytes in its data directory; 0 while it does not answer.</summary>
-    public long FreeBytes { get; init; }
-
-    /// <summary>Size of the filesystem of its data directory; 0 while it does not answer.</summary>
-    public long TotalBytes { get; init; }
-
-    /// <summary>Bytes used on that filesystem by all files; null while it does not answer.</summary>
-    public long? UsedBytes { get; init; }
-
-    /// <summary>
-    /// Bytes that its replicas may still allocate; null while it does not answer, or from an older release.
-    /// </summary>
-    public long? PromisedBytes { get; init; }
-
-    /// <summary>Number of replicas on it, according to the metadata.</summary>
-    public required int Replicas { get; init; }
-
-    /// <summary>Number of volumes attached to it, according to the metadata.</summary>
-    public required int Attachments { get; init; }
-
-    /// <summary>When its certificate expires; null while it does not answer.</summary>
-    public DateTimeOffset? CertificateExpiresAt { get; init; }
-
-    /// <summary>Why renewal of its certificate keeps failing; null if there is no problem.</summary>
-    public string? CertificateProblem { get; init; }
-
-    /// <summary>Replica files on it that belong to no volume of the cluster.</summary>
-    public IReadOnlyList<string> Orphans { get; set; } = [];
-
-    /// <summary>Results of the disk check when it joined; null while it does not answer.</summary>
-    public string? Disk { get; init; }
 }
 
 /// <summary>A replica as the cluster sees it.</summary>
@@ -322,7 +241,7 @@ internal enum JobStage
     Failed,
 }
 
-/// <summary>A long-running job on the queried node: a resync, a scrub or a replica move.</summary>
+/// <summary>A long-running job: a resync, a scrub or a replica move.</summary>
 internal sealed record JobView
 {
     public required ulong Id { get; init; }

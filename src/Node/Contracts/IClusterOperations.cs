@@ -44,6 +44,12 @@ internal interface IClusterOperations
     /// <summary>A node gets a new key and certificate, and the old ones are refused.</summary>
     Task<NodeView> RotateAsync(string node, CancellationToken cancellationToken);
 
+    /// <summary>Changes a node's addresses.</summary>
+    Task<NodeView> MoveNodeAsync(string node, AddressChange request, CancellationToken cancellationToken);
+
+    /// <summary>Removes a node's orphans.</summary>
+    Task<NodeView> CleanNodeAsync(string node, CleanRequest request, CancellationToken cancellationToken);
+
     Task<TokenView> CreateTokenAsync(TokenRequest request, CancellationToken cancellationToken);
 
     Task<IReadOnlyList<TokenView>> TokensAsync(CancellationToken cancellationToken);
@@ -71,6 +77,9 @@ internal interface IClusterOperations
     Task<VolumeView> ResizeAsync(string volume, ResizeRequest request, CancellationToken cancellationToken);
 
     Task<VolumeView> SetAsync(string volume, VolumeSettings settings, CancellationToken cancellationToken);
+
+    /// <summary>Continues a volume whose other replicas are lost for good.</summary>
+    Task<LossView> AcceptLossAsync(string volume, LossRequest request, CancellationToken cancellationToken);
 
     Task<JobView> ScrubAsync(string volume, CancellationToken cancellationToken);
 

@@ -117,6 +117,9 @@ internal sealed record ReplicaStatus
 
     /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
+
+    /// <summary>When its image was last written; null if unknown.</summary>
+    public DateTimeOffset? WrittenAt { get; init; }
 }
 
 /// <summary>A place of an attached volume as its node sees it.</summary>
@@ -236,6 +239,12 @@ internal sealed record NodeReport
     /// <summary>Paths of images that the metadata does not list.</summary>
     public required IReadOnlyList<string> Orphans { get; init; }
 
+    /// <summary>The disk space that the orphans use; null from an older release.</summary>
+    public long? OrphanBytes { get; init; }
+
+    /// <summary>The progress of the jobs that this node carries out; null from an older release.</summary>
+    public IReadOnlyList<JobProgressReport>? Jobs { get; init; }
+
     public required IReadOnlyList<ReplicaStatus> Replicas { get; init; }
 
     public required IReadOnlyList<AttachmentReport> Attachments { get; init; }
@@ -261,13 +270,23 @@ internal sealed record JoinOrder(
 {
     /// <summary>Unix time in milliseconds by its clock; 0 from an older program.</summary>
     public long NowMs { get; init; }
+
+    /// <summary>The command level of its program.</summary>
+    public int Level { get; init; }
+
+    /// <summary>Whether it replaces the node of that name; an empty address then means that node's.</summary>
+    public bool Replaces { get; init; }
 }
 
 /// <summary>The reply to a successful join.</summary>
 /// <param name="Node">Its number.</param>
 /// <param name="Certificate">Its certificate, PEM.</param>
 /// <param name="View">The cluster's metadata.</param>
-internal sealed record JoinAnswer(uint Node, string Certificate, MetadataView View);
+internal sealed record JoinAnswer(uint Node, string Certificate, MetadataView View)
+{
+    /// <summary>The current addresses of all nodes; null from an older release.</summary>
+    public IReadOnlyList<NodeContact>? Contacts { get; init; }
+}
 
 /// <summary>A request to certify a key that the metadata lists for the node.</summary>
 /// <param name="Node">The node.</param>
@@ -315,6 +334,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(CertifyOrder))]
 [JsonSerializable(typeof(CertifyAnswer))]
 [JsonSerializable(typeof(VoterList))]
+[JsonSerializable(typeof(NodeContact[]))]
 [JsonSerializable(typeof(Revision))]
 [JsonSerializable(typeof(LeaderHint))]
 [JsonSerializable(typeof(Heartbeat))]

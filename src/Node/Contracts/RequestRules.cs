@@ -49,9 +49,13 @@ internal static class RequestRules
         }
 
         Refuse("domain", ClusterRules.ProblemOfDomain(request.Domain));
-        string address = NodePorts.Normalize(request.Address) ??
-            throw Wrong($"address: '{request.Address}' is not an address: use HOST or HOST:PORT, with a " +
-            $"port from 1 to {NodePorts.Highest}");
+        if (request.Replaces is { } lost && (request.Token is null || Node(lost) != (request.Name ?? lost)))
+        {
+            throw Wrong("replaces: the new node joins with a token, and takes the name of the lost one");
+        }
+
+        string address = request is { Replaces: not null, Address: "" } ? "" : Address(request.Address);
+        DataAddress(request.DataAddress);
         if (request.Token is { } token && !JoinToken.TryParse(token, out _, out string? problem))
         {
             throw Wrong($"token: {problem}");
@@ -64,6 +68,23 @@ internal static class RequestRules
     {
         Refuse("domain", ClusterRules.ProblemOfDomain(change.Domain));
         return change;
+    }
+
+    public static AddressChange Checked(AddressChange change)
+    {
+        DataAddress(change.DataAddress);
+        return change.Address is { } address ? change with { Address = Address(address) }
+            : change.DataAddress is not null ? change : throw Wrong("specify address or dataAddress");
+    }
+
+    public static CleanRequest Checked(CleanRequest request) => request;
+
+    public static LossRequest Checked(LossRequest request)
+    {
+        string[] nodes = [.. request.Keep.Concat(request.Off).Select(Node)];
+        return request.Keep.Count == 0 ? throw Wrong("keep: name the node whose replica remains")
+            : nodes.Distinct(StringComparer.Ordinal).Count() == nodes.Length ? request
+            : throw Wrong("a node is either kept or off; name each once");
     }
 
     public static ClusterChange Checked(ClusterChange change)
@@ -194,6 +215,18 @@ internal static class RequestRules
         {
             int most = replicas == 0 ? QuorumRule.MaxReplicas : replicas;
             Refuse("writeQuorum", ClusterRules.ProblemOfQuorum(most, writeQuorum));
+        }
+    }
+
+    private static string Address(string text) => NodePorts.Normalize(text) ??
+        throw Wrong($"address: '{text}' is not an address: use HOST or HOST:PORT, with a " +
+        $"port from 1 to {NodePorts.Highest}");
+
+    private static void DataAddress(string? text)
+    {
+        if (text is { Length: > 0 } && !NodePorts.IsHost(text))
+        {
+            throw Wrong($"data address: '{text}' is not a host name or IP address; it has the node's port");
         }
     }
 

@@ -3,6 +3,7 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.State;
 using Ublk.Uring;
+using static Ublk.Node.Daemon.ClusterAccess;
 
 namespace Ublk.Node.Daemon;
 
@@ -16,14 +17,14 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<IReadOnlyList<VolumeView>> VolumesAsync(CancellationToken cancellationToken)
     {
-        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await _cluster.LookAsync(cancellationToken).ConfigureAwait(false);
         return [.. snapshot.State.Volumes.Select(snapshot.ViewOf)];
     }
 
     /// <inheritdoc/>
     public async Task<VolumeView> VolumeAsync(string volume, CancellationToken cancellationToken)
     {
-        ClusterSnapshot snapshot = await LookAsync(cancellationToken).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await _cluster.LookAsync(cancellationToken).ConfigureAwait(false);
         return snapshot.ViewOf(VolumeIn(snapshot.State, volume));
     }
 
@@ -48,7 +49,7 @@ internal sealed partial class ClusterOperations
     private async Task<VolumeView> PlaceVolumeAsync(
         VolumeRequest request, CancellationToken cancellationToken)
     {
-        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         IReadOnlyList<uint> nodes = NodesFor(request, snapshot);
         if (nodes.FirstOrDefault(node => snapshot.ReportOf(node) is null) is > 0 and uint silent)
         {
@@ -58,7 +59,7 @@ internal sealed partial class ClusterOperations
 
         int quorum = request.WriteQuorum > 0 ? request.WriteQuorum
             : QuorumRule.Majority(nodes.Count).WriteQuorum;
-        _ = await ExecuteAsync(
+        _ = await _cluster.ExecuteAsync(
             new CreateVolume(
                 request.Name, HexIds.NextText(), request.SizeBytes, request.BlockBytes, quorum,
                 [.. nodes.Select(node => new ReplicaSpecification(node, HexIds.NextText()))])
@@ -72,7 +73,8 @@ internal sealed partial class ClusterOperations
         VolumeRecord volume = VolumeIn(Metadata.State, request.Name);
         try
         {
-            await Task.WhenAll(volume.Replicas.Select(replica => AgentOf(replica.Node).MakeReplicaAsync(
+            await Task.WhenAll(
+                volume.Replicas.Select(replica => _cluster.AgentOf(replica.Node).MakeReplicaAsync(
                 OrderOf(volume, replica, isFirst: true), cancellationToken))).ConfigureAwait(false);
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)
@@ -81,10 +83,10 @@ internal sealed partial class ClusterOperations
             throw;
         }
 
-        _ = await ExecuteAsync(
+        _ = await _cluster.ExecuteAsync(
             new ChangeVolume(volume.Name, volume.Version) { Standing = VolumeStanding.Ready },
             cancellationToken).ConfigureAwait(false);
-        events.Add("volume-created", volume.Name,
+        _events.Add("volume-created", volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
         return await AfterAsync(volume.Name, cancellationToken).ConfigureAwait(false);
     }
@@ -92,10 +94,10 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (record.Standing != VolumeStanding.Deleting)
         {
-            _ = await ExecuteAsync(
+            _ = await _cluster.ExecuteAsync(
                 new ChangeVolume(volume, record.Version) { Standing = VolumeStanding.Deleting },
                 cancellationToken).ConfigureAwait(false);
             record = VolumeIn(Metadata.State, volume);
@@ -105,7 +107,7 @@ internal sealed partial class ClusterOperations
         {
             await Task.WhenAll(record.Replicas
                 .Where(replica => Metadata.State.Node(replica.Node) is not null) // Skip removed nodes.
-                .Select(replica => AgentOf(replica.Node).RemoveReplicaAsync(
+                .Select(replica => _cluster.AgentOf(replica.Node).RemoveReplicaAsync(
                     new ReplicaName(record.Id, replica.Id), cancellationToken))).ConfigureAwait(false);
         }
         catch (CommandException failure)
@@ -115,9 +117,9 @@ internal sealed partial class ClusterOperations
                 "finishes when its node is back or has been removed from the cluster");
         }
 
-        _ = await ExecuteAsync(new DeleteVolume(volume, record.Version), cancellationToken)
+        _ = await _cluster.ExecuteAsync(new DeleteVolume(volume, record.Version), cancellationToken)
             .ConfigureAwait(false);
-        events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
+        _events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
     }
 
     /// <inheritdoc/>
@@ -138,10 +140,13 @@ internal sealed partial class ClusterOperations
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
         {
-            await NeedLevelAsync(state, ClusterRules.SecureNbdLevel, cancellationToken).ConfigureAwait(false);
+            await _cluster.NeedLevelAsync(state, ClusterRules.SecureNbdLevel, cancellationToken)
+                .ConfigureAwait(false);
             secure = new SecureNbd(request.Nbd!, certificate, request.TlsKey!, request.TlsCa!);
         }
 
+        // A job that has attached the volume for itself continues with the new writer.
+        await _cluster.ReleaseAsync(volume, cancellationToken).ConfigureAwait(false);
         _ = await Node.Agents.Of(node).AttachAsync(
             new AttachOrder
             {
@@ -156,10 +161,11 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> DetachAsync(
         string volume, DetachRequest request, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (record.Attachment is { } attachment)
         {
-            await DetachAsync(volume, attachment, request.IsForced, cancellationToken).ConfigureAwait(false);
+            await _cluster.DetachAsync(volume, attachment, request.IsForced, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
@@ -169,7 +175,7 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> MoveAsync(
         string volume, MoveRequest request, CancellationToken cancellationToken)
     {
-        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         VolumeRecord record = VolumeIn(snapshot.State, volume);
         NodeRecord to = NodeIn(snapshot.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
@@ -184,21 +190,8 @@ internal sealed partial class ClusterOperations
             throw new CommandException(ExitCode.Busy, $"node {to.Name} does not answer, or is not active");
         }
 
-        var order = AttachOrder.As(volume, from);
-        await DetachAsync(volume, from, isForced: false, cancellationToken).ConfigureAwait(false);
-        try
-        {
-            _ = await Node.Agents.Of(to).AttachAsync(order, cancellationToken).ConfigureAwait(false);
-        }
-        catch (CommandException failure)
-        {
-            _ = await AgentOf(from.Node).AttachAsync(order, CancellationToken.None).ConfigureAwait(false);
-            throw new CommandException(failure.Code,
-                $"volume {volume} was not moved, because node {to.Name} could not attach it: " +
-                failure.Message);
-        }
-
-        events.Add("volume-moved", volume, $"volume {volume} is attached to node {to.Name} now");
+        await _cluster.MoveAsync(volume, from, to, cancellationToken).ConfigureAwait(false);
+        _events.Add("volume-moved", volume, $"volume {volume} is attached to node {to.Name} now");
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
@@ -206,13 +199,13 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> ResizeAsync(
         string volume, ResizeRequest request, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (request.SizeBytes < record.Configuration.SizeBytes ||
             ClusterRules.ProblemOfSize(request.SizeBytes, record.BlockBytes) is not null)
         {
             throw new CommandException(ExitCode.Usage,
                 ClusterRules.ProblemOfSize(request.SizeBytes, record.BlockBytes) ??
-                $"volume {volume} has {record.Configuration.SizeBytes} bytes and cannot shrink");
+                $"volume {volume} has {Sizes.Format(record.Configuration.SizeBytes)} and cannot shrink");
         }
 
         if (request.SizeBytes > record.Configuration.SizeBytes)
@@ -222,11 +215,11 @@ internal sealed partial class ClusterOperations
             {
                 Number = record.Configuration.Number + 1, SizeBytes = request.SizeBytes,
             };
-            _ = await ExecuteAsync(new Configure(volume, record.Version, next), cancellationToken)
+            _ = await _cluster.ExecuteAsync(new Configure(volume, record.Version, next), cancellationToken)
                 .ConfigureAwait(false);
         }
 
-        await WithAttachedAsync(volume, () => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
+        await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
@@ -234,10 +227,10 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> SetAsync(
         string volume, VolumeSettings settings, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null })
         {
-            _ = await ExecuteAsync(
+            _ = await _cluster.ExecuteAsync(
                 new ChangeVolume(volume, record.Version)
                 {
                     Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
@@ -254,9 +247,11 @@ internal sealed partial class ClusterOperations
                 throw new CommandException(ExitCode.Usage, problem);
             }
 
-            await WithAttachedAsync(volume, () => DecideAsync(
-                volume, new GroupRecord(members, quorum), new JobProgress((_, _) => { })))
-                .ConfigureAwait(false);
+            await WithWriterAsync(volume, async target =>
+            {
+                await target.NeedQuorumAsync().ConfigureAwait(false);
+                await target.DecideAsync(group => group with { WriteQuorum = quorum }).ConfigureAwait(false);
+            }).ConfigureAwait(false);
         }
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
@@ -270,7 +265,7 @@ internal sealed partial class ClusterOperations
         {
             try
             {
-                await AgentOf(replica.Node).MakeRoomAsync(
+                await _cluster.AgentOf(replica.Node).MakeRoomAsync(
                     new RoomOrder(new ReplicaName(volume.Id, replica.Id), sizeBytes), cancellationToken)
                     .ConfigureAwait(false);
                 return null;
@@ -292,19 +287,10 @@ internal sealed partial class ClusterOperations
     // Reads the latest metadata, so the result shows the change even if another node made it.
     private async Task<VolumeView> AfterAsync(string volume, CancellationToken cancellationToken)
     {
-        ClusterSnapshot snapshot = await ReadAsync(cancellationToken, Patience.Short).ConfigureAwait(false);
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken, Patience.Short)
+            .ConfigureAwait(false);
         return snapshot.ViewOf(VolumeIn(snapshot.State, volume));
     }
-
-    private static ReplicaOrder OrderOf(VolumeRecord volume, ReplicaRecord replica, bool isFirst) => new()
-    {
-        Name = new ReplicaName(volume.Id, replica.Id),
-        Incarnation = replica.Incarnation,
-        SizeBytes = volume.Configuration.SizeBytes,
-        BlockBytes = volume.BlockBytes,
-        HasChecksums = volume.HasChecksums,
-        IsFirst = isFirst,
-    };
 
     private static IReadOnlyList<uint> NodesFor(VolumeRequest request, ClusterSnapshot snapshot)
     {
@@ -331,35 +317,25 @@ internal sealed partial class ClusterOperations
         }
         catch (Exception failure) when (failure is CommandException or MetadataException)
         {
-            events.Add("volume-left", volume.Name,
+            _events.Add("volume-left", volume.Name,
                 $"volume {volume.Name} could not be created, and cleanup failed: {failure.Message}; delete " +
                 $"it: qublk volume delete {volume.Name}");
         }
     }
 
-    private async Task DetachAsync(
-        string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
+    private async Task WithWriterAsync(string volume, Func<VolumeWork, Task> change)
     {
+        bool isDetached = VolumeIn(Metadata.State, volume).Attachment is null;
+        var target = new VolumeWork(
+            _cluster, volume, new JobWork((_, _) => { }, () => true, _time, CancellationToken.None), _time);
         try
         {
-            await AgentOf(attachment.Node).DetachAsync(new DetachOrder(volume, isForced), cancellationToken)
-                .ConfigureAwait(false);
+            _ = await target.LookAsync().ConfigureAwait(false);
+            await change(target).ConfigureAwait(false);
         }
-        catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
+        finally
         {
-            if (!isForced)
-            {
-                throw new CommandException(ExitCode.TimedOut,
-                    $"{silent.Message}; if that node is down, take the volume over on another node: " +
-                    $"qublk volume attach {volume} --takeover");
-            }
-        }
-
-        // If the node has lost the volume or does not answer, update the metadata on its behalf.
-        if (Metadata.State.Volume(volume)?.Attachment is { } now && now.Nonce == attachment.Nonce)
-        {
-            _ = await ExecuteAsync(new DetachVolume(volume, now.Epoch), cancellationToken)
-                .ConfigureAwait(false);
+            await (isDetached ? target.ReleaseAsync() : Task.CompletedTask).ConfigureAwait(false);
         }
     }
 
@@ -367,7 +343,7 @@ internal sealed partial class ClusterOperations
     {
         bool isLate = await Polling.AskAsync(
             () => Metadata.State.Volume(volume), static now => now?.InForce < now?.Configuration.Number,
-            limit, time).ConfigureAwait(false) is { } volumeNow &&
+            limit, _time).ConfigureAwait(false) is { } volumeNow &&
             volumeNow.InForce < volumeNow.Configuration.Number;
         if (isLate)
         {

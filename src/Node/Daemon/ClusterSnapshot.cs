@@ -14,7 +14,11 @@ namespace Ublk.Node.Daemon;
 /// <param name="Self">Name of the node.</param>
 /// <param name="Now">The time.</param>
 internal sealed record ClusterKnowledge(
-    ClusterState State, IReadOnlyList<string> Voters, string? Leader, string Self, DateTimeOffset Now);
+    ClusterState State, IReadOnlyList<string> Voters, string? Leader, string Self, DateTimeOffset Now)
+{
+    /// <summary>The current addresses; null if they are the first ones.</summary>
+    public AddressBook? Addresses { get; init; }
+}
 
 /// <summary>
 /// The cluster at one moment: a node's copy of the metadata, and the reports of reachable nodes.
@@ -61,6 +65,10 @@ internal sealed class ClusterSnapshot
     /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader => State.Nodes.FirstOrDefault(node => node.Address == _known.Leader)?.Name;
 
+    /// <summary>The progress of the jobs that the queried nodes carry out.</summary>
+    public IEnumerable<JobProgressReport> Jobs =>
+        _answers.Reports.Values.SelectMany(report => report.Jobs ?? []);
+
     /// <summary>Free space on the reachable nodes.</summary>
     public IReadOnlyList<NodeRoom> Rooms =>
         [.. _answers.Reports.Select(pair => new NodeRoom(
@@ -81,6 +89,10 @@ internal sealed class ClusterSnapshot
     public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) =>
         _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id)));
 
+    /// <summary>How many replicas of a group are reachable and open.</summary>
+    public int OpenIn(VolumeRecord volume, GroupRecord group) => volume.Replicas.Count(
+        replica => group.Replicas.Contains(replica.Id) && StatusOf(volume, replica) is { IsOpen: true });
+
     /// <summary>All nodes.</summary>
     public IReadOnlyList<NodeView> Nodes =>
         _nodes ??= [.. State.Nodes.Where(node => node.Standing != NodeStanding.Removed).Select(ViewOf)];
@@ -93,7 +105,8 @@ internal sealed class ClusterSnapshot
         {
             Id = node.Id,
             Name = node.Name,
-            Address = node.Address,
+            Address = _known.Addresses?.Of(node).Address ?? node.Address,
+            DataAddress = _known.Addresses?.Of(node).DataAddress,
             Domain = node.Domain,
             Standing = node.Standing,
             IsReachable = report is not null,
@@ -110,6 +123,7 @@ internal sealed class ClusterSnapshot
             CertificateExpiresAt = report?.CertificateExpiresAt,
             CertificateProblem = report?.CertificateProblem,
             Orphans = report?.Orphans ?? [],
+            OrphanBytes = report?.OrphanBytes,
             Disk = report?.Disk,
         };
     }
@@ -131,7 +145,7 @@ internal sealed class ClusterSnapshot
             Standing = volume.Standing,
             WriteQuorum = (configuration.Next ?? configuration.Group).WriteQuorum,
             Configuration = configuration.Number,
-            IsChanging = configuration.Next is not null || volume.InForce != configuration.Number,
+            IsChanging = volume.IsChanging,
             Health = "unknown",
             Replicas = [.. volume.Replicas.Select(replica => ViewOf(volume, replica))],
             Attachment = AttachmentViewOf(volume),
@@ -215,8 +229,7 @@ internal sealed class ClusterSnapshot
         {
             Id = replica.Id,
             Node = State.Node(replica.Node)?.Name ?? $"{replica.Node}",
-            Decides = configuration.Group.Replicas.Contains(replica.Id) ||
-                configuration.Next?.Replicas.Contains(replica.Id) == true,
+            Decides = configuration.HasVoter(replica.Id),
             Stage = place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
                 : status is not null && volume.Attachment is null ? ReplicaStage.Open : null),
             MissingRegions = missing,

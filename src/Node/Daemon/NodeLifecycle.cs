@@ -17,11 +17,15 @@ internal sealed class NodeLifecycle(
     NodeDirectory directory, NodeSettings settings, NodeSurroundings surroundings)
 {
     private readonly SerialQueue _changes = new();
+    private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile RunningNode? _runtime;
     private (NodeRequest Request, NewKey Key)? _asked;
 
     /// <summary>The running node; null before it belongs to a cluster.</summary>
     public RunningNode? Runtime => _runtime;
+
+    /// <summary>Completes when the node runs.</summary>
+    public Task Started => _started.Task;
 
     /// <summary>The running node.</summary>
     /// <exception cref="CommandException">It belongs to no cluster, or is not running yet.</exception>
@@ -38,6 +42,7 @@ internal sealed class NodeLifecycle(
         if (directory.Identity is not null)
         {
             _runtime = await RunningNode.StartAsync(directory, settings, surroundings).ConfigureAwait(false);
+            _ = _started.TrySetResult();
         }
     }
 
@@ -56,10 +61,14 @@ internal sealed class NodeLifecycle(
                     "away, and start it again");
             }
 
-            ListenPorts.Require(settings.Listen, request.Address);
+            if (request.Address.Length > 0)
+            {
+                ListenPorts.Require(settings.Listen, ContactOf(0, request.Address, request));
+            }
+
             string disk = string.Join("; ", DiskProbe.Run(directory.Root, surroundings.Time)
                 .Select(check => $"{check.Name}: {check.Detail}"));
-            NodeRequest named = request with { Name = request.Name ?? HostName() };
+            NodeRequest named = request with { Name = request.Name ?? request.Replaces ?? HostName() };
             if (request.Token is null)
             {
                 Found(named);
@@ -104,7 +113,8 @@ internal sealed class NodeLifecycle(
             authority.CertificatePem,
             first: new MakeCluster(
                 $"{cluster}", new AuthorityRecord(authority.CertificatePem, authority.ExportKey()),
-                specification));
+                specification),
+            contacts: [ContactOf(FirstNode, request.Address, request)]);
     }
 
     private async Task JoinAsync(NodeRequest request, CancellationToken cancellationToken)
@@ -120,17 +130,26 @@ internal sealed class NodeLifecycle(
                 token!.Id, token.Secret, request.Name!, request.Address, request.Domain, key.Request)
             {
                 NowMs = surroundings.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+                Level = ClusterRules.Level,
+                Replaces = request.Replaces is not null,
             },
             cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<NodeContact> contacts = answer.Contacts ?? [];
+        string address = contacts.FirstOrDefault(one => one.Node == answer.Node)?.Address ?? request.Address;
         directory.Begin(
             new NodeIdentity
             {
                 Cluster = $"{token.Cluster}", Node = answer.Node, Name = request.Name!,
-                Address = request.Address,
+                Address = answer.View.State.Node(answer.Node)?.Address ?? address,
             },
-            key.With(answer.Certificate), answer.View.State.Authority!.CertificatePem, answer.View);
+            key.With(answer.Certificate), answer.View.State.Authority!.CertificatePem, answer.View,
+            contacts: [.. contacts, ContactOf(answer.Node, address, request)]);
         _asked = null;
     }
+
+    private NodeContact ContactOf(uint node, string address, NodeRequest request) => new(
+        node, address, NodePorts.WithPortOf(request.DataAddress, address), ClusterRules.Level,
+        surroundings.Time.GetUtcNow().ToUnixTimeMilliseconds());
 
     // An interrupted join may have succeeded. Reusing the key lets the cluster recognize the retry.
     private NewKey KeyFor(NodeRequest request)

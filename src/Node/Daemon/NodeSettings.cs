@@ -40,6 +40,18 @@ internal sealed record NodeSettings
     /// <summary>Address to listen at; the ports are those of the node's address.</summary>
     public required IPAddress Listen { get; init; }
 
+    /// <summary>The node's address from now on; null leaves it unchanged.</summary>
+    public string? Address { get; init; }
+
+    /// <summary>Its host on a network for replication; empty for none; null leaves it unchanged.</summary>
+    public string? DataAddress { get; init; }
+
+    /// <summary>Addresses of other nodes, for a node that knows none of the current ones.</summary>
+    public IReadOnlyList<string> Peers { get; init; } = [];
+
+    /// <summary>How long an orphan is kept; null for ever.</summary>
+    public TimeSpan? OrphanLife { get; init; }
+
     /// <summary>Bytes for writes in flight, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
@@ -100,6 +112,14 @@ internal sealed record NodeSettings
             Data = configuration["data"] ?? "/var/lib/qublk",
             Run = Path.GetFullPath(run),
             Listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address"),
+            Address = Parse<string?>(configuration, "address", null, TryNode, "HOST or HOST:PORT"),
+            DataAddress = Parse<string?>(
+                configuration, configuration["data-address"] is null ? "data_address" : "data-address", null,
+                TryHost, "a host name or IP address without a port"),
+            Peers = Parse<string[]>(configuration, "peers", [], TryNodes,
+                "addresses with commas between them"),
+            OrphanLife = Parse<TimeSpan?>(
+                configuration, "orphans", TimeSpan.FromDays(7), TryOrphanLife, "1s to 365d, or never"),
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
@@ -137,7 +157,7 @@ internal sealed record NodeSettings
     private static readonly string[] s_names =
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
-            "rebuild", "certificates",
+            "rebuild", "certificates", "address", "data-address", "peers", "orphans",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -163,7 +183,9 @@ internal sealed record NodeSettings
     private static T Parse<T>(
         IConfigurationRoot configuration, string name, T usual, Parser<T> parser, string expected)
     {
-        string? text = configuration[name];
+        // A JSON array is read like a list with commas.
+        string[] items = [.. configuration.GetSection(name).GetChildren().Select(item => item.Value ?? "")];
+        string? text = configuration[name] ?? (items.Length > 0 ? string.Join(',', items) : null);
         return text is null ? usual
             : parser(text, out T value) ? value
             : throw new CommandException(ExitCode.Usage, $"{name}: '{text}' is not {expected}");
@@ -174,6 +196,26 @@ internal sealed record NodeSettings
         bool isOne = IPAddress.TryParse(text, out IPAddress? parsed);
         address = parsed ?? IPAddress.Any;
         return isOne;
+    }
+
+    private static bool TryNode(string text, out string? address) =>
+        (address = NodePorts.Normalize(text)) is not null;
+
+    private static bool TryHost(string text, out string? host) => (host = text) is "" ||
+        NodePorts.IsHost(text);
+
+    private static bool TryNodes(string text, out string[] addresses)
+    {
+        string[] parts = text.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries);
+        addresses = [.. parts.Select(NodePorts.Normalize).OfType<string>()];
+        return addresses.Length == parts.Length;
+    }
+
+    private static bool TryOrphanLife(string text, out TimeSpan? life)
+    {
+        bool isOne = Durations.TryParse(text, out long seconds) && seconds <= 365 * 86_400;
+        life = isOne ? TimeSpan.FromSeconds(seconds) : null;
+        return isOne || text == "never";
     }
 
     private static bool TryWindow(string text, out long bytes) =>

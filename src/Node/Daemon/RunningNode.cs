@@ -32,7 +32,7 @@ internal sealed class RunningNode : IAsyncDisposable
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
         VolumeServices host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
         CertificateKeeper certificates, LevelQuestions levels, PeerServer server, VoterKeeper voters,
-        SynchronizedController control)
+        SynchronizedController control, IReadOnlyList<string> seeds)
     {
         Directory = directory;
         Metadata = metadata;
@@ -50,7 +50,9 @@ internal sealed class RunningNode : IAsyncDisposable
         _voters = voters;
         volumes.Resume(_ending.Token);
         _following = Task.WhenAll(
-            volumes.FollowAsync(_ending.Token), host.Replicas.FollowAsync(host.Metadata, _ending.Token));
+            volumes.FollowAsync(_ending.Token), host.Replicas.FollowAsync(host.Metadata, _ending.Token),
+            new AddressExchange(Identity.Node, Addresses, peers, host.Time)
+                .RunAsync(metadata, seeds, _ending.Token));
     }
 
     /// <summary>The node's directory.</summary>
@@ -58,6 +60,15 @@ internal sealed class RunningNode : IAsyncDisposable
 
     /// <summary>The node's identity.</summary>
     public NodeIdentity Identity => Directory.Identity!;
+
+    /// <summary>The current addresses of all nodes.</summary>
+    public AddressBook Addresses => Peers.Addresses;
+
+    /// <summary>Its own current addresses.</summary>
+    public NodeContact Contact => Addresses.Of(Identity.Node, Identity.Address);
+
+    /// <summary>Answers the cluster's requests to this node.</summary>
+    public required LocalAgent Agent { get; init; }
 
     /// <summary>The cluster's metadata.</summary>
     public ClusterMetadata Metadata { get; }
@@ -128,14 +139,15 @@ internal sealed class RunningNode : IAsyncDisposable
         NodeDirectory directory, NodeSettings settings, NodeSurroundings surroundings)
     {
         NodeIdentity identity = directory.Identity!;
-        ListenPorts.Require(settings.Listen, identity.Address);
         TimeProvider time = surroundings.Time;
         ILogger log = surroundings.Logs.CreateLogger("qublk");
         ClusterMetadata? metadata = null;
         var files = new MetadataFiles(directory.MetadataPath);
         ClusterState before = files.ReadView()?.State ?? ClusterState.Empty;
         var credentials = new NodeCredentials(directory, () => metadata?.State ?? before, time);
-        var peers = new PeerClients(credentials);
+        var book = new AddressBook(directory.MetadataPath, () => metadata?.State ?? before);
+        string address = SettleAddress(identity, settings, book, time);
+        var peers = new PeerClients(credentials, book);
         if (time.GetUtcNow() >= credentials.Life.EndsAt &&
             await new Homecoming(directory, credentials, peers).TryAsync(files).ConfigureAwait(false))
         {
@@ -146,7 +158,8 @@ internal sealed class RunningNode : IAsyncDisposable
         metadata = await StartMetadataAsync(directory, settings, credentials, peers, time, log)
             .ConfigureAwait(false);
         NodeLives lives = NodeLives.Begin(directory);
-        NodeLoops loops = await StartLoopsAsync(identity, lives, settings, credentials, surroundings, log)
+        NodeLoops loops = await StartLoopsAsync(
+            identity with { Address = address }, lives, settings, credentials, surroundings, log)
             .ConfigureAwait(false);
         var node = new NodeId(identity.Node);
         var replicas = new NodeReplicas(directory, node, loops, time);
@@ -168,31 +181,46 @@ internal sealed class RunningNode : IAsyncDisposable
             Log = log,
             Time = time,
         };
+        return await OpenAsync(directory, settings, metadata, credentials, peers, host, surroundings.Logs)
+            .ConfigureAwait(false);
+    }
+
+    private static async Task<RunningNode> OpenAsync(
+        NodeDirectory directory, NodeSettings settings, ClusterMetadata metadata, NodeCredentials credentials,
+        PeerClients peers, VolumeServices host, ILoggerFactory logs)
+    {
+        (NodeIdentity identity, AddressBook book) = (directory.Identity!, peers.Addresses);
+        (TimeProvider time, ILogger log) = (host.Time, host.Log);
         var volumes = new NodeVolumes(host);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
-        var admission = new Admission(metadata, settings.CertificateLife, time);
-        var agent = new LocalAgent(directory, metadata, replicas, volumes, credentials, control);
+        var agent = new LocalAgent(directory, metadata, host.Replicas, volumes, credentials, control);
+        var agents = new NodeAgents(agent, identity.Node, peers);
+        var levels = new LevelQuestions(metadata, peers, book, time);
+        var admission = new Admission(
+            metadata, new JoinPlanner(metadata, book, levels, agents), book, settings.CertificateLife, time);
         PeerServer server = await PeerServer.StartAsync(
-            ListenPorts.At(settings.Listen, NodePorts.Http(identity.Address)),
+            ListenPorts.At(settings.Listen, NodePorts.Http(book.Of(identity.Node, identity.Address).Address)),
             new PeerServices
             {
                 Credentials = credentials,
                 Metadata = metadata,
+                Addresses = book,
                 Agent = agent,
                 Control = control,
                 Join = admission,
-                Logs = surroundings.Logs,
+                Logs = logs,
                 Log = log,
             }).ConfigureAwait(false);
-        var levels = new LevelQuestions(metadata, peers, time);
         var certifier = new Certifier(admission, metadata, peers);
         return new RunningNode(
-            directory, metadata, credentials, peers, host, volumes,
-            new NodeAgents(agent, identity.Node, peers), certifier,
+            directory, metadata, credentials, peers, host, volumes, agents, certifier,
             new CertificateKeeper(
                 identity, credentials, certifier, new AuthorityKeeper(metadata, levels, time),
-                surroundings.Events, log, time),
-            levels, server, VoterKeeper.Start(metadata, peers, time, log), control);
+                host.Events, log, time),
+            levels, server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers)
+        {
+            Agent = agent,
+        };
     }
 
     /// <summary>
@@ -211,6 +239,17 @@ internal sealed class RunningNode : IAsyncDisposable
         await Metadata.DisposeAsync().ConfigureAwait(false);
         Peers.Dispose();
         _ending.Dispose();
+    }
+
+    // Applies the daemon's settings to the node's own contact.
+    private static string SettleAddress(
+        NodeIdentity identity, NodeSettings settings, AddressBook book, TimeProvider time)
+    {
+        NodeContact contact = book.Of(identity.Node, identity.Address)
+            .At(settings.Address, settings.DataAddress) with { Level = ClusterRules.Level };
+        ListenPorts.Require(settings.Listen, contact);
+        book.Update(contact, time.GetUtcNow());
+        return contact.Address;
     }
 
     // Sent before the slow startup steps, so that the node's volumes do not fail over meanwhile.
@@ -232,13 +271,15 @@ internal sealed class RunningNode : IAsyncDisposable
         TimeProvider time, ILogger log)
     {
         string address = directory.Identity!.Address;
+        string current = peers.Addresses.Of(directory.Identity.Node, address).Address;
         MakeCluster? first = directory.ReadBeginning();
         ClusterMetadata metadata = await ClusterMetadata.StartAsync(
             new ClusterMetadataOptions
             {
                 Directory = directory.MetadataPath,
                 Address = address,
-                ListenLog = ListenPorts.At(settings.Listen, NodePorts.Log(address)),
+                Addresses = peers.Addresses,
+                ListenLog = ListenPorts.At(settings.Listen, NodePorts.Log(current)),
                 Tls = credentials.Tls,
                 IsFirst = first is not null,
                 Time = time,

@@ -21,7 +21,7 @@ internal sealed record NodeIdentity
     /// <summary>Its name.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Where other nodes reach it: HOST:PORT.</summary>
+    /// <summary>Its first address (<see cref="NodeRecord.Address"/>).</summary>
     public required string Address { get; init; }
 }
 
@@ -118,10 +118,11 @@ internal sealed class NodeDirectory : IDisposable
     /// <param name="authority">PEM of the authority's certificate.</param>
     /// <param name="view">The metadata, if the node joins a cluster; null if it creates one.</param>
     /// <param name="first">The first command, if the node creates a cluster; null if it joins one.</param>
+    /// <param name="contacts">The current addresses of the nodes; null for none.</param>
     /// <exception cref="CommandException">The directory already belongs to a node.</exception>
     public void Begin(
         NodeIdentity identity, string keyAndCertificate, string authority, MetadataView? view = null,
-        MakeCluster? first = null)
+        MakeCluster? first = null, IEnumerable<NodeContact>? contacts = null)
     {
         if (Identity is { } known)
         {
@@ -131,6 +132,8 @@ internal sealed class NodeDirectory : IDisposable
 
         _ = Directory.CreateDirectory(MetadataPath, PrivateDirectory);
         _ = Directory.CreateDirectory(ReplicasPath, PrivateDirectory);
+        File.Delete(Path.Combine(MetadataPath, AddressBook.FileName)); // Left by an interrupted setup.
+        new AddressBook(MetadataPath, () => ClusterState.Empty).Merge(contacts ?? []);
         if (view is not null)
         {
             new MetadataFiles(MetadataPath).WriteView(view);

@@ -24,6 +24,10 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(SkipRevisions), "skip-revisions")]
 [JsonDerivedType(typeof(ReplaceAuthority), "replace-authority")]
 [JsonDerivedType(typeof(ChangeCluster), "change-cluster")]
+[JsonDerivedType(typeof(BeginJob), "begin-job")]
+[JsonDerivedType(typeof(EndJobStep), "end-job-step")]
+[JsonDerivedType(typeof(AcceptLoss), "accept-loss")]
+[JsonDerivedType(typeof(ReplaceNode), "replace-node")]
 internal abstract record ClusterCommand;
 
 /// <summary>The first command: the cluster, and its first node.</summary>
@@ -211,6 +215,40 @@ internal sealed record ReplaceAuthority(string Former, AuthorityRecord Next) : C
 /// <param name="Overcommit">See <see cref="ClusterState.Overcommit"/>.</param>
 internal sealed record ChangeCluster(double Overcommit) : ClusterCommand;
 
+/// <summary>
+/// Records a job, or finds the running job that it repeats. Requires <see cref="ClusterRules.JobsLevel"/>.
+/// </summary>
+/// <param name="Job">The job; it gets a number above its own.</param>
+internal sealed record BeginJob(JobRecord Job) : ClusterCommand;
+
+/// <summary>Records the end of a job's step, unless that is recorded already.</summary>
+/// <param name="Job">The job's number.</param>
+/// <param name="Step">The number of steps before it.</param>
+/// <param name="Result">What was done, or what failed and what was undone.</param>
+/// <param name="ExitCode">0 on success.</param>
+internal sealed record EndJobStep(ulong Job, int Step, string Result, int ExitCode) : ClusterCommand;
+
+/// <summary>
+/// Gives up all other replicas of a detached volume without a joint configuration, and so all writes that
+/// only they have. Requires <see cref="ClusterRules.JobsLevel"/>.
+/// </summary>
+/// <param name="Volume">Its name.</param>
+/// <param name="Version">The expected version of the record.</param>
+/// <param name="Kept">The voting replicas that remain, ascending.</param>
+internal sealed record AcceptLoss(string Volume, ulong Version, IReadOnlyList<uint> Kept) : ClusterCommand;
+
+/// <summary>
+/// Admits a node in place of the one that has its name, whose key is revoked, and begins the job that moves
+/// that node's volumes and replicas to it. Requires <see cref="ClusterRules.JobsLevel"/>.
+/// </summary>
+/// <param name="Admit">The new node and its token.</param>
+/// <param name="Steps">The steps of the job; those without a node get the new one.</param>
+internal sealed record ReplaceNode(AdmitNode Admit, IReadOnlyList<JobStep> Steps) : ClusterCommand
+{
+    /// <summary>The title of the job.</summary>
+    public static string TitleOf(string node) => $"replacement of node {node}";
+}
+
 /// <summary>How a command ended.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<CommandStatus>))]
 internal enum CommandStatus
@@ -240,7 +278,7 @@ internal sealed record CommandAnswer
     /// <summary>Revision of the state after it.</summary>
     public ulong Revision { get; init; }
 
-    /// <summary>Number of the node that was admitted, or of the replica that was added; else 0.</summary>
+    /// <summary>Number of the node, replica or job that was added; else 0.</summary>
     public uint Number { get; init; }
 
     /// <summary>
@@ -255,5 +293,6 @@ internal sealed record CommandAnswer
 [JsonSerializable(typeof(CommandAnswer))]
 [JsonSerializable(typeof(ClusterState))]
 [JsonSerializable(typeof(SavedState))]
+[JsonSerializable(typeof(NodeContact[]))]
 [JsonSerializable(typeof(MetadataView))]
 internal sealed partial class MetadataJson : JsonSerializerContext;

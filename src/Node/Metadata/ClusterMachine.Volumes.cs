@@ -219,7 +219,7 @@ internal static partial class ClusterMachine
         }
 
         // Until the new configuration is in force, the previous one may still apply.
-        return Decides(volume, drop.Replica) || volume.InForce != volume.Configuration.Number
+        return volume.Configuration.HasVoter(drop.Replica) || volume.InForce != volume.Configuration.Number
             ? Change.Not(CommandStatus.Refused,
                 $"replica {drop.Replica} of volume {volume.Name} is, or may still be, a voting replica")
             : To(state, volume with
@@ -324,10 +324,6 @@ internal static partial class ClusterMachine
         return isRising && group.Replicas.All(id => volume.Replicas.Any(replica => replica.Id == id))
             ? null : "the replica group names unknown replicas, or is not sorted";
     }
-
-    private static bool Decides(VolumeRecord volume, uint replica) =>
-        volume.Configuration.Group.Replicas.Contains(replica) ||
-        (volume.Configuration.Next?.Replicas.Contains(replica) ?? false);
 
     private static int FreePlace(IReadOnlyList<ReplicaRecord> replicas)
     {

@@ -36,6 +36,10 @@ internal static partial class ClusterMachine
                 SkipRevisions skip => Apply(state, skip),
                 ReplaceAuthority replace => Apply(state, replace),
                 ChangeCluster cluster => Apply(state, cluster),
+                BeginJob begin => Apply(state, begin),
+                EndJobStep end => Apply(state, end),
+                AcceptLoss loss => Apply(state, loss),
+                ReplaceNode replace => Apply(state, replace),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is { } changed
@@ -150,7 +154,8 @@ internal static partial class ClusterMachine
             Keys = change.Keys ?? node.Keys,
             Version = state.Revision + 1,
         };
-        if ((ClusterRules.ProblemOfDomain(changed.Domain) ?? ProblemOfKeys(changed.Keys)) is { } problem)
+        if ((ClusterRules.ProblemOfDomain(changed.Domain) ??
+            (change.Keys is { } keys ? ProblemOfKeys(keys) : null)) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);
         }

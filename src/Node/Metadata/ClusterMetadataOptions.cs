@@ -16,6 +16,9 @@ internal sealed record ClusterMetadataOptions
     /// <summary>This node's address, HOST:PORT; its log is at <see cref="NodePorts.Log"/> of that.</summary>
     public required string Address { get; init; }
 
+    /// <summary>The current addresses of nodes; null if none has changed, in tests.</summary>
+    public AddressBook? Addresses { get; init; }
+
     /// <summary>Where the log listens; null for its address.</summary>
     public IPEndPoint? ListenLog { get; init; }
 

@@ -25,7 +25,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = SecureNbdLevel;
+    public const int Level = JobsLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -35,6 +35,12 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="AttachVolume.SecureNbd"/>.</summary>
     public const int SecureNbdLevel = 3;
+
+    /// <summary>Level of jobs, <see cref="AcceptLoss"/>, replaced nodes and changed addresses.</summary>
+    public const int JobsLevel = 4;
+
+    /// <summary>Ended jobs that the metadata keeps.</summary>
+    public const int KeptJobs = 100;
 
     /// <summary>Maximum overcommit factor.</summary>
     public const double MaxOvercommit = 100;

@@ -67,7 +67,10 @@ internal sealed record NodeRecord
     /// <summary>Its name; unique among the nodes that were not removed.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Where other nodes reach it: HOST:PORT.</summary>
+    /// <summary>
+    /// Its first address, HOST:PORT, which names it in the log. <see cref="AddressBook"/> has the current
+    /// one.
+    /// </summary>
     public required string Address { get; init; }
 
     /// <summary>Its failure domain (a rack, a room); empty if it shares none.</summary>
@@ -79,6 +82,10 @@ internal sealed record NodeRecord
     /// SHA-256 of the public keys it may show, 64 hexadecimal digits each: one, and two during a rotation.
     /// </summary>
     public required IReadOnlyList<string> Keys { get; init; }
+
+    /// <summary>Whether it can take part. A replaced node has no key, but may still have replicas.</summary>
+    [JsonIgnore]
+    public bool IsMember => Standing != NodeStanding.Removed && Keys.Count > 0;
 
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
@@ -133,6 +140,10 @@ internal sealed record ConfigurationRecord
     public GroupRecord? Next { get; init; }
 
     public required long SizeBytes { get; init; }
+
+    /// <summary>Whether a replica is in either voting group.</summary>
+    public bool HasVoter(uint replica) =>
+        Group.Replicas.Contains(replica) || Next?.Replicas.Contains(replica) == true;
 }
 
 /// <summary>Where a volume is attached.</summary>
@@ -159,6 +170,10 @@ internal sealed record AttachmentRecord
     /// <summary>Where NBD clients find it, with TLS or without.</summary>
     [JsonIgnore]
     public string? NbdAddress => SecureNbd?.Address ?? Nbd;
+
+    /// <summary>Whether it has no frontend, because it only serves a change of the volume.</summary>
+    [JsonIgnore]
+    public bool IsTemporary => !IsDevice && NbdAddress is null;
 
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
@@ -201,6 +216,10 @@ internal sealed record VolumeRecord
 
     /// <summary>Number of the newest configuration that replicas are known to have in force.</summary>
     public required ulong InForce { get; init; }
+
+    /// <summary>Whether its configuration is joint, or not yet in force.</summary>
+    [JsonIgnore]
+    public bool IsChanging => Configuration.Next is not null || InForce != Configuration.Number;
 
     /// <summary>The highest epoch that was given out.</summary>
     public ulong Epoch { get; init; }
@@ -257,6 +276,14 @@ internal sealed record ClusterState
 
     /// <summary>Sorted by name.</summary>
     public IReadOnlyList<VolumeRecord> Volumes { get; init; } = [];
+
+    /// <summary>Running and recently ended jobs, sorted by number.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<JobRecord> Jobs => RecordedJobs ?? [];
+
+    /// <summary>The jobs as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("jobs")]
+    public IReadOnlyList<JobRecord>? RecordedJobs { get; init; }
 
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with

@@ -8,6 +8,7 @@ namespace Ublk.Node.Metadata;
 /// What a node keeps of the metadata, in one directory:
 /// <code>
 /// cluster.json  the last state seen, without secrets: a MetadataView
+/// addresses.json the current addresses of the nodes: an AddressBook
 /// raft/         its copy of the log, while it is a voter or is becoming one
 /// beginning     exists while raft/ is being created and no node relies on it yet
 /// leaving/      the former raft/, while it is being removed
@@ -38,7 +39,8 @@ internal sealed class MetadataFiles(string root)
 
     /// <summary>Whether a file only caches the state of other nodes, and is safe to lose.</summary>
     /// <param name="path">Its path.</param>
-    public static bool IsCopy(string path) => Path.GetFileName(path) is "cluster.json" or "cluster.json.new";
+    public static bool IsCopy(string path) => Path.GetFileName(path) is
+        "cluster.json" or "cluster.json.new" or AddressBook.FileName or AddressBook.FileName + ".new";
 
     /// <summary>Reads the cached view; null if there is none.</summary>
     /// <exception cref="CommandException">The file is damaged.</exception>

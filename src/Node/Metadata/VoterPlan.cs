@@ -100,7 +100,7 @@ internal static class VoterPlan
     private static bool IsNode(ClusterState state, string address) =>
         state.Nodes.Any(node => IsStanding(node) && AddressOf(node) == address);
 
-    private static bool IsStanding(NodeRecord node) => node.Standing != NodeStanding.Removed;
+    private static bool IsStanding(NodeRecord node) => node.IsMember;
 
     private static Func<NodeRecord, bool> IsAmong(IReadOnlyList<string> voters) =>
         node => voters.Contains(AddressOf(node), StringComparer.Ordinal);

@@ -9,9 +9,12 @@ namespace Ublk.Node.Peers;
 
 /// <summary>Admits nodes to the cluster, by a token. Any thread.</summary>
 /// <param name="metadata">The cluster metadata.</param>
+/// <param name="planner">Builds the command that admits a node.</param>
+/// <param name="book">The current addresses.</param>
 /// <param name="life">The lifetime of the certificates issued here.</param>
 /// <param name="time">Clock.</param>
-internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimeProvider time)
+internal sealed class Admission(
+    ClusterMetadata metadata, JoinPlanner planner, AddressBook book, TimeSpan life, TimeProvider time)
 {
     /// <summary>Takes one use of a token, and gives a node its number and certificate.</summary>
     /// <param name="order">The join request.</param>
@@ -25,12 +28,14 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
         using ClusterAuthority issuer = Issuer();
         ThrowIfApart(order);
         var specification = new NodeSpecification(
-            order.Name, order.Address, order.Domain, KeyOf(order.Request));
-        CommandAnswer answer = await metadata.ExecuteAsync(
+            order.Name, planner.AddressOf(order), order.Domain, KeyOf(order.Request));
+        ClusterCommand command = await planner.PlanAsync(
+            order,
             new AdmitNode(
                 order.Token, JoinToken.HashOf(order.Secret), time.GetUtcNow().ToUnixTimeMilliseconds(),
                 specification),
             cancellationToken).ConfigureAwait(false);
+        CommandAnswer answer = await metadata.ExecuteAsync(command, cancellationToken).ConfigureAwait(false);
         if (answer.Status != CommandStatus.Done)
         {
             throw new CommandException(
@@ -43,10 +48,14 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
                 $"the node is not admitted: {answer.Problem}");
         }
 
+        book.Merge([new NodeContact(answer.Number, specification.Address, null, order.Level, Version: 1)]);
         return new JoinAnswer(
             answer.Number, issuer.Issue(new NodeId(answer.Number), order.Request, life),
             await metadata.ViewAsync(0, TimeSpan.Zero, withSecrets: false, cancellationToken)
-                .ConfigureAwait(false));
+                .ConfigureAwait(false))
+        {
+            Contacts = book.Contacts,
+        };
     }
 
     /// <summary>Issues a certificate for a key that the metadata lists for a node.</summary>
@@ -128,7 +137,8 @@ internal sealed class Admission(ClusterMetadata metadata, TimeSpan life, TimePro
         ? authority : throw new MetadataException(
             MetadataError.NotLeader, "this node does not keep the cluster's metadata")
         {
-            Leader = metadata.Leader ?? (metadata.Voters is [{ } first, ..] ? first : null),
+            Leader = (metadata.Leader ?? (metadata.Voters is [{ } first, ..] ? first : null)) is { } voter
+                ? book.Resolve(voter) : null,
         };
 
     private static string KeyOf(string request)

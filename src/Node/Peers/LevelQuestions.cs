@@ -5,8 +5,10 @@ namespace Ublk.Node.Peers;
 /// <summary>Asks all nodes which command level they support. Any thread.</summary>
 /// <param name="metadata">The cluster metadata.</param>
 /// <param name="peers">The client for other nodes.</param>
+/// <param name="book">Remembers the levels of nodes that are down.</param>
 /// <param name="time">Clock.</param>
-internal sealed class LevelQuestions(ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time)
+internal sealed class LevelQuestions(
+    ClusterMetadata metadata, IMetadataPeers peers, AddressBook book, TimeProvider time)
 {
     private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(2);
 
@@ -15,6 +17,13 @@ internal sealed class LevelQuestions(ClusterMetadata metadata, IMetadataPeers pe
     /// <param name="cancellationToken">Cancels the operation.</param>
     public async Task<string?> ProblemOfAsync(int level, CancellationToken cancellationToken) =>
         CommandLevels.ProblemOf(await AskAsync(cancellationToken).ConfigureAwait(false), level);
+
+    /// <summary>Whether the cluster has used a level, or can use it now.</summary>
+    /// <param name="level">The level.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    public async Task<bool> AllowsAsync(int level, CancellationToken cancellationToken) =>
+        metadata.State.Level >= level ||
+        await ProblemOfAsync(level, cancellationToken).ConfigureAwait(false) is null;
 
     private async Task<NodeLevel[]> AskAsync(CancellationToken cancellationToken)
     {
@@ -37,7 +46,7 @@ internal sealed class LevelQuestions(ClusterMetadata metadata, IMetadataPeers pe
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested &&
             failure is MetadataException or OperationCanceledException)
         {
-            return null;
+            return book.Find(address) is { Level: > 0 } last ? last.Level : null;
         }
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
@@ -33,6 +34,9 @@ internal sealed class LocalAgent : INodeAgent
         _control = control;
     }
 
+    /// <summary>The progress of the recorded jobs that this node carries out, by job.</summary>
+    public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
+
     /// <inheritdoc/>
     public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) =>
         Task.Run(ReportAsync, cancellationToken); // A hung disk then blocks only this request.
@@ -41,6 +45,8 @@ internal sealed class LocalAgent : INodeAgent
     {
         ClusterState state = _metadata.State;
         NodeRoom room = _replicas.RoomIn(state);
+        IReadOnlyList<string> orphans = _replicas.OrphansOf(state);
+        IReadOnlyList<ReplicaStatus> replicas = await _replicas.ReportAsync(state).ConfigureAwait(false);
         return new NodeReport
         {
             Node = _directory.Identity!.Node,
@@ -51,8 +57,11 @@ internal sealed class LocalAgent : INodeAgent
             CertificateExpiresAt = _credentials.Life.EndsAt,
             CertificateProblem = _credentials.Problem,
             Disk = _directory.DiskFindings,
-            Orphans = _replicas.OrphansOf(state),
-            Replicas = await _replicas.ReportAsync(state).ConfigureAwait(false),
+            Orphans = orphans,
+            OrphanBytes = orphans.Sum(PromisedRoom.AllocatedBytesOf),
+            Jobs = [.. Jobs.Values],
+            Replicas = [.. replicas.Select(one => new FileInfo(one.Image) is { Exists: true } image
+                ? one with { WrittenAt = new DateTimeOffset(image.LastWriteTimeUtc) } : one)],
             Attachments = await _volumes.ReportAsync().ConfigureAwait(false),
             Lost = _volumes.Lost,
             Control = _control.Notes,
@@ -64,8 +73,7 @@ internal sealed class LocalAgent : INodeAgent
     {
         (VolumeRecord volume, ReplicaRecord _) = await FindAsync(order.Name, cancellationToken)
             .ConfigureAwait(false);
-        bool decides = volume.Configuration.Group.Replicas.Contains(order.Name.Replica) ||
-            volume.Configuration.Next?.Replicas.Contains(order.Name.Replica) == true;
+        bool decides = volume.Configuration.HasVoter(order.Name.Replica);
 
         // A recreated voting replica would claim data that it has lost.
         if (order.IsFirst ? volume.Standing != VolumeStanding.Creating : decides)

@@ -4,7 +4,6 @@ using System.Net;
 using System.Net.Security;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
@@ -12,9 +11,10 @@ using Ublk.Wire.Sessions;
 
 namespace Ublk.Node.Peers;
 
-/// <summary>This node's HTTP clients for the other nodes. Any thread.</summary>
+/// <summary>HTTP clients for the other nodes, which are named by their first address. Any thread.</summary>
 /// <param name="credentials">This node's certificate and trust.</param>
-internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers, IDisposable
+/// <param name="book">The current addresses.</param>
+internal sealed class PeerClients(NodeCredentials credentials, AddressBook book) : IMetadataPeers, IDisposable
 {
     // A hung node must not keep the caller from trying the next one. It may still carry out the request when
     // it resumes.
@@ -23,23 +23,31 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
     private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_voterLimit = TimeSpan.FromSeconds(20);
 
-    private readonly ConcurrentDictionary<string, PeerHttp> _ways = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<Route, PeerHttp> _ways = [];
 
     // Addresses of peers that this node refused, and should ask for an introduction.
     private readonly ConcurrentDictionary<string, bool> _refused = new(StringComparer.Ordinal);
+
+    /// <summary>The current addresses.</summary>
+    public AddressBook Addresses => book;
 
     /// <summary>
     /// The client for an address. Peers check a connection's certificate on each request, so a new
     /// certificate needs new connections; requests in flight finish on the old ones.
     /// </summary>
     /// <param name="address">The node's address.</param>
-    public PeerHttp To(string address)
-    {
-        SslStreamCertificateContext shown = credentials.Tls.Certificate();
-        return _ways.AddOrUpdate(
-            address, at => To(at, shown),
-            (at, way) => ReferenceEquals(way.Shown, shown) ? way : To(at, shown));
-    }
+    public PeerHttp To(string address) => To(RouteTo(address));
+
+    /// <summary>Exchanges address books with a node.</summary>
+    /// <param name="current">An address to connect to, as it is.</param>
+    /// <param name="node">The node that must answer there; null for any member.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="MetadataException">The request failed.</exception>
+    public async Task ExchangeAsync(string current, uint? node, CancellationToken cancellationToken) =>
+        book.Merge(await AskWithinAsync(s_readLimit, current, late => AskAsync(
+            new Route(current, node), PeerRoutes.Addresses,
+            JsonSerializer.SerializeToUtf8Bytes(book.Contacts, PeerJson.Default.NodeContactArray),
+            PeerJson.Default.NodeContactArray, late), cancellationToken).ConfigureAwait(false));
 
     /// <summary>Requests a node certificate from a holder of the authority's key.</summary>
     /// <param name="address">The holder's address.</param>
@@ -100,16 +108,30 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
         }
     }
 
-    private PeerHttp To(string address, SslStreamCertificateContext shown) => new(
-        address, shown, certificate =>
+    private Route RouteTo(string address) =>
+        book.Find(address) is { } contact ? new Route(contact.Address, contact.Node)
+            : new Route(address, null);
+
+    private PeerHttp To(Route route)
+    {
+        SslStreamCertificateContext shown = credentials.Tls.Certificate();
+        return _ways.AddOrUpdate(
+            route, at => To(at, shown),
+            (at, way) => ReferenceEquals(way.Shown, shown) ? way : To(at, shown));
+    }
+
+    private PeerHttp To(Route route, SslStreamCertificateContext shown) => new(
+        route.Address, shown, certificate =>
         {
             PeerIdentity identity = credentials.Trust.Identify(certificate, []);
             if (identity.Refusal is not null)
             {
-                _refused[address] = true;
+                _refused[route.Address] = true;
+                return identity;
             }
 
-            return identity;
+            return route.Node is null || route.Node == identity.Node.Value ? identity
+                : new PeerIdentity(default, $"node {identity.Node} has this address, not node {route.Node}");
         });
 
     private Task<VoterList> TellAsync(
@@ -136,14 +158,20 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
         }
     }
 
+    private Task<T> AskAsync<T>(
+        string address, string path, byte[]? body, JsonTypeInfo<T> type,
+        CancellationToken cancellationToken) =>
+            AskAsync(RouteTo(address), path, body, type, cancellationToken);
+
     private async Task<T> AskAsync<T>(
-        string address, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+        Route route, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
     {
+        string address = route.Address;
         try
         {
             try
             {
-                return await To(address).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
+                return await To(route).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
             }
             catch (PeerHttpException) when (_refused.TryRemove(address, out _))
             {
@@ -155,7 +183,7 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
                 }
             }
 
-            return await To(address).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
+            return await To(route).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
         }
         catch (PeerHttpException failure)
         {
@@ -190,85 +218,6 @@ internal sealed class PeerClients(NodeCredentials credentials) : IMetadataPeers,
             return null;
         }
     }
-}
 
-/// <summary>Sends the cluster's requests to another node.</summary>
-/// <param name="way">The HTTP client for that node.</param>
-/// <param name="name">Name of the node.</param>
-internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
-{
-    // Timeouts for immediate replies, and for requests that wait for a disk or a lease.
-    private static readonly TimeSpan s_shortLimit = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_longLimit = TimeSpan.FromSeconds(90);
-
-    /// <inheritdoc/>
-    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) => AskAsync(
-        PeerRoutes.Report, null, PeerJson.Default.NodeReport, s_shortLimit, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task MakeReplicaAsync(ReplicaOrder order, CancellationToken cancellationToken) => TellAsync(
-        PeerRoutes.MakeReplica, order, PeerJson.Default.ReplicaOrder, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task RemoveReplicaAsync(ReplicaName name, CancellationToken cancellationToken) => TellAsync(
-        PeerRoutes.RemoveReplica, name, PeerJson.Default.ReplicaName, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task MakeRoomAsync(RoomOrder order, CancellationToken cancellationToken) => TellAsync(
-        PeerRoutes.MakeRoom, order, PeerJson.Default.RoomOrder, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task<AttachmentReport> AttachAsync(AttachOrder order, CancellationToken cancellationToken) =>
-        AskAsync(
-            PeerRoutes.Attach, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.AttachOrder),
-            PeerJson.Default.AttachmentReport, s_longLimit, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task DetachAsync(DetachOrder order, CancellationToken cancellationToken) => TellAsync(
-        PeerRoutes.Detach, order, PeerJson.Default.DetachOrder, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task ScrubAsync(ScrubOrder order, CancellationToken cancellationToken) => TellAsync(
-        PeerRoutes.Scrub, order, PeerJson.Default.ScrubOrder, cancellationToken);
-
-    /// <inheritdoc/>
-    public Task<RenewAnswer> RenewAsync(RenewOrder order, CancellationToken cancellationToken) => AskAsync(
-        PeerRoutes.Renew, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.RenewOrder),
-        PeerJson.Default.RenewAnswer, s_shortLimit, cancellationToken);
-
-    private Task<VoterList> TellAsync<T>(
-        string path, T order, JsonTypeInfo<T> type, CancellationToken cancellationToken) => AskAsync(
-            path, JsonSerializer.SerializeToUtf8Bytes(order, type), PeerJson.Default.VoterList, s_longLimit,
-            cancellationToken);
-
-    private async Task<T> AskAsync<T>(
-        string path, byte[]? body, JsonTypeInfo<T> type, TimeSpan limit, CancellationToken cancellationToken)
-    {
-        using var late = new CancellationTokenSource(limit, TimeProvider.System);
-        using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, late.Token);
-        try
-        {
-            return await way.AskAsync(path, body, type, both.Token).ConfigureAwait(false);
-        }
-        catch (PeerHttpException failure)
-        {
-            throw failure.ToCommand(name);
-        }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new CommandException(
-                ExitCode.TimedOut, $"node {name} has not answered within {limit.TotalSeconds} s");
-        }
-    }
-}
-
-/// <summary>The nodes of the cluster, this one included.</summary>
-/// <param name="own">This node.</param>
-/// <param name="ownNumber">Its number.</param>
-/// <param name="peers">The clients for other nodes.</param>
-internal sealed class NodeAgents(INodeAgent own, uint ownNumber, PeerClients peers) : INodeAgents
-{
-    /// <inheritdoc/>
-    public INodeAgent Of(NodeRecord node) => node.Id == ownNumber
-        ? own : new RemoteAgent(peers.To(node.Address), node.Name);
+    private readonly record struct Route(string Address, uint? Node);
 }

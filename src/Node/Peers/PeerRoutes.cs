@@ -27,6 +27,8 @@ internal static class PeerRoutes
 
     public const string Heartbeat = "v1/node/heartbeat";
 
+    public const string Addresses = "v1/node/addresses";
+
     public const string Renew = "v1/node/renew";
 
     public const string MakeReplica = "v1/replicas/make";

@@ -196,6 +196,12 @@ internal sealed class PeerServer : IAsyncDisposable
                 _services.Control.Hear(beat);
                 return Task.CompletedTask;
             }),
+            PeerRoutes.Addresses => AskedAsync(
+                context, PeerJson.Default.NodeContactArray, PeerJson.Default.NodeContactArray, heard =>
+                {
+                    _services.Addresses.Merge(heard);
+                    return Task.FromResult(_services.Addresses.Contacts);
+                }),
             PeerRoutes.Renew => AskedAsync(
                 context, PeerJson.Default.RenewOrder, PeerJson.Default.RenewAnswer,
                 order => agent.RenewAsync(order, aborted)),
@@ -308,6 +314,8 @@ internal sealed record PeerServices
     public required NodeCredentials Credentials { get; init; }
 
     public required ClusterMetadata Metadata { get; init; }
+
+    public required AddressBook Addresses { get; init; }
 
     public required INodeAgent Agent { get; init; }
 

@@ -16,7 +16,7 @@ internal readonly record struct RaftLeadership(EndPoint? Leader, bool IsSelf);
 /// <summary>
 /// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
 /// a majority, and applied to every voter's machine in the same order. DotNext supplies Raft, its log and its
-/// transport; docs/ARCHITECTURE.md describes the workarounds. There are one or three voters. Any thread.
+/// protocol; docs/ARCHITECTURE.md describes the workarounds. There are one or three voters. Any thread.
 /// </summary>
 internal sealed partial class RaftLog : IAsyncDisposable
 {
@@ -33,7 +33,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private readonly VoterStore _voters;
     private readonly DurableWal _wal;
     private readonly RaftCluster _raft;
-    private readonly RaftTls? _tls;
+    private readonly RaftTransport _transport;
     private readonly AsyncReaderWriterLock _gate = new();
     private readonly TaskCompletionSource<RaftException> _faulted =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -51,9 +51,10 @@ internal sealed partial class RaftLog : IAsyncDisposable
         _options = options;
         _directory = directory;
         _voters = voters;
-        _tls = options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak).Prepared() : null;
+        _transport = new RaftTransport(options);
         _wal = OpenWal(directory, machine, options.Time);
-        _raft = new RaftCluster(new RaftCluster.TcpConfiguration(options.ListenAt)
+        _raft = new RaftCluster(new RaftCluster.CustomTransportConfiguration(
+            options.ListenAt, _transport, _transport)
         {
             PublicEndPoint = options.Self,
             ConfigurationStorage = voters,
@@ -63,8 +64,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
             HeartbeatThreshold = RaftLogOptions.HeartbeatPeriod / options.ElectionTimeout,
             RequestTimeout = options.RequestTimeout,
             ConnectTimeout = options.ConnectTimeout,
-            GracefulShutdownTimeout = TimeSpan.FromMilliseconds(100),
-            SslOptions = _tls?.Options,
         })
         {
             AuditTrail = _wal,
@@ -197,6 +196,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             await log._watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await log._raft.StopAsync(CancellationToken.None)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await log._transport.DisposeAsync().ConfigureAwait(false);
             await log._raft.DisposeAsync().ConfigureAwait(false);
             await log._wal.DisposeAsync().ConfigureAwait(false);
             _ = log._leaderships.Writer.TryComplete();
@@ -243,7 +243,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
                 }
 
                 _ = _raft.ConsensusToken;
-                _tls?.Refresh();
             }
         }
         catch (Exception failure) when (!_ending.IsCancellationRequested)

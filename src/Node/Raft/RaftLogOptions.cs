@@ -31,7 +31,7 @@ internal sealed record RaftLogOptions
     public required string Directory { get; init; }
 
     /// <summary>
-    /// This voter's address for the others, and its name among them: HOST:PORT, kept for its whole life.
+    /// This voter's name among the others: HOST:PORT, kept for its whole life.
     /// </summary>
     public required EndPoint Self { get; init; }
 
@@ -60,6 +60,9 @@ internal sealed record RaftLogOptions
     /// </summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
 
+    /// <summary>Finds a voter by its name. Called for each connection, on any thread.</summary>
+    public Func<EndPoint, VoterRoute> RouteTo { get; init; } = voter => new VoterRoute(voter, null);
+
     /// <summary>Number of this node among those of the cluster, 1 and up.</summary>
     public uint Node { get; init; } = 1;
 
@@ -73,7 +76,7 @@ internal sealed record RaftLogOptions
     public TimeSpan ElectionTimeout => s_shortestElectionTimeout * (1 + Node * GoldenRatio % 1 / 2);
 
     /// <summary>
-    /// Timeout of one request, even a whole snapshot. Must be below <see cref="ElectionTimeout"/>: a
+    /// How long a voter may take to reply to a request. Must be below <see cref="ElectionTimeout"/>: a
     /// candidate waits for every voter and gives up after that time, so a hung voter would prevent any
     /// election. It must not be too short either, because a leader steps down after one round without a
     /// majority.

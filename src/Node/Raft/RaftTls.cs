@@ -1,6 +1,5 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
-using DotNext.Net.Security;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
@@ -15,36 +14,30 @@ namespace Ublk.Node.Raft;
 /// <param name="maySpeak">Which nodes may connect to the log; null for all trusted nodes.</param>
 internal sealed class RaftTls(TlsOptions options, Func<NodeId, bool>? maySpeak)
 {
-    private SslStreamCertificateContext? _shown;
+    /// <summary>The handshake of an outgoing connection.</summary>
+    /// <param name="stream">The connection.</param>
+    /// <param name="expected">The node that must answer; null for any.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public Task ConnectAsync(SslStream stream, NodeId? expected, CancellationToken cancellationToken) =>
+        stream.AuthenticateAsClientAsync(
+            TlsSides.SetUp(
+                new SslClientAuthenticationOptions { ClientCertificateContext = options.Certificate() },
+                (_, certificate, chain, _) => IsTrusted(certificate, chain, expected)),
+            cancellationToken);
 
-    /// <summary>The options that the library reads for each new connection.</summary>
-    public SslOptions Options { get; } = new();
-
-    /// <summary>Picks up a renewed certificate; called periodically.</summary>
-    public void Refresh()
+    /// <summary>The handshake of an incoming connection.</summary>
+    /// <param name="stream">The connection.</param>
+    public async Task AcceptAsync(SslStream stream)
     {
-        SslStreamCertificateContext certificate = options.Certificate();
-        if (ReferenceEquals(certificate, _shown))
-        {
-            return;
-        }
-
-        _shown = certificate;
-        Options.ServerOptions.ServerCertificateContext = certificate;
-        Options.ClientOptions.ClientCertificateContext = certificate;
+        using var late = new CancellationTokenSource(options.HandshakeLimit);
+        await stream.AuthenticateAsServerAsync(
+            TlsSides.SetUp(
+                new SslServerAuthenticationOptions { ServerCertificateContext = options.Certificate() },
+                (_, certificate, chain, _) => IsTrusted(certificate, chain, expected: null)),
+            late.Token).ConfigureAwait(false);
     }
 
-    /// <summary>Sets both sides up.</summary>
-    public RaftTls Prepared()
-    {
-        _ = TlsSides.SetUp(Options.ServerOptions, IsTrusted);
-        _ = TlsSides.SetUp(Options.ClientOptions, IsTrusted);
-        Refresh();
-        return this;
-    }
-
-    private bool IsTrusted(
-        object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    private bool IsTrusted(X509Certificate? certificate, X509Chain? chain, NodeId? expected)
     {
         if (certificate is not X509Certificate2 shown)
         {
@@ -52,6 +45,7 @@ internal sealed class RaftTls(TlsOptions options, Func<NodeId, bool>? maySpeak)
         }
 
         PeerIdentity peer = options.Trust.Identify(shown, chain?.ChainPolicy.ExtraStore ?? []);
-        return peer.Refusal is null && maySpeak?.Invoke(peer.Node) != false;
+        return peer.Refusal is null && peer.Node == (expected ?? peer.Node) &&
+            maySpeak?.Invoke(peer.Node) != false;
     }
 }

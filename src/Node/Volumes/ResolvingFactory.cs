@@ -1,16 +1,52 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Node.Common;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>Resolves the host name at each connect: its address may change or appear later.</summary>
+/// <summary>The endpoint of a node's replicas, wherever the node is at the time.</summary>
+/// <param name="book">The current addresses.</param>
+/// <param name="node">The node.</param>
+internal sealed class NodeEndPoint(AddressBook book, NodeRecord node) : EndPoint
+{
+    public NodeContact Contact => book.Of(node);
+
+    public override string ToString() => Contact.Address;
+}
+
+/// <summary>
+/// Looks up the node and its host name at each connect: an address may change or appear later. Prefers the
+/// node's data address.
+/// </summary>
 /// <param name="factory">Connects to addresses.</param>
 internal sealed class ResolvingFactory(IConnectionFactory factory) : IConnectionFactory
 {
+    // Leaves most of a connector's attempt for the other address.
+    private static readonly TimeSpan s_dataLimit = TimeSpan.FromMilliseconds(500);
+
     /// <inheritdoc/>
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {
+        if (endpoint is NodeEndPoint { Contact: var contact })
+        {
+            endpoint = NodePorts.Sessions(contact.Address);
+            if (contact.DataAddress is { } data)
+            {
+                using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+                late.CancelAfter(s_dataLimit);
+                try
+                {
+                    return await ConnectAsync(NodePorts.Sessions(data), late.Token).ConfigureAwait(false);
+                }
+                catch (Exception) when (!cancellationToken.IsCancellationRequested)
+                {
+                    // The other address reports the problem if the node itself is down.
+                }
+            }
+        }
+
         if (endpoint is DnsEndPoint name)
         {
             IPAddress[] found = await Dns.GetHostAddressesAsync(name.Host, cancellationToken)

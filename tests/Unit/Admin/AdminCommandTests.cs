@@ -28,7 +28,8 @@ public sealed class AdminCommandTests
         overcommit     free space may be promised to volumes once
 
 
-        """ + Nodes + "\n\n" + Volumes + "\n\n" + """
+        """ + Nodes + "\nnode a uses 1 MiB for orphans of an unknown volume (x.img); delete them with " +
+        "'qublk node clean a'\n\n" + Volumes + "\n\n" + """
         JOB WORK         STATE   STEP
         4   scrub of web running half (50 %)
         """;

@@ -29,6 +29,9 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/replicas"] = """{"node":"a","writeQuorum":1}""",
         ["POST /v1/volumes/web/replicas/1/remove"] = """{"node":null,"writeQuorum":1}""",
         ["POST /v1/volumes/web/replicas/1/replace"] = """{"node":"a","writeQuorum":1}""",
+        ["POST /v1/volumes/web/accept-loss"] = """{"keep":["a"],"off":["b"],"isPlan":true}""",
+        ["POST /v1/nodes/a/address"] = """{"address":"a","dataAddress":"b"}""",
+        ["POST /v1/nodes/a/clean"] = """{"isForced":true}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
         ["PATCH /v1/nodes/a"] = """{"domain":"rack1"}""",
         ["PATCH /v1/volumes/web"] = """

@@ -77,6 +77,16 @@ internal sealed class FakeOperations : IClusterOperations
     public Task<NodeView> RotateAsync(string node, CancellationToken cancellationToken) =>
         DoAsync($"rotate {node}", Cluster.Nodes[0], cancellationToken);
 
+    public Task<NodeView> MoveNodeAsync(
+        string node, AddressChange request, CancellationToken cancellationToken) => DoAsync(
+        $"address {node} {Text(request, s_json.AddressChange)}",
+        Cluster.Nodes[0], cancellationToken);
+
+    public Task<NodeView> CleanNodeAsync(
+        string node, CleanRequest request, CancellationToken cancellationToken) => DoAsync(
+        $"clean {node} {Text(request, s_json.CleanRequest)}",
+        Cluster.Nodes[0], cancellationToken);
+
     public Task<TokenView> CreateTokenAsync(TokenRequest request, CancellationToken cancellationToken) =>
         DoAsync($"token {Text(request, s_json.TokenRequest)}", NewToken, cancellationToken);
 
@@ -121,6 +131,11 @@ internal sealed class FakeOperations : IClusterOperations
     public Task<VolumeView> SetAsync(
         string volume, VolumeSettings settings, CancellationToken cancellationToken) =>
         DoAsync($"set {volume} {Text(settings, s_json.VolumeSettings)}", Answer, cancellationToken);
+
+    public Task<LossView> AcceptLossAsync(
+        string volume, LossRequest request, CancellationToken cancellationToken) => DoAsync(
+        $"accept-loss {volume} {Text(request, s_json.LossRequest)}",
+        new LossView(Answer, "writes may be missing", 0), cancellationToken);
 
     public Task<JobView> ScrubAsync(string volume, CancellationToken cancellationToken) =>
         DoAsync($"scrub {volume}", NextJob(), cancellationToken);
@@ -230,7 +245,7 @@ internal static class Samples
             {
                 IsReachable = false, Problem = "no way", Standing = NodeStanding.Cordoned, TotalBytes = 0,
                 UsedBytes = null, PromisedBytes = null,
-                Orphans = ["/var/x.img"],
+                Orphans = ["/var/x.img"], OrphanBytes = 1 << 20,
             },
         ],
         Volumes = [Volume()],

@@ -83,7 +83,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
         CalendarNode[] there = [.. _nodes.Where(node => node.IsAtWork)];
         foreach (CalendarNode asked in there)
         {
-            using var peers = new PeerClients(asked.Runtime.Credentials);
+            using var peers = new PeerClients(asked.Runtime.Credentials, asked.Runtime.Addresses);
             foreach (CalendarNode other in there.Where(node => node != asked))
             {
                 NodeReport report = await new RemoteAgent(peers.To(other.Address), other.Name)

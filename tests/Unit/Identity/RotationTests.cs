@@ -56,7 +56,7 @@ public sealed class RotationTests
         await cluster.AllAnswerAsync();
 
         // A node reports which peer it refuses, and why.
-        using var peers = new PeerClients(other.Runtime.Credentials);
+        using var peers = new PeerClients(other.Runtime.Credentials, other.Runtime.Addresses);
         first.Clock.Offset = TimeSpan.FromDays(-100);
         other.Clock.Offset = TimeSpan.FromDays(100);
         CommandException refused = await Assert.ThrowsAsync<CommandException>(

@@ -1,0 +1,209 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Control;
+using Ublk.Node.Metadata;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Runtime;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>How operations and jobs read the cluster, and send commands and requests. Any thread.</summary>
+/// <param name="host">This node.</param>
+/// <param name="time">Clock.</param>
+internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
+{
+    private readonly NodeQuestions _questions = new(time);
+
+    public RunningNode Node => host.Required;
+
+    public ClusterMetadata Metadata => Node.Metadata;
+
+    /// <summary>Uses the local copy, so it works even while the metadata has no majority.</summary>
+    public Task<ClusterSnapshot> LookAsync(CancellationToken cancellationToken) =>
+        SnapshotAsync(Metadata.State, Metadata.Leader, _ => true, Patience.Short, cancellationToken);
+
+    /// <summary>
+    /// Like LookAsync, but queries only the attached node and the given replica's node, so that polling does
+    /// not wait for unrelated nodes.
+    /// </summary>
+    public Task<ClusterSnapshot> LookAtAsync(string volume, ReplicaRecord? replica = null)
+    {
+        ClusterState state = Metadata.State;
+        uint? holder = state.Volume(volume)?.Attachment?.Node;
+        return SnapshotAsync(
+            state, Metadata.Leader, node => node.Id == holder || node.Id == replica?.Node, Patience.Short,
+            CancellationToken.None);
+    }
+
+    /// <summary>Also returns the metadata leader; null if there is none or it does not answer.</summary>
+    public async Task<(ClusterState State, string? Leader)> NewestAsync(CancellationToken cancellationToken)
+    {
+        using var limit = new CancellationTokenSource(NodeQuestions.LongLimit, time);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, limit.Token);
+        try
+        {
+            return Metadata.Leader is null ? (Metadata.State, null)
+                : (await Metadata.ReadAsync(both.Token).ConfigureAwait(false), Metadata.Leader);
+        }
+        catch (Exception silent) when (silent is MetadataException or OperationCanceledException &&
+            !cancellationToken.IsCancellationRequested)
+        {
+            return (Metadata.State, null);
+        }
+    }
+
+    /// <summary>Includes every metadata change that has been acknowledged.</summary>
+    public async Task<ClusterSnapshot> ReadAsync(
+        CancellationToken cancellationToken, Patience patience = Patience.Long) =>
+        await SnapshotAsync(
+            await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false), Metadata.Leader, _ => true,
+            patience, cancellationToken).ConfigureAwait(false);
+
+    public async Task<ClusterSnapshot> SnapshotAsync(
+        ClusterState state, string? leader, Func<NodeRecord, bool> isAsked, Patience patience,
+        CancellationToken cancellationToken)
+    {
+        NodeAnswers answers = await _questions.AskAsync(
+            Node.Agents,
+            state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
+            patience, cancellationToken).ConfigureAwait(false);
+        return new ClusterSnapshot(
+            new ClusterKnowledge(state, Metadata.Voters, leader, Node.Identity.Name, time.GetUtcNow())
+            {
+                Addresses = Node.Addresses,
+            },
+            answers);
+    }
+
+    public async Task<VolumeRecord> ReadVolumeAsync(
+        string volume, CancellationToken cancellationToken = default) =>
+        VolumeIn(await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false), volume);
+
+    public async Task<CommandAnswer> ExecuteAsync(
+        ClusterCommand command, CancellationToken cancellationToken)
+    {
+        CommandAnswer answer = await Metadata.ExecuteAsync(command, cancellationToken).ConfigureAwait(false);
+        return answer.Status == CommandStatus.Done ? answer : throw AttachmentRules.Refusal(answer);
+    }
+
+    public INodeAgent AgentOf(uint node) => Node.Agents.Of(
+        Metadata.State.Node(node) ??
+        throw new CommandException(ExitCode.NotFound, $"there is no node {node} any more"));
+
+    public static VolumeRecord VolumeIn(ClusterState state, string volume) => state.Volume(volume) ??
+        throw new CommandException(ExitCode.NotFound,
+            $"there is no volume {volume}; see 'qublk volume list'");
+
+    public static NodeRecord NodeIn(ClusterState state, string node) => state.Nodes.FirstOrDefault(
+        one => one.Name == node && one.Standing != NodeStanding.Removed) ??
+        throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
+
+    public async Task NeedLevelAsync(ClusterState state, int level, CancellationToken cancellationToken)
+    {
+        if (state.Level < level &&
+            await Node.Levels.ProblemOfAsync(level, cancellationToken).ConfigureAwait(false) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+        }
+    }
+
+    /// <summary>Prefers a reachable node with a replica in sync; otherwise any reachable node.</summary>
+    public async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, uint leaving)
+    {
+        ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
+        bool MayHave(uint node) => node != leaving && snapshot.ReportOf(node) is not null &&
+            snapshot.State.Node(node)?.Standing == NodeStanding.Active;
+        AttachmentReport? attachment = snapshot.AttachmentOf(volume);
+        ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
+            attachment?.Places.Any(place => place.Place == replica.Place &&
+                place.Stage == ReplicaStage.InSync) == true)
+            ?? volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node));
+        uint? node = best?.Node ?? snapshot.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
+        return node is { } id ? snapshot.State.Node(id)! : throw new CommandException(ExitCode.Failure,
+            $"no other node can take volume {volume.Name}: no active node is reachable");
+    }
+
+    public static ReplicaOrder OrderOf(VolumeRecord volume, ReplicaRecord replica, bool isFirst) => new()
+    {
+        Name = new ReplicaName(volume.Id, replica.Id),
+        Incarnation = replica.Incarnation,
+        SizeBytes = volume.Configuration.SizeBytes,
+        BlockBytes = volume.BlockBytes,
+        HasChecksums = volume.HasChecksums,
+        IsFirst = isFirst,
+    };
+
+    public static ReplicaRecord ReplicaIn(VolumeRecord volume, uint replica) =>
+        volume.Replicas.FirstOrDefault(one => one.Id == replica) ?? throw new CommandException(
+            ExitCode.NotFound,
+            $"volume {volume.Name} has no replica {replica}; see 'qublk volume show {volume.Name}'");
+
+    public async Task DetachAsync(
+        string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await AgentOf(attachment.Node).DetachAsync(new DetachOrder(volume, isForced), cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
+        {
+            if (!isForced)
+            {
+                throw new CommandException(ExitCode.TimedOut,
+                    $"{silent.Message}; if that node is down, take the volume over on another node: " +
+                    $"qublk volume attach {volume} --takeover");
+            }
+        }
+
+        // If the node has lost the volume or does not answer, update the metadata on its behalf.
+        if (Metadata.State.Volume(volume)?.Attachment is { } now && now.Nonce == attachment.Nonce)
+        {
+            _ = await ExecuteAsync(new DetachVolume(volume, now.Epoch), cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Detaches a volume and attaches it to another node; or, if that fails, to the same.</summary>
+    public async Task MoveAsync(
+        string volume, AttachmentRecord from, NodeRecord to, CancellationToken cancellationToken)
+    {
+        var order = AttachOrder.As(volume, from);
+        await DetachAsync(volume, from, isForced: false, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            _ = await Node.Agents.Of(to).AttachAsync(OrderFor(volume, from, to), cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException failure)
+        {
+            _ = await AgentOf(from.Node).AttachAsync(order, CancellationToken.None).ConfigureAwait(false);
+            throw new CommandException(failure.Code,
+                $"volume {volume} was not moved, because node {to.Name} could not attach it: " +
+                failure.Message);
+        }
+    }
+
+    /// <summary>Ends a volume's temporary attachment, if it has one.</summary>
+    public async Task ReleaseAsync(string volume, CancellationToken cancellationToken)
+    {
+        ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (state.Volume(volume)?.Attachment is { IsTemporary: true } attachment)
+        {
+            await DetachAsync(volume, attachment, isForced: true, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>The request for the same frontends on another node.</summary>
+    public AttachOrder OrderFor(string volume, AttachmentRecord from, NodeRecord to)
+    {
+        NodeRecord? old = Metadata.State.Node(from.Node) is { } node ? Node.Addresses.Current(node) : null;
+        string? Moved(string? nbd) => HostChoice.NbdOn(nbd, old, Node.Addresses.Current(to));
+        return AttachOrder.As(volume, from) with
+        {
+            Nbd = Moved(from.Nbd),
+            SecureNbd = from.SecureNbd is { } secure ? secure with { Address = Moved(secure.Address)! }
+                : null,
+        };
+    }
+}

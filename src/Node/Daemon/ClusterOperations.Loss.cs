@@ -1,0 +1,55 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Daemon;
+
+/// <content>Continues a volume after most of its replicas are lost for good.</content>
+internal sealed partial class ClusterOperations
+{
+    /// <inheritdoc/>
+    public async Task<LossView> AcceptLossAsync(
+        string volume, LossRequest request, CancellationToken cancellationToken)
+    {
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var plan = LossPlan.Of(snapshot, volume, request);
+        await _cluster.NeedLevelAsync(snapshot.State, ClusterRules.JobsLevel, cancellationToken)
+            .ConfigureAwait(false);
+        if (request.IsPlan || plan.IsDone)
+        {
+            return plan.View;
+        }
+
+        // From here on, an operator who stops waiting must not leave the volume half way.
+        await GiveUpAsync(plan, snapshot, CancellationToken.None).ConfigureAwait(false);
+        return plan.View with { Volume = await AfterAsync(volume, cancellationToken).ConfigureAwait(false) };
+    }
+
+    private async Task GiveUpAsync(
+        LossPlan plan, ClusterSnapshot snapshot, CancellationToken cancellationToken)
+    {
+        // The volume's users may remember writes that are now lost, so their device must fail.
+        (string volume, AttachmentRecord? before) = (plan.Volume.Name, plan.Volume.Attachment);
+        if (before is not null)
+        {
+            await _cluster.DetachAsync(volume, before, isForced: true, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        _ = await _cluster.ExecuteAsync(
+            new AcceptLoss(volume, record.Version, [.. plan.Kept.Select(replica => replica.Id)]),
+            cancellationToken)
+            .ConfigureAwait(false);
+        _events.Add("loss-accepted", volume, plan.View.Text);
+        if (before is { IsTemporary: false })
+        {
+            NodeRecord to = snapshot.State.Node(
+                snapshot.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;
+            _ = await _cluster.AgentOf(to.Id)
+                .AttachAsync(_cluster.OrderFor(volume, before, to), cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
+    }
+}

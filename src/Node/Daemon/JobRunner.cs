@@ -1,0 +1,104 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>Carries out the cluster's jobs while this node leads the metadata.</summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="board">The jobs.</param>
+/// <param name="steps">Does their steps.</param>
+/// <param name="time">Clock.</param>
+internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps steps, TimeProvider time)
+{
+    private static readonly TimeSpan s_lookPause = TimeSpan.FromSeconds(1);
+
+    // Longer than a command needs to resize a detached volume.
+    private static readonly TimeSpan s_abandonedAfter = TimeSpan.FromSeconds(10);
+
+    // When each unfinished change was first seen; null once it has had its job.
+    private Dictionary<(string Volume, ulong Configuration), long?> _unfinished = [];
+
+    /// <summary>Runs until it is cancelled.</summary>
+    public async Task RunAsync(CancellationToken ending)
+    {
+        var running = new Dictionary<ulong, Task>();
+        while (!ending.IsCancellationRequested)
+        {
+            Task changed = board.Changed;
+            running = running.Where(pair => !pair.Value.IsCompleted).ToDictionary();
+            foreach (JobRecord job in board.All.Where(
+                job => board.IsDueHere(job) && !running.ContainsKey(job.Id)))
+            {
+                running[job.Id] = RunAsync(job.Id, ending);
+            }
+
+            await AdoptAbandonedAsync(ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed.WaitAsync(s_lookPause, time, ending)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // Ends with an exception if the leadership or the metadata is lost. The step is then run again.
+    private async Task RunAsync(ulong id, CancellationToken ending)
+    {
+        try
+        {
+            while (board.Find(id) is { } job && board.IsDueHere(job))
+            {
+                var work = new JobWork(
+                    (step, part) => cluster.Node.Agent.Jobs[id] = new(id, About(job, step), part),
+                    () => board.Find(id) is { } now && now.Ended == job.Ended && board.IsDueHere(now),
+                    time, ending);
+                await board.EndAsync(await StepAsync(job, work).ConfigureAwait(false), ending)
+                    .ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            _ = cluster.Node.Agent.Jobs.TryRemove(id, out _);
+        }
+    }
+
+    private async Task<EndJobStep> StepAsync(JobRecord job, JobWork work)
+    {
+        try
+        {
+            return new EndJobStep(
+                job.Id, job.Ended, await steps.RunAsync(job.Steps[0], work).ConfigureAwait(false), 0);
+        }
+        catch (Exception failure) when (failure is not (OperationCanceledException or MetadataException))
+        {
+            work.ThrowIfEnded();
+            return new EndJobStep(
+                job.Id, job.Ended, About(job, failure.Message),
+                (int)(ExitCodes.Of(failure) ?? ExitCode.Failure));
+        }
+    }
+
+    private string About(JobRecord job, string text) =>
+        cluster.Metadata.State.Volumes.FirstOrDefault(one => one.Id == job.Steps[0].Volume) is { } volume &&
+        volume.Name != job.Subject ? $"volume {volume.Name}: {text}" : text;
+
+    // A resize or a new write quorum is recorded as a configuration, which the writer applies. A detached
+    // volume has no writer if the daemon that was asked has died, or keeps its temporary one.
+    private async Task AdoptAbandonedAsync(CancellationToken ending)
+    {
+        VolumeRecord[] volumes = !cluster.Metadata.IsLeader ? [] : [.. cluster.Metadata.State.Volumes.Where(
+            volume => volume.Standing == VolumeStanding.Ready &&
+                (volume.Attachment?.IsTemporary ?? volume.IsChanging))];
+        _unfinished = volumes.Select(volume => (volume.Id, volume.Configuration.Number))
+            .ToDictionary(key => key, key => _unfinished.GetValueOrDefault(key, time.GetTimestamp()));
+        foreach (VolumeRecord volume in volumes)
+        {
+            (string, ulong) key = (volume.Id, volume.Configuration.Number);
+            if (_unfinished[key] is { } since && time.GetElapsedTime(since) > s_abandonedAfter &&
+                !board.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) &&
+                await cluster.Node.Levels.AllowsAsync(ClusterRules.JobsLevel, ending).ConfigureAwait(false))
+            {
+                _ = await board.BeginAsync(JobRecord.Finish(volume), ending).ConfigureAwait(false);
+                _unfinished[key] = null;
+            }
+        }
+    }
+}

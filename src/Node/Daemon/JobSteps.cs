@@ -1,0 +1,117 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>Does the steps of jobs. A step may have been begun by another node.</summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="board">The jobs.</param>
+/// <param name="time">Clock.</param>
+internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvider time)
+{
+    /// <summary>Does a step, and says what was done.</summary>
+    /// <exception cref="CommandException">It failed; the message says what was undone.</exception>
+    public async Task<string> RunAsync(JobStep step, JobWork work)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync(work.Ending).ConfigureAwait(false);
+        work.ThrowIfEnded();
+        if (step.Kind == JobStepKind.RemoveNode)
+        {
+            await (state.Node(step.Node!.Value) is not { } node ? Task.CompletedTask : cluster.ExecuteAsync(
+                new ChangeNode(node.Id, node.Version) { Standing = NodeStanding.Removed }, work.Ending))
+                .ConfigureAwait(false);
+            return "the node was removed";
+        }
+
+        if (state.Volumes.FirstOrDefault(one => one.Id == step.Volume) is not
+            { Standing: VolumeStanding.Ready, Name: var name })
+        {
+            return "the volume was deleted meanwhile";
+        }
+
+        var target = new VolumeWork(cluster, name, work, time);
+        var change = new ReplicaChange(cluster, step, target, work, time);
+        try
+        {
+            return await (step.Kind switch
+            {
+                JobStepKind.AddReplica => change.AddAsync(),
+                JobStepKind.RemoveReplica => change.RemoveAsync(),
+                JobStepKind.Scrub => ScrubAsync(name, target, work),
+                JobStepKind.MoveVolume => MoveAsync(step, target, work),
+                _ => FinishAsync(target),
+            }).ConfigureAwait(false);
+        }
+        finally
+        {
+            // The next leader, or another job, may still need the writer.
+            if (work.IsDue &&
+                board.All.Count(job => job.Steps is [var now, ..] && now.Volume == step.Volume) < 2)
+            {
+                await target.ReleaseAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    private static async Task<string> FinishAsync(VolumeWork target)
+    {
+        await target.DecideAsync(group => group).ConfigureAwait(false);
+        return "the change is in force";
+    }
+
+    private async Task<string> MoveAsync(JobStep step, VolumeWork target, JobWork work)
+    {
+        AttachmentRecord from = step.Attachment!;
+        work.Say("moving it to another node");
+        await work.RetryAsync(async () =>
+        {
+            // A detached volume was left half way by the previous leader.
+            VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+            if ((volume.Attachment ?? from).Node != from.Node)
+            {
+                return;
+            }
+
+            ClusterState state = cluster.Metadata.State;
+            NodeRecord to = state.Node(step.Node ?? 0) ??
+                await cluster.NextHolderAsync(volume, from.Node).ConfigureAwait(false);
+            await (volume.Attachment is { } now && state.Node(now.Node) is { IsMember: true }
+                ? cluster.MoveAsync(volume.Name, now, to, work.Ending)
+                : cluster.AgentOf(to.Id).AttachAsync(
+                    cluster.OrderFor(
+                        volume.Name, from, to) with { TakesOver = volume.Attachment is not null },
+                    work.Ending)).ConfigureAwait(false);
+        }).ConfigureAwait(false);
+        return "the volume has moved";
+    }
+
+    // The writer scrubs. One that has restarted or taken over knows of no scrub, and begins again.
+    private async Task<string> ScrubAsync(string name, VolumeWork target, JobWork work)
+    {
+        while (true)
+        {
+            ClusterSnapshot snapshot = await target.LookAsync().ConfigureAwait(false);
+            VolumeRecord volume = VolumeIn(snapshot.State, name);
+            AttachmentReport? writer = snapshot.AttachmentOf(volume);
+            if (writer is { Stage: PrimaryStage.Serving, Scrub: { IsRunning: false } scrub })
+            {
+                return scrub.IsClean ? scrub.Result! : throw new CommandException(
+                    ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
+            }
+
+            if (writer is { Stage: PrimaryStage.Serving, Scrub: null } &&
+                writer.Places.All(place => place.Stage != ReplicaStage.Resyncing))
+            {
+                await cluster.AgentOf(volume.Attachment!.Node).ScrubAsync(new ScrubOrder(name), work.Ending)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
+            work.Say(writer?.Scrub is null ? "waiting for the attached node" : "comparing the replicas");
+            await work.PauseAsync(JobWork.LookPause).ConfigureAwait(false);
+        }
+    }
+}

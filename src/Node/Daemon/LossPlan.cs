@@ -1,0 +1,88 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Store;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>Decides whether a volume may continue on too few replicas, and says what that costs.</summary>
+/// <param name="Volume">The volume.</param>
+/// <param name="Kept">The replicas that remain.</param>
+/// <param name="View">What may be missing.</param>
+internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord> Kept, LossView View)
+{
+    /// <summary>Whether only the kept replicas vote already, as after the same request.</summary>
+    public bool IsDone => !Volume.Replicas.Except(Kept).Any(one => Volume.Configuration.HasVoter(one.Id));
+
+    /// <summary>Checks a request against the cluster.</summary>
+    /// <exception cref="CommandException">The request would lose more than it has to.</exception>
+    public static LossPlan Of(ClusterSnapshot snapshot, string name, LossRequest request)
+    {
+        VolumeRecord volume = VolumeIn(snapshot.State, name);
+        ReplicaRecord[] kept =
+            [.. request.Keep.Select(node => KeptOn(snapshot, volume, node)).OrderBy(one => one.Id)];
+        uint[] off = [.. request.Off.Select(node => NodeIn(snapshot.State, node).Id)];
+        foreach (ReplicaRecord lost in volume.Replicas.Except(kept)
+            .Where(one => volume.Configuration.HasVoter(one.Id)))
+        {
+            string node = snapshot.State.Node(lost.Node)!.Name;
+            if (snapshot.StatusOf(volume, lost) is { IsOpen: true })
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"node {node} answers, and its replica of volume {name} works; add --keep {node}");
+            }
+
+            if (!off.Contains(lost.Node))
+            {
+                throw new CommandException(ExitCode.Usage,
+                    $"node {node} has a replica of volume {name} too, and could still serve it; switch " +
+                    $"that host off, then add --is-off {node}");
+            }
+        }
+
+        var plan = new LossPlan(volume, kept, ViewOf(snapshot, volume, kept));
+        return plan.IsDone || !CanContinue(snapshot, volume) ? plan
+            : throw new CommandException(ExitCode.Busy,
+            $"volume {name} has enough replicas to continue without any loss; see " +
+            $"'qublk volume explain {name}'");
+    }
+
+    private static ReplicaRecord KeptOn(ClusterSnapshot snapshot, VolumeRecord volume, string node)
+    {
+        uint id = NodeIn(snapshot.State, node).Id;
+        ReplicaRecord replica = volume.Replicas.FirstOrDefault(
+            one => one.Node == id && volume.Configuration.HasVoter(one.Id)) ?? throw new CommandException(
+            ExitCode.NotFound,
+            $"node {node} has no voting replica of volume {volume.Name}; see " +
+            $"'qublk volume show {volume.Name}'");
+        ReplicaStatus? status = snapshot.StatusOf(volume, replica);
+        return status is { IsOpen: true } ? replica : throw new CommandException(ExitCode.Busy,
+            $"the replica on node {node} cannot be kept: {status?.Problem ?? "the node does not answer"}");
+    }
+
+    // A new writer needs max(R, W) replicas of each group, and waits for the others if one has lost power.
+    private static bool CanContinue(ClusterSnapshot snapshot, VolumeRecord volume) =>
+        snapshot.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false } ||
+        (!volume.Replicas.Any(replica => snapshot.StatusOf(volume, replica) is { IsVoided: true }) &&
+        new[] { volume.Configuration.Group, volume.Configuration.Next }.All(group => group is null ||
+            snapshot.OpenIn(volume, group) >= Math.Max(
+                group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1)));
+
+    private static LossView ViewOf(ClusterSnapshot snapshot, VolumeRecord volume, ReplicaRecord[] kept)
+    {
+        ReplicaStatus[] statuses = [.. kept.Select(replica => snapshot.StatusOf(volume, replica)!)];
+        DateTimeOffset? last = statuses.Max(status => status.WrittenAt);
+        long missing = Math.Min(
+            volume.Configuration.SizeBytes,
+            statuses.Min(status => status.MissingRegions) * StoreFormat.RegionBytes);
+        string text = $"the kept data of volume {volume.Name} was last written at " +
+            $"{last?.ToString("u") ?? "an unknown time"}; writes that were in flight then, or were " +
+            "acknowledged later, may be missing" +
+            (statuses.Any(status => status.IsVoided) ? "; so may unflushed writes before a power loss" : "") +
+            (missing == 0 ? "" : $"; a resync was not finished, so {Sizes.Format(missing)} hold older data " +
+                "or zeros, and a filesystem on the volume is probably damaged");
+        return new LossView(snapshot.ViewOf(volume), text, missing, last);
+    }
+}

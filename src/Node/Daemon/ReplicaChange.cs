@@ -1,0 +1,207 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
+using Ublk.Replication.Store;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>
+/// Adds, removes or replaces a replica while its volume is in use. It reads from the metadata how far it has
+/// come, so any node can continue it.
+/// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="step">What to do.</param>
+/// <param name="target">The volume.</param>
+/// <param name="work">Receives the progress.</param>
+/// <param name="time">Clock.</param>
+internal sealed class ReplicaChange(
+    ClusterAccess cluster, JobStep step, VolumeWork target, JobWork work, TimeProvider time)
+{
+    /// <summary>Removes the leaving replica, and says what was done.</summary>
+    public async Task<string> RemoveAsync()
+    {
+        ReplicaRecord leaving = step.Leaving!;
+        VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+        if (volume.Configuration.HasVoter(leaving.Id) && !volume.IsChanging)
+        {
+            await target.NeedQuorumAsync().ConfigureAwait(false);
+        }
+
+        await target.DecideAsync(group => !group.Replicas.Contains(leaving.Id) ? group
+            : GroupOf(group.Replicas.Where(one => one != leaving.Id), step.WriteQuorum))
+                .ConfigureAwait(false);
+        return await DropAsync(leaving).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Adds a replica, in place of the leaving one if there is one, and says what was done.
+    /// </summary>
+    public async Task<string> AddAsync()
+    {
+        try
+        {
+            return await AddOrFailAsync().ConfigureAwait(false);
+        }
+        catch (CommandException failure)
+        {
+            VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+            string outcome = FreshIn(volume) is not { } fresh ? "no replica was added"
+                : volume.Configuration.HasVoter(fresh.Id) || volume.IsChanging
+                    ? $"the new replica {fresh.Id} stays"
+                : $"the change was undone: {await DropAsync(fresh).ConfigureAwait(false)}";
+            throw new CommandException(failure.Code, $"{failure.Message}; {outcome}");
+        }
+    }
+
+    private static GroupRecord GroupOf(IEnumerable<uint> replicas, int quorum)
+    {
+        uint[] sorted = [.. replicas.Order()];
+        return new GroupRecord(
+            sorted, quorum > 0 || sorted.Length == 0 ? quorum
+                : QuorumRule.Majority(sorted.Length).WriteQuorum);
+    }
+
+    private async Task<string> AddOrFailAsync()
+    {
+        VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+        if (FreshIn(volume) is null)
+        {
+            if (step.Leaving is { } gone && !volume.Replicas.Contains(gone))
+            {
+                return $"replica {gone.Id} has left the volume meanwhile";
+            }
+
+            await target.NeedQuorumAsync().ConfigureAwait(false);
+        }
+
+        ReplicaRecord fresh = null!;
+        await work.RetryAsync(async () => fresh = await MakeAsync().ConfigureAwait(false))
+            .ConfigureAwait(false);
+        if (step.Leaving is { } leaving)
+        {
+            return await ReplaceAsync(volume, leaving, fresh).ConfigureAwait(false);
+        }
+
+        await LearnedAsync(volume.Name, fresh).ConfigureAwait(false);
+        await target.DecideAsync(group => group.Replicas.Contains(fresh.Id) ? group
+            : GroupOf(group.Replicas.Append(fresh.Id), step.WriteQuorum)).ConfigureAwait(false);
+        return $"replica {fresh.Id} now counts toward the quorum";
+    }
+
+    // An available old replica stays a member until the new one is in sync; an unavailable one does not.
+    private async Task<string> ReplaceAsync(VolumeRecord before, ReplicaRecord leaving, ReplicaRecord fresh)
+    {
+        await LearnedAsync(before.Name, fresh, unlessGone: leaving).ConfigureAwait(false);
+        bool isLearner = before.Replicas.Contains(leaving) && !before.Configuration.HasVoter(leaving.Id);
+        await target.DecideAsync(group =>
+            group.Replicas.Contains(fresh.Id) || !(isLearner || group.Replicas.Contains(leaving.Id)) ? group
+            : GroupOf(
+                group.Replicas.Where(one => one != leaving.Id).Append(fresh.Id),
+                step.WriteQuorum > 0 ? step.WriteQuorum : group.WriteQuorum)).ConfigureAwait(false);
+        if (!(await target.ReadAsync().ConfigureAwait(false)).Configuration.HasVoter(fresh.Id))
+        {
+            return $"replica {leaving.Id} has left the volume meanwhile, so the new " +
+                await DropAsync(fresh).ConfigureAwait(false);
+        }
+
+        _ = await DropAsync(leaving).ConfigureAwait(false);
+        await LearnedAsync(before.Name, fresh).ConfigureAwait(false);
+        return $"replica {fresh.Id} has replaced replica {leaving.Id}";
+    }
+
+    private ReplicaRecord? FreshIn(VolumeRecord volume) =>
+        volume.Replicas.FirstOrDefault(replica => replica.Incarnation == step.Incarnation);
+
+    private async Task<ReplicaRecord> MakeAsync()
+    {
+        VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+        if (FreshIn(volume) is null)
+        {
+            uint node = step.Node ?? await PlaceAsync(volume).ConfigureAwait(false);
+            await target.ExecuteAsync(new AddReplica(
+                volume.Name, volume.Version, new ReplicaSpecification(node, step.Incarnation!)))
+                .ConfigureAwait(false);
+            volume = await target.ReadAsync().ConfigureAwait(false);
+        }
+
+        ReplicaRecord fresh = FreshIn(volume) ?? throw new ConflictException("the new replica was removed");
+        if (!volume.Configuration.HasVoter(fresh.Id))
+        {
+            work.Say(
+                $"creating replica {fresh.Id} on node {cluster.Metadata.State.Node(fresh.Node)?.Name}", 0);
+            await cluster.AgentOf(fresh.Node)
+                .MakeReplicaAsync(OrderOf(volume, fresh, isFirst: false), work.Ending)
+                .ConfigureAwait(false);
+        }
+
+        return fresh;
+    }
+
+    private async Task<uint> PlaceAsync(VolumeRecord volume)
+    {
+        ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
+        string? problem = Placement.Choose(
+            snapshot.State, snapshot.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
+            volume.Configuration.SizeBytes, DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
+        return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
+    }
+
+    // Waits until the replica is in sync, or the one that it replaces stays unavailable.
+    private async Task LearnedAsync(string name, ReplicaRecord replica, ReplicaRecord? unlessGone = null)
+    {
+        long lastThere = time.GetTimestamp();
+        while (true)
+        {
+            ClusterSnapshot snapshot = await target.LookAsync(replica).ConfigureAwait(false);
+            VolumeRecord volume = VolumeIn(snapshot.State, name);
+            _ = FreshIn(volume) ?? throw new CommandException(
+                ExitCode.NotFound, $"the new replica {replica.Id} was removed before it was in sync");
+            PlaceReport? place = snapshot.PlaceOf(volume, replica);
+            bool isGone = unlessGone is not null &&
+                snapshot.PlaceOf(volume, unlessGone)?.Stage is ReplicaStage.Closed or ReplicaStage.Behind;
+            lastThere = isGone ? lastThere : time.GetTimestamp();
+            if (place?.Stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > JobWork.GoneAfter)
+            {
+                return;
+            }
+
+            long size = volume.Configuration.SizeBytes;
+            long left = Math.Min(
+                size, snapshot.StatusOf(volume, replica)?.MissingRegions * StoreFormat.RegionBytes ?? size);
+            work.Say(
+                place?.Problem ?? $"replica {replica.Id} is resyncing: {Sizes.Format(left)} of " +
+                $"{Sizes.Format(size)} left", 1 - (double)left / size);
+            await work.PauseAsync(JobWork.LookPause).ConfigureAwait(false);
+        }
+    }
+
+    // The controller may have dropped the record already.
+    private async Task<string> DropAsync(ReplicaRecord replica)
+    {
+        await work.RetryAsync(async () =>
+        {
+            await target.DecideAsync(group => group).ConfigureAwait(false);
+            VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
+            if (volume.Replicas.Contains(replica))
+            {
+                await (volume.IsChanging ? throw new ConflictException($"volume {volume.Name} is changing")
+                    : target.ExecuteAsync(new DropReplica(volume.Name, volume.Version, replica.Id)))
+                    .ConfigureAwait(false);
+            }
+        }).ConfigureAwait(false);
+        work.Say($"removing the files of replica {replica.Id}");
+        try
+        {
+            await cluster.AgentOf(replica.Node).RemoveReplicaAsync(
+                new ReplicaName(step.Volume, replica.Id), work.Ending).ConfigureAwait(false);
+            return $"replica {replica.Id} was removed";
+        }
+        catch (CommandException failure)
+        {
+            return $"replica {replica.Id} was removed, but its files remain: {failure.Message}";
+        }
+    }
+}

@@ -1,0 +1,162 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Node.Volumes;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>
+/// Changes the configuration of one volume. Each change is recorded in the metadata first, and the writer
+/// then applies it. So a detached volume is attached for that time, without a frontend.
+/// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="name">The volume's name.</param>
+/// <param name="work">The step that it belongs to.</param>
+/// <param name="time">Clock.</param>
+internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork work, TimeProvider time)
+{
+    private long? _hadWriterAt;
+
+    /// <summary>The newest record.</summary>
+    public async Task<VolumeRecord> ReadAsync()
+    {
+        VolumeRecord volume = await cluster.ReadVolumeAsync(name, work.Ending).ConfigureAwait(false);
+        work.ThrowIfEnded();
+        return volume;
+    }
+
+    /// <summary>Runs a command that is based on a record.</summary>
+    /// <exception cref="ConflictException">The record has changed.</exception>
+    public async Task ExecuteAsync(ClusterCommand command)
+    {
+        work.ThrowIfEnded();
+        CommandAnswer answer = await cluster.Metadata.ExecuteAsync(command, work.Ending)
+            .ConfigureAwait(false);
+        if (answer.Status != CommandStatus.Done)
+        {
+            throw answer.Status == CommandStatus.Conflict
+                ? new ConflictException(answer.Problem) : AttachmentRules.Refusal(answer);
+        }
+    }
+
+    /// <summary>Refuses to begin a change that could never come into force.</summary>
+    public Task NeedQuorumAsync() => work.RetryAsync(async () =>
+    {
+        ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
+        VolumeRecord volume = VolumeIn(snapshot.State, name);
+        GroupRecord group = volume.Configuration.Group;
+        int there = snapshot.OpenIn(volume, group);
+        if (there < group.WriteQuorum)
+        {
+            throw new CommandException(ExitCode.TimedOut,
+                $"volume {name} reaches {there} of its replicas, and a change needs {group.WriteQuorum}; " +
+                "bring the others back or, if they are lost for good, see 'qublk volume accept-loss --help'");
+        }
+    });
+
+    /// <summary>Asks the writer, and the node of a replica. Provides a writer if there is none.</summary>
+    public async Task<ClusterSnapshot> LookAsync(ReplicaRecord? replica = null)
+    {
+        ClusterSnapshot snapshot = await cluster.LookAtAsync(name, replica).ConfigureAwait(false);
+        VolumeRecord volume = VolumeIn(snapshot.State, name);
+        bool hasWriter = volume.Attachment is { IsTemporary: false } ||
+            snapshot.AttachmentOf(volume) is not null;
+        _hadWriterAt = hasWriter ? time.GetTimestamp()
+            : _hadWriterAt ?? (volume.Attachment is null ? null : time.GetTimestamp());
+
+        // A volume that moves, or whose daemon restarts, is without a writer for a moment.
+        if (_hadWriterAt is not { } last || time.GetElapsedTime(last) > JobWork.GoneAfter)
+        {
+            await work.RetryAsync(() => AttachAsync(volume.Attachment)).ConfigureAwait(false);
+            _hadWriterAt = time.GetTimestamp();
+        }
+
+        return snapshot;
+    }
+
+    /// <summary>Ends a temporary attachment.</summary>
+    public Task ReleaseAsync() => work.RetryAsync(() => cluster.ReleaseAsync(name, work.Ending));
+
+    /// <summary>
+    /// Changes the voting group through a joint configuration. A change that is under way is finished first,
+    /// so that concurrent changes add up.
+    /// </summary>
+    /// <param name="change">Returns the wanted group; the given one if that is as wanted.</param>
+    public async Task DecideAsync(Func<GroupRecord, GroupRecord> change)
+    {
+        while (true)
+        {
+            VolumeRecord volume = await SettledAsync().ConfigureAwait(false);
+            ConfigurationRecord now = volume.Configuration;
+            ConfigurationRecord next = now.Next is { } begun ? now with { Group = begun, Next = null }
+                : now with { Next = change(now.Group) };
+            if (next.Next == now.Group)
+            {
+                return;
+            }
+
+            // If the volume cannot be attached, the change fails before it is recorded.
+            _ = await LookAsync().ConfigureAwait(false);
+            work.Say(now.Next is null ? "adding the new quorum group" : "removing the old quorum group");
+            try
+            {
+                await ExecuteAsync(new Configure(name, volume.Version, next with { Number = now.Number + 1 }))
+                    .ConfigureAwait(false);
+            }
+            catch (ConflictException)
+            {
+                // The next round reads the record again.
+            }
+        }
+    }
+
+    // Waits until the newest configuration is in force and, if it is joint, one group can be dropped.
+    private async Task<VolumeRecord> SettledAsync()
+    {
+        VolumeRecord volume = await ReadAsync().ConfigureAwait(false);
+        while (volume.IsChanging)
+        {
+            ClusterSnapshot snapshot = await LookAsync().ConfigureAwait(false);
+            volume = VolumeIn(snapshot.State, name);
+            ulong number = volume.Configuration.Number;
+            AttachmentReport? writer = snapshot.AttachmentOf(volume);
+            if (volume.InForce == number && writer?.Configuration == number && writer.IsSettled)
+            {
+                break;
+            }
+
+            if (writer is null or { LacksLease: true })
+            {
+                work.Say($"waiting until the volume is served; see 'qublk volume explain {name}'");
+            }
+
+            await work.PauseAsync(JobWork.LookPause / 5).ConfigureAwait(false);
+        }
+
+        return volume;
+    }
+
+    // Never a takeover: an operator may have attached the volume meanwhile.
+    private async Task AttachAsync(AttachmentRecord? dead)
+    {
+        if (dead is not null && (await ReadAsync().ConfigureAwait(false)).Attachment == dead)
+        {
+            await ExecuteAsync(new DetachVolume(name, dead.Epoch)).ConfigureAwait(false);
+        }
+
+        if (await ReadAsync().ConfigureAwait(false) is { Attachment: null } volume)
+        {
+            NodeRecord node = await cluster.NextHolderAsync(volume, leaving: 0).ConfigureAwait(false);
+            try
+            {
+                _ = await cluster.AgentOf(node.Id).AttachAsync(new AttachOrder { Volume = name }, work.Ending)
+                    .ConfigureAwait(false);
+            }
+            catch (CommandException busy) when (busy.Code == ExitCode.Busy)
+            {
+                throw new ConflictException(busy.Message);
+            }
+        }
+    }
+}

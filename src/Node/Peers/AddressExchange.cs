@@ -1,0 +1,62 @@
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Peers;
+
+/// <summary>
+/// Keeps the address books of all nodes equal. After its start and after each change, a node exchanges books
+/// with every other node once. It keeps trying those that do not answer, and is otherwise silent.
+/// </summary>
+/// <param name="self">This node.</param>
+/// <param name="book">Its address book.</param>
+/// <param name="peers">The clients for other nodes.</param>
+/// <param name="time">Clock.</param>
+internal sealed class AddressExchange(uint self, AddressBook book, PeerClients peers, TimeProvider time)
+{
+    private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(5);
+
+    /// <summary>Runs until it is cancelled.</summary>
+    /// <param name="metadata">Lists the nodes.</param>
+    /// <param name="seeds">More addresses to try while a node does not answer.</param>
+    /// <param name="ending">Stops the exchange.</param>
+    public async Task RunAsync(
+        IClusterMetadata metadata, IReadOnlyList<string> seeds, CancellationToken ending)
+    {
+        var told = new Dictionary<uint, NodeContact[]>();
+        TimeSpan pause = s_shortestPause;
+        while (!ending.IsCancellationRequested)
+        {
+            Task changed = book.Changed;
+            NodeContact[] contacts = book.Contacts;
+            NodeRecord[] behind = [.. metadata.State.Nodes.Where(
+                node => node.IsMember && node.Id != self && told.GetValueOrDefault(node.Id) != contacts)];
+            bool[] reached = await Task.WhenAll(behind.Select(
+                node => TryAsync(book.Of(node).Address, node.Id, ending))).ConfigureAwait(false);
+            foreach (NodeRecord node in behind.Where((_, at) => reached[at]))
+            {
+                told[node.Id] = contacts;
+            }
+
+            bool isDone = !reached.Contains(false);
+            _ = await Task.WhenAll((isDone ? [] : seeds).Select(seed => TryAsync(seed, null, ending)))
+                .ConfigureAwait(false);
+            await changed.WaitAsync(isDone ? Timeout.InfiniteTimeSpan : pause, time, ending)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            pause = changed.IsCompleted ? s_shortestPause
+                : pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
+        }
+    }
+
+    private async Task<bool> TryAsync(string address, uint? node, CancellationToken ending)
+    {
+        try
+        {
+            await peers.ExchangeAsync(address, node, ending).ConfigureAwait(false);
+            return true;
+        }
+        catch (MetadataException)
+        {
+            return false;
+        }
+    }
+}

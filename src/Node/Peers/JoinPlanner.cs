@@ -1,0 +1,106 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Peers;
+
+/// <summary>Builds the metadata command for a node that joins, as a new one or in place of another.</summary>
+/// <param name="metadata">The cluster metadata.</param>
+/// <param name="book">The current addresses.</param>
+/// <param name="levels">Tells whether all nodes support the command.</param>
+/// <param name="agents">The other nodes.</param>
+internal sealed class JoinPlanner(
+    IClusterMetadata metadata, AddressBook book, LevelQuestions levels, INodeAgents agents)
+{
+    /// <summary>The address that the node will have.</summary>
+    /// <exception cref="CommandException">There is no node to replace.</exception>
+    public string AddressOf(JoinOrder order) =>
+        order is { Replaces: true, Address: "" } ? book.Of(ReplacedBy(order)).Address : order.Address;
+
+    /// <summary>The command that admits the node.</summary>
+    /// <param name="order">The join request.</param>
+    /// <param name="admit">The command for an ordinary node.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="CommandException">The node cannot be replaced; nothing was changed.</exception>
+    public async Task<ClusterCommand> PlanAsync(
+        JoinOrder order, AdmitNode admit, CancellationToken cancellationToken)
+    {
+        ClusterState state = await metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+        NodeRecord? old = order.Replaces ? ReplacedBy(order) : null;
+        ClusterCommand plain = old is null ? admit : new ReplaceNode(admit, []);
+        bool isReused = state.Nodes.Any(node => node.Address == admit.Node.Address);
+        bool isRefusedOrRepeated = ReferenceEquals(ClusterMachine.Apply(state, plain).State, state);
+        if (isRefusedOrRepeated || (old is null && !isReused) || order.Level < ClusterRules.JobsLevel)
+        {
+            return plain;
+        }
+
+        if (!await levels.AllowsAsync(ClusterRules.JobsLevel, cancellationToken).ConfigureAwait(false))
+        {
+            return old is null ? admit : throw new CommandException(ExitCode.Busy,
+                "a node can be replaced only after all nodes have run this release; join under a new name, " +
+                "and replace each replica");
+        }
+
+        // The log would take a new node with an old first address for the old one, with all its promises.
+        string first = isReused ? $"node-{admit.Node.Key[..16]}.invalid:{NodePorts.Default}"
+            : admit.Node.Address;
+        admit = admit with { Node = admit.Node with { Address = first } };
+        return old is null ? admit
+            : new ReplaceNode(admit, await StepsAsync(state, old, cancellationToken).ConfigureAwait(false));
+    }
+
+    /// <summary>
+    /// The volumes with a replica on a lost node, those with the fewest whole copies first.
+    /// </summary>
+    /// <param name="state">The cluster.</param>
+    /// <param name="lost">The node.</param>
+    /// <param name="whole">The replicas that are reachable and miss nothing.</param>
+    internal static IEnumerable<VolumeRecord> ByDanger(
+        ClusterState state, uint lost, IReadOnlySet<ReplicaName> whole) => state.Volumes
+        .Where(volume => volume.Standing == VolumeStanding.Ready &&
+            volume.Replicas.Any(one => one.Node == lost))
+        .OrderBy(volume => volume.Replicas.Count(one => whole.Contains(new ReplicaName(volume.Id, one.Id))))
+        .ThenBy(volume => volume.Attachment is null).ThenBy(volume => volume.Configuration.SizeBytes);
+
+    private NodeRecord ReplacedBy(JoinOrder order) =>
+        metadata.State.Nodes.FirstOrDefault(node => node.IsMember && node.Name == order.Name) ??
+        throw new CommandException(
+            ExitCode.NotFound,
+            $"there is no node {order.Name} to replace; see 'qublk node list' on a member");
+
+    private async Task<JobStep[]> StepsAsync(
+        ClusterState state, NodeRecord old, CancellationToken cancellationToken)
+    {
+        NodeReport?[] reports = await Task.WhenAll(state.Nodes.Where(node => node.IsMember)
+            .Select(node => TryReportAsync(node, cancellationToken))).ConfigureAwait(false);
+        if (reports.Any(report => report?.Node == old.Id))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"node {old.Name} still answers, so it is not replaced; stop its daemon, or retire it: " +
+                $"qublk node drain {old.Name}");
+        }
+
+        HashSet<ReplicaName> whole = [.. reports.SelectMany(report => report?.Replicas ?? [])
+            .Where(replica => replica is { IsOpen: true, MissingRegions: 0 })
+                .Select(replica => replica.Name)];
+        return
+        [
+            .. JobStep.MovesFrom(state, old.Id),
+            .. ByDanger(state, old.Id, whole).Select(
+                volume => JobStep.NewReplica(volume, volume.Replicas.First(one => one.Node == old.Id))),
+        ];
+    }
+
+    private async Task<NodeReport?> TryReportAsync(NodeRecord node, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await agents.Of(node).ReportAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,88 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Peers;
+
+/// <summary>Sends the cluster's requests to another node.</summary>
+/// <param name="way">The HTTP client for that node.</param>
+/// <param name="name">Name of the node.</param>
+internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
+{
+    // Timeouts for immediate replies, and for requests that wait for a disk or a lease.
+    private static readonly TimeSpan s_shortLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_longLimit = TimeSpan.FromSeconds(90);
+
+    /// <inheritdoc/>
+    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) => AskAsync(
+        PeerRoutes.Report, null, PeerJson.Default.NodeReport, s_shortLimit, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task MakeReplicaAsync(ReplicaOrder order, CancellationToken cancellationToken) => TellAsync(
+        PeerRoutes.MakeReplica, order, PeerJson.Default.ReplicaOrder, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task RemoveReplicaAsync(ReplicaName name, CancellationToken cancellationToken) => TellAsync(
+        PeerRoutes.RemoveReplica, name, PeerJson.Default.ReplicaName, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task MakeRoomAsync(RoomOrder order, CancellationToken cancellationToken) => TellAsync(
+        PeerRoutes.MakeRoom, order, PeerJson.Default.RoomOrder, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task<AttachmentReport> AttachAsync(AttachOrder order, CancellationToken cancellationToken) =>
+        AskAsync(
+            PeerRoutes.Attach, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.AttachOrder),
+            PeerJson.Default.AttachmentReport, s_longLimit, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task DetachAsync(DetachOrder order, CancellationToken cancellationToken) => TellAsync(
+        PeerRoutes.Detach, order, PeerJson.Default.DetachOrder, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task ScrubAsync(ScrubOrder order, CancellationToken cancellationToken) => TellAsync(
+        PeerRoutes.Scrub, order, PeerJson.Default.ScrubOrder, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task<RenewAnswer> RenewAsync(RenewOrder order, CancellationToken cancellationToken) => AskAsync(
+        PeerRoutes.Renew, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.RenewOrder),
+        PeerJson.Default.RenewAnswer, s_shortLimit, cancellationToken);
+
+    private Task<VoterList> TellAsync<T>(
+        string path, T order, JsonTypeInfo<T> type, CancellationToken cancellationToken) => AskAsync(
+            path, JsonSerializer.SerializeToUtf8Bytes(order, type), PeerJson.Default.VoterList, s_longLimit,
+            cancellationToken);
+
+    private async Task<T> AskAsync<T>(
+        string path, byte[]? body, JsonTypeInfo<T> type, TimeSpan limit, CancellationToken cancellationToken)
+    {
+        using var late = new CancellationTokenSource(limit, TimeProvider.System);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, late.Token);
+        try
+        {
+            return await way.AskAsync(path, body, type, both.Token).ConfigureAwait(false);
+        }
+        catch (PeerHttpException failure)
+        {
+            throw failure.ToCommand(name);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new CommandException(
+                ExitCode.TimedOut, $"node {name} has not answered within {limit.TotalSeconds} s");
+        }
+    }
+}
+
+/// <summary>The nodes of the cluster, this one included.</summary>
+/// <param name="own">This node.</param>
+/// <param name="ownNumber">Its number.</param>
+/// <param name="peers">The clients for other nodes.</param>
+internal sealed class NodeAgents(INodeAgent own, uint ownNumber, PeerClients peers) : INodeAgents
+{
+    /// <inheritdoc/>
+    public INodeAgent Of(NodeRecord node) => node.Id == ownNumber
+        ? own : new RemoteAgent(peers.To(node.Address), node.Name);
+}

@@ -1,0 +1,105 @@
+using System.Text.Json;
+using Xunit;
+
+namespace Ublk.Tests.Cluster;
+
+/// <summary>Accepted work is finished or undone, whichever daemon dies.</summary>
+public sealed class JobTests
+{
+    [Fact]
+    public async Task TheNextLeaderFinishesWhatADeadOneHadAccepted()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode beta, TestNode delta) = (cluster.Beta, cluster.Nodes[3]);
+            await beta.DoAsync(
+                "volume", "create", "db", "--size", "64M", "--node", "beta", "--node", "gamma");
+            await beta.DoAsync("volume", "create", "idle", "--size", "8M", "--node", "gamma");
+            await beta.DoAsync("volume", "attach", "db", "--nbd");
+            await using BlockLoad load = await BlockLoad.StartAsync(beta.SocketOf("db"), "db");
+            string leading = (await beta.StatusAsync()).GetProperty("leader").GetString()!;
+            TestNode leader = cluster.Nodes.Single(node => node.Name == leading);
+
+            // While their target is down, the jobs cannot end before their leader does.
+            await delta.KillAsync();
+            string add = await BeginAsync(leader, "volume", "add-replica", "db", "--node", "delta");
+            string replace =
+                await BeginAsync(leader, "volume", "replace-replica", "idle", "1", "--node", "delta");
+            Assert.Equal(add, await BeginAsync(beta, "volume", "add-replica", "db", "--node", "delta"));
+            await TestCluster.UntilVolumeAsync(
+                beta, "db", volume => TestCluster.HoldersOf(volume).Length == 3, "has a learner");
+            await leader.KillAsync();
+            await delta.StartAsync();
+            await leader.StartAsync();
+            foreach (TestNode node in cluster.Nodes)
+            {
+                Assert.Contains("replica 3 now counts", (await node.DoAsync("job", add)).Output);
+            }
+
+            Assert.Contains("replica 2 has replaced replica 1", (await delta.DoAsync("job", replace)).Output);
+            JsonElement idle = (await delta.VolumeAsync("idle"))!.Value;
+            Assert.Equal("delta", Assert.Single(TestCluster.HoldersOf(idle)));
+            Assert.Null(idle.Member("attachment"));
+
+            // The writer dies during a scrub, or just after it.
+            await load.FinishAsync();
+            string scrub = await BeginAsync(beta, "volume", "scrub", "db");
+            await beta.KillAsync();
+            await beta.StartAsync();
+            Assert.Contains("compared", (await delta.DoAsync("job", scrub)).Output);
+            await cluster.DetachAndCompareAsync(beta, "db");
+        });
+    }
+
+    [Fact]
+    public async Task AChangeThatFailsIsUndoneAndOrphansGoOnlyWhenTheirVolumeIsWhole()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode gamma) = (cluster.Alpha, cluster.Gamma);
+            string[] volumes = ["first", "second"];
+            foreach (string volume in volumes)
+            {
+                await alpha.DoAsync(
+                    "volume", "create", volume, "--size", "8M", "--node", "alpha", "--node", "beta", "--node",
+                    "gamma");
+            }
+
+            string[] images = [.. (await alpha.GetAsync("volumes")).EnumerateArray()
+                .Select(volume => cluster.ImagesOf(volume)[2])];
+            await gamma.KillAsync();
+            await Task.WhenAll(volumes.Select(
+                volume => alpha.DoAsync("volume", "remove-replica", volume, "3", "--yes")));
+            await alpha.DoAsync("volume", "delete", "second", "--yes");
+            await gamma.StartAsync();
+
+            // A file is in the way of the new replica.
+            string blocked = images[0].Replace("-3.img", "-4.img", StringComparison.Ordinal);
+            _ = Directory.CreateDirectory(blocked);
+            Outcome failed = await alpha.AskAsync("volume", "add-replica", "first");
+            Assert.True(failed.Code != 0 && failed.Error.Contains("the change was undone"), failed.Text);
+            Assert.Equal(2, TestCluster.HoldersOf((await alpha.VolumeAsync("first"))!.Value).Length);
+            Directory.Delete(blocked);
+
+            Assert.Matches(
+                "orphans of .*first.*qublk node clean gamma", (await gamma.DoAsync("status")).Output);
+            await cluster.Beta.KillAsync();
+            (await alpha.AskAsync("node", "clean", "gamma"))
+                .Refused(6, "first is not healthy", "was deleted");
+            Assert.All(images, image => Assert.True(File.Exists(image)));
+
+            await gamma.KillAsync();
+            gamma.Settings["orphans"] = "1s";
+            await Task.WhenAll(cluster.Beta.StartAsync(), gamma.StartAsync());
+            await Wait.UntilAsync(() => Task.FromResult(!File.Exists(images[0])), () => "the orphan stays");
+            Assert.True(File.Exists(images[1]));
+            await alpha.DoAsync("node", "clean", "gamma", "--force");
+            Assert.False(File.Exists(images[1]));
+        });
+    }
+
+    private static async Task<string> BeginAsync(TestNode node, params string[] command) =>
+        (await node.DoAsync([.. command, "--no-wait", "--json"])).Json.GetProperty("id").ToString();
+}
