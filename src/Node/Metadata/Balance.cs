@@ -8,30 +8,32 @@ namespace Ublk.Node.Metadata;
 /// <param name="SizeBytes">The most space it can use.</param>
 internal readonly record struct ReplicaMove(string Volume, uint Replica, uint From, uint To, long SizeBytes);
 
-/// <summary>Plans replica moves that even out the free space of nodes.</summary>
+/// <summary>Plans replica moves that even out the promised shares of the nodes' room.</summary>
 internal static class Balance
 {
-    // Two nodes are balanced if their free space differs by at most their total divided by this.
-    private const int AlikePart = 10;
+    // A move must gain this factor. It exceeds what placement counts as equal, so that balancing does not
+    // undo that choice.
+    private const double WorthACopy = 1.1;
 
     /// <summary>
-    /// Finds the moves, best first. Each move leaves the target with more free space than the source had
-    /// before, and never reduces a volume's number of failure domains.
+    /// Finds the moves, from the fullest node first. Each move leaves the target with a lower share than the
+    /// source had before, and never reduces a volume's number of failure domains.
     /// </summary>
     /// <param name="state">The cluster.</param>
     /// <param name="rooms">The reachable nodes and their free space.</param>
     public static IReadOnlyList<ReplicaMove> Plan(ClusterState state, IReadOnlyList<NodeRoom> rooms)
     {
-        var free = rooms.Where(room => state.Node(room.Node)?.Standing == NodeStanding.Active)
-            .ToDictionary(room => room.Node, room => room.LeftBytes(state.Overcommit));
+        var loads = NodeLoad
+            .Of(state, rooms.Where(room => state.Node(room.Node)?.Standing == NodeStanding.Active))
+            .ToDictionary(load => load.Node);
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
             volume.Standing == VolumeStanding.Ready && volume.Configuration.Next is null)];
         var moves = new List<ReplicaMove>();
-        while (Best(state, volumes, free) is { } move)
+        while (Best(state, volumes, loads) is { } move)
         {
             moves.Add(move);
-            free[move.From] += move.SizeBytes;
-            free[move.To] -= move.SizeBytes;
+            loads[move.From] = loads[move.From].Without(move.SizeBytes);
+            loads[move.To] = loads[move.To].With(move.SizeBytes);
 
             // At most one move per volume in a plan: the move changes the volume's placement.
             volumes.RemoveAll(volume => volume.Name == move.Volume);
@@ -41,22 +43,31 @@ internal static class Balance
     }
 
     private static ReplicaMove? Best(
-        ClusterState state, List<VolumeRecord> volumes, Dictionary<uint, long> free)
+        ClusterState state, List<VolumeRecord> volumes, Dictionary<uint, NodeLoad> loads)
     {
-        IEnumerable<ReplicaMove> possible =
-            from volume in volumes
-            from replica in volume.Replicas
-            where free.ContainsKey(replica.Node)
-            from to in free.Keys
-            where free[to] >= volume.Configuration.SizeBytes && IsPossible(state, volume, replica, to)
-            select new ReplicaMove(
-                volume.Name, replica.Id, replica.Node, to, volume.Configuration.SizeBytes);
-        return possible.Where(move => GainOf(move, free) > 0)
-            .OrderByDescending(move => GainOf(move, free))
-            .ThenByDescending(move => free[move.To] - free[move.From])
-            .ThenBy(move => move.Volume, StringComparer.Ordinal).ThenBy(move => move.Replica)
-            .ThenBy(move => move.To)
-            .Cast<ReplicaMove?>().FirstOrDefault();
+        foreach (NodeLoad from in loads.Values.OrderByDescending(one => one.Share).ThenBy(one => one.Node))
+        {
+            // The largest replica first: small ones can even out what is left.
+            foreach (VolumeRecord volume in volumes.Where(one => one.Replicas.Any(IsThere))
+                .OrderByDescending(one => one.Configuration.SizeBytes)
+                .ThenBy(one => one.Name, StringComparer.Ordinal))
+            {
+                ReplicaRecord replica = volume.Replicas.First(IsThere);
+                long size = volume.Configuration.SizeBytes;
+                NodeLoad[] targets = [.. loads.Values.Select(to => to.With(size)).Where(to =>
+                    to.LeftBytes >= 0 && to.Share * WorthACopy < from.Share &&
+                    IsPossible(state, volume, replica, to.Node))];
+                if (targets.Length > 0)
+                {
+                    return new ReplicaMove(
+                        volume.Name, replica.Id, from.Node, Placement.Lightest(targets).Node, size);
+                }
+            }
+
+            bool IsThere(ReplicaRecord replica) => replica.Node == from.Node;
+        }
+
+        return null;
     }
 
     private static bool IsPossible(ClusterState state, VolumeRecord volume, ReplicaRecord replica, uint to)
@@ -68,12 +79,4 @@ internal static class Balance
 
     private static int Domains(ClusterState state, IEnumerable<uint> nodes) =>
         nodes.Select(node => Placement.DomainOf(state, node)).Distinct(StringComparer.Ordinal).Count();
-
-    // How much the move narrows the gap in free space; 0 if it is not worth a copy.
-    private static long GainOf(in ReplicaMove move, Dictionary<uint, long> free)
-    {
-        long apart = free[move.To] - free[move.From];
-        bool isWorthIt = move.SizeBytes < apart && apart > (free[move.To] + free[move.From]) / AlikePart;
-        return isWorthIt ? apart - Math.Abs(apart - 2 * move.SizeBytes) : 0;
-    }
 }

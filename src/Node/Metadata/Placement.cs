@@ -11,9 +11,15 @@ internal enum DomainSpread
     Require,
 }
 
-/// <summary>Places replicas: unused domains first, then most free space, then lowest number.</summary>
+/// <summary>
+/// Places replicas: unused domains first, then the lowest promised share of a node's room, then the fewest
+/// replicas and attachments.
+/// </summary>
 internal static class Placement
 {
+    // Shares within this factor count as equal, since equal disks never have exactly the same free space.
+    private const double Alike = 1.05;
+
     /// <summary>Chooses nodes for new replicas.</summary>
     /// <param name="state">The cluster.</param>
     /// <param name="rooms">The reachable nodes and their free space.</param>
@@ -29,17 +35,18 @@ internal static class Placement
     {
         var chosen = new List<uint>();
         var domains = taken.Select(node => DomainOf(state, node)).ToHashSet(StringComparer.Ordinal);
-        List<NodeRoom> fit = [.. rooms.Where(room => ProblemOf(state, room, taken, sizeBytes) is null)];
+        List<NodeLoad> fit = [.. NodeLoad
+            .Of(state, rooms.Where(room => ProblemOf(state, room, taken, sizeBytes) is null))
+            .Select(load => load.With(sizeBytes))];
         while (chosen.Count < count && fit.Count > 0)
         {
-            NodeRoom best = fit
-                .OrderBy(room => domains.Contains(DomainOf(state, room.Node)))
-                .ThenByDescending(room => room.LeftBytes(state.Overcommit)).ThenBy(room => room.Node).First();
-            if (spread == DomainSpread.Require && domains.Contains(DomainOf(state, best.Node)))
+            List<NodeLoad> apart = fit.FindAll(load => !domains.Contains(DomainOf(state, load.Node)));
+            if (spread == DomainSpread.Require && apart.Count == 0)
             {
                 break;
             }
 
+            NodeLoad best = Lightest(apart.Count > 0 ? apart : fit);
             fit.Remove(best);
             chosen.Add(best.Node);
             domains.Add(DomainOf(state, best.Node));
@@ -58,6 +65,16 @@ internal static class Placement
             : ProblemOf(state, rooms.First(room => room.Node == node.Id), taken, sizeBytes) ??
             (chosen.Contains(node.Id) ? "has room"
             : $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already");
+    }
+
+    /// <summary>The node that should get a replica.</summary>
+    /// <param name="loads">One or more nodes, each as it would be with that replica.</param>
+    public static NodeLoad Lightest(IReadOnlyList<NodeLoad> loads)
+    {
+        double limit = loads.Min(load => load.Share) * Alike;
+        return loads.Where(load => load.Share <= limit)
+            .OrderBy(load => load.Replicas).ThenBy(load => load.Attachments).ThenBy(load => load.Node)
+            .First();
     }
 
     /// <summary>A node's failure domain; a node without one forms its own.</summary>

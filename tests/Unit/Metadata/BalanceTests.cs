@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Metadata;
 
-/// <summary>Which replicas move to a node with more free space, and which do not.</summary>
+/// <summary>Which replicas move to a node with a lower promised share, and which do not.</summary>
 public sealed class BalanceTests
 {
     private const long Gibibyte = 1L << 30;
@@ -14,9 +14,9 @@ public sealed class BalanceTests
         ClusterState state = With(ClusterWorld.Of(4), ("x", [1, 2, 3]), ("y", [1, 2, 3]), ("z", [1, 2, 3]));
         Assert.Equal(["x 1: 1 to 4", "y 2: 2 to 4", "z 3: 3 to 4"], Plan(state, 1, 1, 1, 8));
 
-        // It would be the emptiest one otherwise.
-        Assert.Equal(["x 1: 1 to 4"], Plan(state, 1, 1, 1, 3));
-        Assert.Empty(Plan(state, 1, 1, 1, 2));
+        // It would be the fullest one otherwise.
+        Assert.Equal(["x 1: 1 to 4"], Plan(state, 1, 1, 1, 2));
+        Assert.Empty(Plan(state, 1, 1, 1, 1));
     }
 
     [Fact]
