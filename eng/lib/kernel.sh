@@ -9,6 +9,17 @@
 kernel_cache=$qublk_cache/kernels
 kernel_flavour=cloud-amd64
 
+# kernel_use_suite_of SERIES: the kernel of an earlier Debian release comes from a package index of its own,
+# so that no other run has to fetch that index or fails without it. Call it in a subshell.
+kernel_use_suite_of() {
+    case $1 in
+        6.1 | 6.1.*) debian_suites=(bookworm) ;;
+        5.10 | 5.10.*) debian_suites=(bullseye) ;;
+        *) return 0 ;;
+    esac
+    debian_home+=-${debian_suites[0]}
+}
+
 # Prints a line "RELEASE_PACKAGEVERSION PACKAGE..." for every complete kernel the suites offer,
 # oldest first. Since 6.19 image, modules and configuration are packages of their own, and a
 # superseded kernel may have lost its modules. The list is kept until the index changes.
@@ -28,7 +39,7 @@ kernel_offered() {
                     }
                     release = name
                     sub(/^linux-[a-z]+-/, "", release)
-                    if (release !~ ("^[0-9.]+[^-]*-" flavour "$")) next
+                    if (release !~ ("^[0-9.]+[^-]*(-[0-9]+)?-" flavour "$")) next
                     packages[release] = packages[release] " " name "=" version
                     if (name ~ /^linux-modules-/) modules[release] = 1
                     if (name ~ /^linux-image-/) {
@@ -58,7 +69,7 @@ kernel_cached() {
 kernel_select() {
     local pattern=${1//./\\.}
     [[ $1 != newest ]] || pattern='[0-9]+\.[0-9]+'
-    grep -E "^${pattern}[.+]" | cut -d ' ' -f 1 | tail -n 1
+    grep -E "^${pattern}[-.+]" | cut -d ' ' -f 1 | tail -n 1
 }
 
 # What the marker holds: the exact size of the module tree, and checksums of the two files without
@@ -75,8 +86,9 @@ kernel_intact() {
 
 # kernel_resolve SERIES: prints the directory of a cached, intact kernel, fetching it when needed.
 # Returns 77 when the kernel is neither offered nor cached, 1 when fetching fails.
-kernel_resolve() {
+kernel_resolve() (
     local series=$1 fresh=0 kernel cached directory
+    kernel_use_suite_of "$series"
     debian_refresh once-a-day && fresh=1
     cached=$(kernel_cached | kernel_select "$series") || true
     kernel=$cached
@@ -106,7 +118,7 @@ kernel_resolve() {
     exec {lock}>&-
     ((result == 0)) || return 1
     printf '%s\n' "$directory"
-}
+)
 
 # kernel_fetch RELEASE_PACKAGEVERSION: fetches into a temporary directory, then renames it.
 kernel_fetch() {

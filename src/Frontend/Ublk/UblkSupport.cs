@@ -48,7 +48,7 @@ public static class UblkSupport
         {
             throw new UblkException(UblkError.KernelTooOld,
                 "this kernel's ublk lacks user copy (UBLK_F_USER_COPY); Linux 6.5 or later is needed, " +
-                "6.16 or later for zero-copy reads");
+                "6.16 or later for zero-copy reads. NBD needs no ublk: see 'qublk doctor'");
         }
 
         return features;

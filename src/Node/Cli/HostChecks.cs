@@ -12,33 +12,41 @@ namespace Ublk.Node.Cli;
 /// </summary>
 internal static class HostChecks
 {
-    /// <summary>Verdict: zero-copy reads, every feature that serving needs.</summary>
-    public const string Full = "full";
+    /// <summary>Name of the check that sends data through io_uring.</summary>
+    public const string Connections = "connections";
 
-    /// <summary>Verdict: ublk works, every payload is copied.</summary>
-    public const string Copying = "copying";
+    /// <summary>Name of the check that creates a ublk device.</summary>
+    public const string Device = "ublk device";
 
-    /// <summary>Verdict: no ublk device can be served.</summary>
-    public const string Unusable = "unusable";
+    /// <summary>Name of the check that a device reads without a copy.</summary>
+    public const string ZeroCopy = "zero-copy reads";
+
+    /// <summary>Name of the check that the driver can resize a device.</summary>
+    public const string Resize = "resize while in use";
+
+    /// <summary>Name of the check that the driver can quiesce a device.</summary>
+    public const string Quiesce = "quiet upgrade of the server";
+
+    /// <summary>Name of the check that the driver notices every user of a device.</summary>
+    public const string SafeStop = "stop that refuses while in use";
+
+    private const string NewerKernel = "use Linux 6.1 or later; ublk devices need 6.5";
 
     /// <summary>Runs every check; leaves nothing on the host.</summary>
-    /// <param name="time">Clock of the driver's time limits.</param>
-    public static async Task<DoctorReport> RunAsync(TimeProvider time)
+    /// <param name="time">Clock of the time limits.</param>
+    public static async Task<IReadOnlyList<CheckReport>> RunAsync(TimeProvider time)
     {
         var checks = new List<CheckReport> { Kernel(), User() };
-        bool hasRing = CheckRing(checks);
-        UblkDataPath path = hasRing
-            ? await CheckUblkAsync(checks, time).ConfigureAwait(false) : UblkDataPath.None;
-        checks.Add(LockedMemory());
-        checks.Add(IoFlusher());
-        checks.Add(OomScore());
-        string verdict = path switch
+        if (CheckRing(checks))
         {
-            UblkDataPath.AutoBuffers => Full,
-            UblkDataPath.UserCopy => Copying,
-            _ => Unusable,
-        };
-        return new DoctorReport(verdict, checks);
+            checks.Add(await ConnectionProbe.RunAsync(time).ConfigureAwait(false) is { } problem
+                ? new(Connections, Failed, $"a test connection through io_uring failed: {problem}",
+                    $"{NewerKernel}. On such a kernel, check 'ulimit -l' and the container's profile")
+                : new(Connections, Ok, "a test connection through io_uring carried data", null));
+            await CheckUblkAsync(checks, time).ConfigureAwait(false);
+        }
+
+        return [.. checks, LockedMemory(), IoFlusher(), OomScore()];
     }
 
     private static CheckReport Kernel() => new("kernel", Ok, Read("/proc/sys/kernel/osrelease"), null);
@@ -46,8 +54,8 @@ internal static class HostChecks
     private static CheckReport User() => ProcessSetup.IsRoot
         ? new("user", Ok, "root", null)
         : new("user", Failed, "not root",
-            "run as root: ublk devices of ordinary users cannot use user copy or registered buffers, " +
-            "and cannot be taken over after a crash");
+            "run as root for ublk devices: those of ordinary users cannot use user copy or registered " +
+            "buffers, and cannot be taken over after a crash");
 
     private static bool CheckRing(List<CheckReport> checks)
     {
@@ -58,7 +66,6 @@ internal static class HostChecks
             RingOpcode[] needed =
             [
                 RingOpcode.ReadFixed, RingOpcode.WriteFixed, RingOpcode.Fsync, RingOpcode.Fallocate,
-                RingOpcode.UringCommand,
             ];
             var missing = new List<RingOpcode>();
             foreach (RingOpcode opcode in needed)
@@ -71,8 +78,7 @@ internal static class HostChecks
 
             checks.Add(missing.Count == 0
                 ? new("io_uring", Ok, $"works ({ring.SetupFlags})", null)
-                : new("io_uring", Failed, $"lacks {string.Join(", ", missing)}",
-                    "use Linux 6.5 or later"));
+                : new("io_uring", Failed, $"lacks {string.Join(", ", missing)}", NewerKernel));
             return missing.Count == 0;
         }
         catch (SystemCallException exception)
@@ -81,14 +87,14 @@ internal static class HostChecks
             string advice = disabled is "1" or "2"
                 ? "io_uring is switched off: sysctl -w kernel.io_uring_disabled=0"
                 : exception.Number == Errno.ENOSYS
-                    ? "use a kernel with CONFIG_IO_URING, or a container profile that allows it"
+                    ? "use Linux 6.1 or later with CONFIG_IO_URING, and a container profile that allows it"
                     : "a container profile (seccomp) may forbid io_uring_setup; allow it";
             checks.Add(new("io_uring", Failed, exception.Message, advice));
             return false;
         }
     }
 
-    private static async Task<UblkDataPath> CheckUblkAsync(List<CheckReport> checks, TimeProvider time)
+    private static async Task CheckUblkAsync(List<CheckReport> checks, TimeProvider time)
     {
         string check = "ublk driver";
         try
@@ -96,20 +102,29 @@ internal static class HostChecks
             using KernelUblkDriver driver = KernelUblkDriver.Open(time);
             UblkFeatures features = UblkSupport.Require(driver);
             checks.Add(new(check, Ok, $"features 0x{(ulong)features:x}", null));
-            Feature(checks, features, UblkFeatures.AutoBufferRegistration, "zero-copy reads",
+            Feature(checks, features, UblkFeatures.AutoBufferRegistration, ZeroCopy,
                 "Linux 6.16 or later reads without a copy");
             Feature(checks, features, UblkFeatures.UserRecoveryReissue, "take-over after a crash",
                 "Linux 6.1 or later has it");
-            Feature(checks, features, UblkFeatures.UpdateSize, "resize while in use",
+            Feature(checks, features, UblkFeatures.UpdateSize, Resize,
                 "Linux 6.16 or later has it");
-            Feature(checks, features, UblkFeatures.Quiesce, "quiet upgrade of the server",
+            Feature(checks, features, UblkFeatures.Quiesce, Quiesce,
                 "Linux 6.16 or later has it");
-            Feature(checks, features, UblkFeatures.SafeStop, "stop that refuses while in use",
+            Feature(checks, features, UblkFeatures.SafeStop, SafeStop,
                 "before Linux 7.0 only mounts and exclusive opens are noticed");
-            check = "ublk device";
+            check = Device;
             UblkDataPath path = await DeviceProbe.RunAsync(driver, time).ConfigureAwait(false);
             checks.Add(new(check, Ok, "a test device was created and removed", null));
-            return path;
+            if (path != UblkSupport.DataPath(features))
+            {
+                checks[checks.FindIndex(one => one.Name == ZeroCopy)] = new(ZeroCopy, Warning,
+                    "the driver offers them, but the test device got no registered buffers",
+                    "a container profile (seccomp) may restrict io_uring_register; allow it");
+            }
+        }
+        catch (SystemCallException exception)
+        {
+            checks.Add(new(check, Failed, exception.Message, "ublk devices need root and Linux 6.5"));
         }
         catch (UblkException exception)
         {
@@ -119,7 +134,6 @@ internal static class HostChecks
                 UblkError.NoPermission => "run as root, outside of a user namespace",
                 _ => null,
             }));
-            return UblkDataPath.None;
         }
     }
 

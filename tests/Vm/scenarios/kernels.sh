@@ -88,8 +88,15 @@ pid_namespace() {
 
 doctor() {
     expect_code 0 "$qublk" doctor
+    # Each capability works exactly from the kernel that doctor names.
+    for capability in node nbd ublk zero-copy resize quiesce safe-stop; do
+        read -r _ works least _ <<<"$(grep "^$capability " <<<"$message")"
+        if sort -VC <<<"$least"$'\n'"$(uname -r)"; then expected=yes; else expected=no; fi
+        [[ $works == "$expected" ]] || fail "$capability on $(uname -r): $message"
+    done
     expect_code 3 setpriv --bounding-set -sys_admin "$qublk" doctor
     says CAP_SYS_ADMIN
+    says 'verdict: nbd-only'
     expect_code 0 setpriv --bounding-set -sys_resource "$qublk" doctor
     says 'warning  out-of-memory protection'
     says 'warning  write-back mark'

@@ -1,0 +1,56 @@
+using System.Text.Json;
+using Ublk.Node.Cli;
+using Ublk.Node.Daemon;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Doctor;
+
+/// <summary>What doctor concludes from its checks.</summary>
+public sealed class HostReportTests
+{
+    private static readonly string[] s_checks =
+    [
+        HostChecks.Connections, HostChecks.Device, HostChecks.ZeroCopy, HostChecks.Resize, HostChecks.Quiesce,
+        HostChecks.SafeStop,
+    ];
+
+    [Theory]
+    [InlineData("full", "node nbd ublk zero-copy resize quiesce safe-stop")]
+    [InlineData("full", "node nbd ublk zero-copy resize", HostChecks.Quiesce, HostChecks.SafeStop)]
+    [InlineData("copying", "node nbd ublk quiesce safe-stop", HostChecks.ZeroCopy, HostChecks.Resize)]
+    [InlineData("nbd-only", "node nbd", HostChecks.Device)]
+    [InlineData("unusable", "", HostChecks.Connections, HostChecks.Device)]
+    public void AFailedCheckCostsOnlyWhatDependsOnIt(string verdict, string working, params string[] failed)
+    {
+        HostReport report = HostReport.Of(
+            [.. s_checks.Select(name => Check(name, !failed.Contains(name, StringComparer.Ordinal)))], []);
+        Assert.Equal((verdict, working), (report.Verdict, Working(report)));
+    }
+
+    [Fact]
+    public void ANodeNeedsADisk() => Assert.Equal("nbd", Working(
+        HostReport.Of([Check(HostChecks.Connections, isOk: true)], [Check("filesystem", isOk: false)])));
+
+    [Fact]
+    public void TheJsonKeepsTheMembersOfTheFirstRelease()
+    {
+        JsonElement json = JsonSerializer.SerializeToElement(
+            HostReport.Of([Check("user", isOk: false)], []), ReportJson.Default.HostReport);
+        Assert.Equal("verdict checks capabilities", Members(json));
+        Assert.Equal("name result detail advice", Members(json.GetProperty("checks")[0]));
+        Assert.Equal("name works leastKernel description", Members(json.GetProperty("capabilities")[0]));
+
+        static string Members(JsonElement of) =>
+            string.Join(' ', of.EnumerateObject().Select(member => member.Name));
+    }
+
+    [Fact]
+    public async Task ThisHostHasConnections() =>
+        Assert.Null(await ConnectionProbe.RunAsync(TimeProvider.System));
+
+    private static CheckReport Check(string name, bool isOk) =>
+        new(name, isOk ? CheckReport.Ok : CheckReport.Failed, "detail", "advice");
+
+    private static string Working(HostReport report) =>
+        string.Join(' ', report.Capabilities.Where(one => one.Works).Select(one => one.Name));
+}
