@@ -47,7 +47,8 @@ public sealed class ProvidedBuffers : IDisposable
         {
             _entries.Dispose();
             _memory.Dispose();
-            throw new SystemCallException("register provided buffers", result);
+            throw new SystemCallException(
+                "register provided buffers (needs Linux 6.1; see 'qublk doctor')", result);
         }
 
         for (int id = 0; id < count; id++)

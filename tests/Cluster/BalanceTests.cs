@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Replicas move to nodes with more free space while their volumes are in use.</summary>
+/// <summary>Replicas move to nodes that are less full while their volumes are in use.</summary>
 public sealed class BalanceTests
 {
     private const int VolumeMebibytes = 48;

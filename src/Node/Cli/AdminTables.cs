@@ -119,7 +119,7 @@ internal static class AdminTables
     {
         if (moves.Count == 0)
         {
-            output.Say("no replica move would balance the nodes' free space better");
+            output.Say("no replica move would fill the nodes more evenly");
             return;
         }
 

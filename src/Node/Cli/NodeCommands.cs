@@ -117,7 +117,7 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         var plan = new Option<bool>("--plan") { Description = "Only show which replicas would move" };
         return new Command("balance",
-            "Move replicas, one at a time, from nodes with little free space to nodes with more; their " +
+            "Move replicas, one at a time, until all nodes have promised a like share of their room; their " +
             "volumes stay in use")
         {
             plan,

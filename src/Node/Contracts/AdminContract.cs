@@ -24,7 +24,7 @@ internal sealed record TokenRequest(long TtlSeconds = TokenRequest.UsualTtlSecon
 /// <param name="Token">The secret text for the new node; null except in the reply that creates it.</param>
 internal sealed record TokenView(string Id, DateTimeOffset ExpiresAt, int UsesLeft, string? Token = null);
 
-/// <summary>A planned move of a replica to a node with more free space.</summary>
+/// <summary>A planned move of a replica to a node that is less full.</summary>
 /// <param name="Volume">Name of the volume.</param>
 /// <param name="Replica">The replica to replace.</param>
 /// <param name="From">Its node.</param>

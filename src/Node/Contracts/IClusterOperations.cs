@@ -35,7 +35,7 @@ internal interface IClusterOperations
     /// <summary>What <see cref="BalanceAsync"/> would do.</summary>
     Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken);
 
-    /// <summary>Moves replicas to nodes with more free space, one at a time.</summary>
+    /// <summary>Moves replicas to nodes that are less full, one at a time.</summary>
     Task<JobView> BalanceAsync(CancellationToken cancellationToken);
 
     /// <summary>Removes an empty node from the cluster.</summary>

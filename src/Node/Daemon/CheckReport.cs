@@ -16,8 +16,3 @@ internal sealed record CheckReport(string Name, string Result, string Detail, st
     /// <summary>Result: it does not work.</summary>
     public const string Failed = "failed";
 }
-
-/// <summary>Doctor's report.</summary>
-/// <param name="Verdict">full, copying, or unusable.</param>
-/// <param name="Checks">Every check.</param>
-internal sealed record DoctorReport(string Verdict, IReadOnlyList<CheckReport> Checks);

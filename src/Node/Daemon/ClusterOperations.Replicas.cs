@@ -82,7 +82,7 @@ internal sealed partial class ClusterOperations
                let volume = VolumeIn(Metadata.State, move.Volume)
                select NewReplica(volume, ReplicaIn(volume, move.Replica), new ReplicaRequest(move.To)),
         ];
-        string result = moves.Count == 0 ? "no move would improve the balance"
+        string result = moves.Count == 0 ? "no move would fill the nodes more evenly"
             : $"{moves.Count} replicas have moved";
         return await _jobs.BeginAsync(
             new JobRecord("nodes", Title, steps) { Result = result }, cancellationToken)
