@@ -13,29 +13,30 @@ public readonly unsafe struct IoBuffer
 
     private readonly ulong _address;
     private readonly int _length;
-    private readonly short _kind;
+    private readonly short _kindAndUnit;
     private readonly ushort _index;
 
-    private IoBuffer(ulong address, int length, short kind, ushort index)
+    private IoBuffer(ulong address, int length, int kindAndUnit, ushort index)
     {
         _address = address;
         _length = length;
-        _kind = kind;
+        _kindAndUnit = (short)kindAndUnit;
         _index = index;
     }
 
     private const short Plain = 0;
     private const short RegisteredMemory = 1;
     private const short RegisteredOnly = 2;
+    private const int KindBits = 2;
 
     /// <summary>Length in bytes.</summary>
     public int LengthBytes => _length;
 
     /// <summary>Whether the process can see the bytes (not so for a ublk request's own pages).</summary>
-    public bool IsMemory => _kind != RegisteredOnly;
+    public bool IsMemory => Kind != RegisteredOnly;
 
     /// <summary>Index in the loop's buffer table, or −1.</summary>
-    public int TableIndex => _kind == Plain ? NoIndex : _index;
+    public int TableIndex => Kind == Plain ? NoIndex : _index;
 
     /// <summary>The bytes.</summary>
     /// <exception cref="InvalidOperationException">When they are not memory of this process.</exception>
@@ -45,6 +46,11 @@ public readonly unsafe struct IoBuffer
 
     /// <summary>Address, or byte offset inside a registered-only buffer: what an entry carries.</summary>
     internal ulong Address => _address;
+
+    /// <summary>For a block of a pool, the number of its unit there; it saves the pool a search.</summary>
+    internal int Unit => _kindAndUnit >> KindBits;
+
+    private int Kind => _kindAndUnit & ((1 << KindBits) - 1);
 
     /// <summary>A buffer that only the kernel can reach, through the loop's table.</summary>
     /// <param name="tableIndex">Index in the table.</param>
@@ -56,7 +62,7 @@ public readonly unsafe struct IoBuffer
     /// <param name="tableIndex">Index under which the enclosing mapping is registered.</param>
     /// <exception cref="InvalidOperationException">The buffer is not in this process's memory.</exception>
     public IoBuffer WithTableIndex(ushort tableIndex) => IsMemory
-        ? new(_address, _length, RegisteredMemory, tableIndex)
+        ? new(_address, _length, RegisteredMemory | (Unit << KindBits), tableIndex)
         : throw new InvalidOperationException("a registered request buffer already has a table index");
 
     /// <summary>A part of the buffer.</summary>
@@ -69,8 +75,11 @@ public readonly unsafe struct IoBuffer
             throw new ArgumentOutOfRangeException(nameof(offsetBytes));
         }
 
-        return new IoBuffer(_address + (uint)offsetBytes, lengthBytes, _kind, _index);
+        return new IoBuffer(_address + (uint)offsetBytes, lengthBytes, _kindAndUnit, _index);
     }
+
+    /// <summary>The same memory as a unit of a pool, which has at most 1024.</summary>
+    internal IoBuffer InUnit(int unit) => new(_address, _length, Kind | (unit << KindBits), _index);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal static IoBuffer OfMemory(byte* pointer, int lengthBytes) =>

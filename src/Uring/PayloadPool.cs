@@ -1,5 +1,4 @@
 using System.Numerics;
-using Ublk.Uring.Native;
 
 namespace Ublk.Uring;
 
@@ -11,25 +10,21 @@ public interface IPayloadWaiter
 }
 
 /// <summary>
-/// Payload memory: one locked, registered arena, split into blocks of 4 KiB to 1 MiB by a buddy allocator, so
-/// that any mix of sizes is served from contiguous memory without an allocation. Callers that get no block
-/// wait in FIFO order. A block may have several holders, each of which returns it once. The arena is
-/// allocated at once or, in a lazy pool, from the first rent until <see cref="Trim"/>. Owned by the loop's
-/// thread.
+/// Payload memory: locked units of 1 MiB, split into blocks of 4 KiB to 1 MiB by a buddy allocator, so that
+/// any mix of sizes is served from contiguous memory without an allocation. Callers that get no block wait in
+/// FIFO order. A block may have several holders, each of which returns it once. Owned by the loop's thread.
 /// </summary>
-public sealed class PayloadPool : IDisposable
+public sealed partial class PayloadPool : IDisposable
 {
     /// <summary>Smallest block: a page.</summary>
     public const int MinBlockBytes = 4096;
 
-    /// <summary>Largest block, and the unit the arena is made of.</summary>
+    /// <summary>Largest block, and the unit the pool is made of.</summary>
     public const int MaxBlockBytes = 1 << MaxOrder << 12;
 
     private const int MaxOrder = 8;
     private const int None = -1;
 
-    private BufferTable? _table;
-    private readonly bool _isLazy;
     private readonly int[] _next;
     private readonly int[] _previous;
     private readonly sbyte[] _order;
@@ -37,26 +32,15 @@ public sealed class PayloadPool : IDisposable
     private readonly ushort[] _shares;
     private readonly int[] _heads = new int[MaxOrder + 1];
     private readonly Queue<IPayloadWaiter> _waiters = new(64);
-    private MemoryMapping? _arena;
-    private bool _isRegistered;
-    private ushort _tableIndex;
-    private bool _isDisposed;
     private bool _isNotifying;
 
-    /// <summary>Creates a pool.</summary>
-    /// <param name="arenaBytes">Size, rounded up to whole largest blocks; at most 1 GiB.</param>
-    /// <param name="table">
-    /// The loop's table, where the arena is registered; null leaves it unregistered.
-    /// </param>
-    /// <param name="isLazy">Whether the arena is allocated only when the first block is rented.</param>
-    public PayloadPool(long arenaBytes, BufferTable? table, bool isLazy = false)
+    private PayloadPool(long arenaBytes)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(arenaBytes, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(arenaBytes, BufferTable.MaxRegisteredBytes);
         int units = (int)((arenaBytes + MaxBlockBytes - 1) / MaxBlockBytes);
         CapacityBytes = (long)units * MaxBlockBytes;
-        _table = table;
-        _isLazy = isLazy;
+        _units = new IoBuffer[units];
         int pages = (int)(CapacityBytes / MinBlockBytes);
         _next = new int[pages];
         _previous = new int[pages];
@@ -71,31 +55,13 @@ public sealed class PayloadPool : IDisposable
         }
 
         FreeBytes = CapacityBytes;
-        if (!isLazy)
-        {
-            _arena = MakeArena();
-        }
     }
 
-    /// <summary>Size of the arena in bytes.</summary>
+    /// <summary>The most bytes that can be rented at once.</summary>
     public long CapacityBytes { get; }
 
     /// <summary>Bytes not rented.</summary>
     public long FreeBytes { get; private set; }
-
-    /// <summary>0, or −errno when the arena could not be locked (it works, but may be paged out).</summary>
-    public int LockResult { get; private set; }
-
-    /// <summary>
-    /// Attaches the pool to a loop. For a pool that was created without a table on another thread, because
-    /// creation takes some milliseconds. Call on the loop's thread, before first use.
-    /// </summary>
-    /// <param name="table">The loop's table.</param>
-    public void Join(BufferTable table)
-    {
-        _table = table;
-        Register(_arena!);
-    }
 
     /// <summary>Takes a block; false when there is none, or when others wait already.</summary>
     /// <param name="lengthBytes">1 to 1 MiB; the buffer has exactly this length.</param>
@@ -111,13 +77,13 @@ public sealed class PayloadPool : IDisposable
             found++;
         }
 
-        if (found > MaxOrder || (_waiters.Count > 0 && !_isNotifying))
+        if (found > MaxOrder || (_waiters.Count > 0 && !_isNotifying) ||
+            !HasMemory(_heads[found] >> MaxOrder))
         {
             buffer = default;
             return false;
         }
 
-        _arena ??= MakeArena();
         int page = _heads[found];
         Unlink(page, found);
         while (found > order)
@@ -128,8 +94,7 @@ public sealed class PayloadPool : IDisposable
 
         _order[page] = (sbyte)order;
         FreeBytes -= (long)MinBlockBytes << order;
-        buffer = _arena.Slice((long)page * MinBlockBytes, lengthBytes);
-        buffer = _isRegistered ? buffer.WithTableIndex(_tableIndex) : buffer;
+        buffer = _units[page >> MaxOrder].Slice((page & ((1 << MaxOrder) - 1)) * MinBlockBytes, lengthBytes);
         return true;
     }
 
@@ -142,14 +107,14 @@ public sealed class PayloadPool : IDisposable
 
     /// <summary>Whether a buffer lies in this pool.</summary>
     /// <param name="buffer">Any buffer.</param>
-    public unsafe bool Owns(in IoBuffer buffer) => _arena is { } arena &&
-        buffer.IsMemory && buffer.Address - (ulong)arena.Pointer < (ulong)CapacityBytes;
+    public bool Owns(in IoBuffer buffer) => buffer.IsMemory && buffer.Unit < _units.Length &&
+        buffer.Address - _units[buffer.Unit].Address < (ulong)_units[buffer.Unit].LengthBytes;
 
     /// <summary>Returns a block; after its last holder, it becomes available to waiters.</summary>
     /// <param name="buffer">As rented; each holder may return it only once.</param>
     public void Return(in IoBuffer buffer) => ReturnPage(RentedPageOf(buffer));
 
-    /// <summary>Blocks of the smallest size in the arena.</summary>
+    /// <summary>Blocks of the smallest size in the pool.</summary>
     internal int PageCount => _order.Length;
 
     /// <summary>First page of a rented block.</summary>
@@ -199,47 +164,6 @@ public sealed class PayloadPool : IDisposable
     /// </summary>
     public void LookAgain() => NotifyWaiters();
 
-    /// <summary>Frees the arena of a lazy pool if no block is rented.</summary>
-    public void Trim()
-    {
-        if (_isLazy && _arena is not null && FreeBytes == CapacityBytes)
-        {
-            FreeArena();
-        }
-    }
-
-    /// <inheritdoc/>
-    public void Dispose()
-    {
-        _isDisposed = true;
-        FreeArena();
-    }
-
-    private void FreeArena()
-    {
-        if (_isRegistered)
-        {
-            _isRegistered = false;
-            _ = _table!.Clear(_tableIndex);
-            _table.Return(_tableIndex);
-        }
-
-        _arena?.Dispose();
-        _arena = null;
-    }
-
-    private MemoryMapping MakeArena()
-    {
-        ObjectDisposedException.ThrowIf(_isDisposed, this);
-        MemoryMapping arena = MemoryMapping.Allocate(CapacityBytes, populate: true);
-        LockResult = arena.Lock();
-        Register(arena);
-        return arena;
-    }
-
-    private void Register(MemoryMapping arena) =>
-        _isRegistered = _table is not null && _table.TryRegister(arena, out _tableIndex);
-
     private static int OrderOf(int lengthBytes)
     {
         uint pages = ((uint)lengthBytes + MinBlockBytes - 1) / MinBlockBytes;
@@ -269,13 +193,11 @@ public sealed class PayloadPool : IDisposable
         }
     }
 
-    private unsafe int PageOf(in IoBuffer buffer)
-    {
-        long offset = _arena is { } arena ? (long)(buffer.Address - (ulong)arena.Pointer) : -1;
-        return !buffer.IsMemory || offset < 0 || offset >= CapacityBytes || offset % MinBlockBytes != 0
-            ? throw new ArgumentException("not a block of this pool", nameof(buffer))
-            : (int)(offset / MinBlockBytes);
-    }
+    private int PageOf(in IoBuffer buffer) => Owns(buffer) && buffer.Address % MinBlockBytes == 0
+        ? (buffer.Unit << MaxOrder) + (int)((buffer.Address - _units[buffer.Unit].Address) / MinBlockBytes)
+        : throw new ArgumentException("not a block of this pool", nameof(buffer));
+
+    private bool HasMemory(int unit) => _units[unit].LengthBytes > 0 || TryProvide(unit);
 
     private void Push(int page, int order)
     {

@@ -14,6 +14,7 @@ public sealed class BufferTable
 
     private readonly Ring _ring;
     private readonly Stack<ushort> _free;
+    private readonly Dictionary<MemoryMapping, ushort?> _forGood = new(1);
     private readonly bool[] _isRented;
 
     internal BufferTable(Ring ring, int slots)
@@ -90,6 +91,10 @@ public sealed class BufferTable
         Return(index);
         return false;
     }
+
+    /// <summary>The place of memory that is never freed, registered at the first call; or null.</summary>
+    internal ushort? RegisterForGood(MemoryMapping memory) => _forGood.TryGetValue(memory, out ushort? known)
+        ? known : _forGood[memory] = TryRegister(memory, out ushort index) ? index : null;
 
     /// <summary>Clears a place; operations in flight keep their buffers.</summary>
     /// <param name="index">The place.</param>

@@ -43,7 +43,9 @@ internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
                 target => !target.EndsWith(".dll", StringComparison.Ordinal)),
     ];
 
-    private static Footprint Of(int process)
+    /// <summary>Measures a daemon.</summary>
+    /// <param name="process">Its process.</param>
+    public static Footprint Of(int process)
     {
         const string Field = "RssAnon:";
         string line = File.ReadLines($"/proc/{process}/status").First(

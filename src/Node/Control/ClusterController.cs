@@ -33,6 +33,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <param name="nowMs">The current time.</param>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) => _watch.HeardAt(nowMs);
 
+    /// <summary>Whether a decision may become due before the next heartbeat.</summary>
+    /// <param name="nowMs">The current time.</param>
+    public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);
+
     /// <summary>Records the end of an action. A failed action is retried after a delay.</summary>
     /// <param name="action">The action.</param>
     /// <param name="problem">Why it failed; null on success.</param>
@@ -50,7 +54,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
     }
 
-    /// <summary>Plans the next actions. Call at least a few times a second, on every node.</summary>
+    /// <summary>Plans the next actions. Call at every heartbeat, and more often while alert.</summary>
     /// <param name="moment">The current state and time.</param>
     public ControlPlan Decide(ControlMoment moment)
     {

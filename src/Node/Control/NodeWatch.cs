@@ -72,6 +72,22 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             .Select(pair => new HeardNode(pair.Key, nowMs - pair.Value.DirectMs)),
     ];
 
+    /// <summary>Whether a node has missed a heartbeat, and not so long ago that all is decided.</summary>
+    /// <param name="nowMs">The current time.</param>
+    public bool IsAnyLate(long nowMs)
+    {
+        foreach (Seen seen in _nodes.Values)
+        {
+            long ageMs = nowMs - seen.HeardMs;
+            if (ageMs > options.SilenceMs / 2 && ageMs < options.UnheardMs)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>A node's last heartbeat; null if none was received here.</summary>
     /// <param name="node">Its number.</param>
     public Heartbeat? BeatOf(uint node) => _nodes.GetValueOrDefault(node)?.Beat;

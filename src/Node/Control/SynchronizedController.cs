@@ -25,6 +25,18 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>Whether a decision may become due before the next heartbeat.</summary>
+    public bool IsAlert
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _controller.IsAlert(NowMs);
+            }
+        }
+    }
+
     private long NowMs => (long)time.GetElapsedTime(_begin).TotalMilliseconds;
 
     /// <summary>Records a heartbeat.</summary>

@@ -18,8 +18,8 @@ internal sealed class ControlLoop : IAsyncDisposable
 
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(ControlOptions.PeriodMs);
 
-    // Checks, including for leadership, run more often than heartbeats: their interval adds to the time
-    // needed to detect a silent node.
+    // While a node is late, checks, including for leadership, run more often than heartbeats: their interval
+    // adds to the time needed to detect a silent node.
     private static readonly TimeSpan s_look = s_period / 4;
 
     private readonly NodeLifecycle _host;
@@ -78,7 +78,8 @@ internal sealed class ControlLoop : IAsyncDisposable
             }
 
             bool leads = node.Metadata.IsLeader;
-            bool isDue = beats == 0 || _time.GetElapsedTime(beatAt) > s_period - (s_look / 2);
+            bool isDue = beats == 0 || timer.Period == s_period ||
+                _time.GetElapsedTime(beatAt) > s_period - (s_look / 2);
             if (isDue)
             {
                 beatAt = _time.GetTimestamp();
@@ -90,6 +91,14 @@ internal sealed class ControlLoop : IAsyncDisposable
             if (isDue || leads)
             {
                 Act(node, leads);
+            }
+
+            // Only right after a heartbeat, because a new period starts the timer anew.
+            TimeSpan period = node.Control.IsAlert ? s_look : s_period;
+            if (isDue && period != timer.Period &&
+                (period == s_look || _time.GetElapsedTime(beatAt) < s_look / 2))
+            {
+                timer.Period = period;
             }
         }
     }

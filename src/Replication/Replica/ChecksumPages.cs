@@ -192,6 +192,22 @@ internal sealed partial class ChecksumPages
         EndSync();
     }
 
+    /// <summary>Evicts all pages, unless the cache is empty or a page is changed or in flight.</summary>
+    /// <param name="unused">The memory whose bytes are then no longer needed.</param>
+    public bool TryEmpty(out IoBuffer unused)
+    {
+        unused = _memory;
+        if (_frameOf.Count == 0 || _isSyncing || HasFailed || _wanting.Count > 0 || Array.Exists(
+            _frames, static frame => frame.IsDirty || frame.IsWriting || frame.Use == FrameUse.Loading))
+        {
+            return false;
+        }
+
+        _frameOf.Clear();
+        Array.Fill(_frames, new Frame { Page = None, FirstWaiter = None });
+        return true;
+    }
+
     private void FlushHot()
     {
         while (_error == 0 && _hotPages.TryDequeue(out int page))

@@ -22,6 +22,9 @@ internal sealed class EventTurn
     private readonly List<Session> _unflushed = [];
     private int _depth;
 
+    /// <summary>Called at the start of every outermost event.</summary>
+    public Action? OnEvent { get; init; }
+
     /// <summary>Adds a party.</summary>
     public void Add(ITurnParty party) => _parties.Add(party);
 
@@ -29,7 +32,13 @@ internal sealed class EventTurn
     public void Remove(ITurnParty party) => _parties.Remove(party);
 
     /// <summary>An event begins.</summary>
-    public void Begin() => _depth++;
+    public void Begin()
+    {
+        if (_depth++ == 0)
+        {
+            OnEvent?.Invoke();
+        }
+    }
 
     /// <summary>An event has been dealt with.</summary>
     public void End()

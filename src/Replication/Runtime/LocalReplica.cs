@@ -182,7 +182,9 @@ internal sealed class LocalReplica : IReplicaHome
     {
         if (IsOpen)
         {
-            Driver!.Machine.OnTick(_loop.NowNs);
+            long now = _loop.NowNs;
+            Driver!.Machine.OnTick(now);
+            Driver.TrimIfIdle(now);
             if (Driver.IsLost || MustReopen)
             {
                 string problem = Driver.IsLost || Problem is null

@@ -233,6 +233,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     void IReplicaImageOwner.OnImageOperationEnded(in ImageOperation operation, int result)
     {
         _turn.Begin();
+        _hasUsedDisk = true;
         bool isUnaligned = operation.Action == ImageAction.HostRead && result == -Errno.EINVAL;
         NoteError(isUnaligned ? 0 : result);
         if (operation.Action == ImageAction.HostRead)

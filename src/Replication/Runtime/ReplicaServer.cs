@@ -37,9 +37,13 @@ public sealed class ReplicaServer : ISessionHost
 {
     internal const string MustOpen = "a session begins with OpenSession";
 
+    // The time limits of a session are a second or more.
+    private const int TicksPerSessionCheck = 5;
+
     private readonly Loop _loop;
     private readonly ReplicaServerOptions _options;
     private readonly LoopTimer _timer;
+    private readonly ReplicaTicks _ticks;
     private readonly List<ServedReplica> _replicas = [];
     private readonly List<(ReplicaPeer Peer, Task Run)> _peers = [];
     private bool _isStopping;
@@ -53,6 +57,7 @@ public sealed class ReplicaServer : ISessionHost
         _loop = loop;
         _options = options;
         _timer = new LoopTimer(OnTimer);
+        _ticks = new ReplicaTicks(loop, options.Tick, _replicas);
     }
 
     /// <summary>The served replicas.</summary>
@@ -67,10 +72,9 @@ public sealed class ReplicaServer : ISessionHost
     {
         var settings = new LocalReplicaSettings(
             _options.Direct, _options.LiveDirectory, new Writer(_options.Session.Node, _options.Nonce));
-        var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes);
+        var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks);
         _replicas.Add(replica);
-        replica.OnTick();
-        KeepTicking();
+        _ = replica.OnTick(); // Begins to open it, which is its first event.
         return replica;
     }
 
@@ -171,26 +175,22 @@ public sealed class ReplicaServer : ISessionHost
 
     private void OnTimer()
     {
+        long now = _loop.NowNs;
         _peers.RemoveAll(peer => peer.Run.IsCompleted);
         foreach ((ReplicaPeer peer, _) in _peers)
         {
-            peer.Session.OnTick(_loop.NowNs);
-        }
-
-        foreach (ServedReplica replica in _replicas)
-        {
-            replica.OnTick();
+            peer.Session.OnTick(now);
         }
 
         KeepTicking();
     }
 
-    // A node without replicas or sessions needs no timer wakeups.
+    // A node without sessions needs no timer wakeups.
     private void KeepTicking()
     {
-        if (!_timer.IsScheduled && _replicas.Count + _peers.Count > 0)
+        if (!_timer.IsScheduled && _peers.Count > 0)
         {
-            _loop.Schedule(_timer, _options.Tick);
+            _loop.Schedule(_timer, _options.Tick * TicksPerSessionCheck);
         }
     }
 }

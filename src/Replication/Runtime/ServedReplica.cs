@@ -15,16 +15,30 @@ public sealed class ServedReplica : IReplicaKeeper
     // A restarted writer reconnects within this time.
     private const long KeepsMemoryNs = 10_000_000_000;
 
+    // Intents that are left this long after the last event wait for a writer, not for time.
+    private const long ClearsIntentsNs = 10_000_000_000;
+
     private readonly Loop _loop;
     private ReplicaIdentity? _identity;
     private long _openedAt;
     private long _usedAt;
+    private long _eventAt;
+    private bool _hasHadEvent;
     private bool _isOver;
     private bool _isFreed;
 
-    internal ServedReplica(string image, LocalReplicaSettings settings, Loop loop, long incomingBytes)
+    internal ServedReplica(
+        string image, LocalReplicaSettings settings, Loop loop, long incomingBytes, ReplicaTicks ticks)
     {
         _loop = loop;
+        Turn = new EventTurn
+        {
+            OnEvent = () =>
+            {
+                _hasHadEvent = true;
+                ticks.Wake(this);
+            },
+        };
         Memory = VolumeMemory.Of(loop, incomingBytes);
         Replica = new LocalReplica(image, settings, loop, Memory, Turn, this);
     }
@@ -96,7 +110,7 @@ public sealed class ServedReplica : IReplicaKeeper
     /// <summary>Its state, for diagnosing a failure.</summary>
     public string Describe() => Replica.Driver?.Describe() ?? $"closed: {Problem}";
 
-    internal EventTurn Turn { get; } = new();
+    internal EventTurn Turn { get; }
 
     internal VolumeMemory Memory { get; }
 
@@ -105,25 +119,42 @@ public sealed class ServedReplica : IReplicaKeeper
 
     internal LocalReplica Replica { get; }
 
-    internal void OnTick()
+    /// <summary>Whether it gets every tick.</summary>
+    internal bool IsAwake { get; set; }
+
+    /// <summary>Checks its timeouts, and returns whether it needs the next tick too.</summary>
+    internal bool OnTick()
     {
+        if (Replica.IsHeld)
+        {
+            return false;
+        }
+
+        long now = _loop.NowNs;
+        _eventAt = _hasHadEvent ? now : _eventAt;
+
+        // A read that waits for reply memory tries again at a tick, also at the first after it was freed.
+        bool isReplying = Memory.Answers.FreeBytes < Memory.Answers.CapacityBytes;
         Turn.Begin();
         Replica.LookAfter();
-        if (IsOpen && _loop.NowNs - _openedAt > SoundAfterNs)
+        if (IsOpen && now - _openedAt > SoundAfterNs)
         {
             Replica.Recovered();
         }
 
         Turn.End();
-        Memory.OnTick(_loop.NowNs);
-        if (SessionCount > 0 || IsOfHost)
+        _hasHadEvent = false;
+        if (SessionCount > 0)
         {
-            _usedAt = _loop.NowNs;
+            _usedAt = now;
         }
-        else if (_loop.NowNs - _usedAt > KeepsMemoryNs)
+        else if (now - _usedAt > KeepsMemoryNs)
         {
-            Memory.Trim();
+            Memory.Incoming!.Trim();
         }
+
+        return isReplying || !IsOpen || Problem is not null || Replica.Driver!.Machine.NeedsTicks ||
+            (Replica.Driver.Machine.HasIntents && now - _eventAt < ClearsIntentsNs);
     }
 
     internal Task Close(string why)

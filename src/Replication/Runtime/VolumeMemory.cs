@@ -6,16 +6,13 @@ namespace Ublk.Replication.Runtime;
 /// A volume's payload memory on one loop. Replies have their own pool and never wait for memory that the host
 /// holds; otherwise a host read from a peer could wait for memory that only its own completion frees. A block
 /// is free when its last holder (host request, window, message in flight, replica) returns it. The pools
-/// owned here are allocated on first use, so an idle replica needs almost no memory, and the reply pool is
-/// released after an idle period. Used on the loop's thread.
+/// owned here borrow their memory while they need it, so an idle replica has almost none. Used on the loop's
+/// thread.
 /// </summary>
 internal sealed class VolumeMemory
 {
     // Enough for all regions copied at once, each contiguous, a few host reads, and request payloads.
     private const long AnswerBytes = 12 * PayloadPool.MaxBlockBytes;
-
-    // Allocating the arena takes a few milliseconds.
-    private const long KeepsAnswersNs = 10_000_000_000;
 
     /// <summary>
     /// Bytes of the reply pool reserved for short request payloads: 256 pages, since a writer has at most 8
@@ -25,8 +22,6 @@ internal sealed class VolumeMemory
 
     private readonly PayloadPool _answers;
     private readonly PayloadPool? _incoming;
-    private long _answeredAt;
-    private bool _hasAnswered;
 
     private VolumeMemory(PayloadPool answers, PayloadPool? incoming) =>
         (_answers, _incoming) = (answers, incoming);
@@ -47,8 +42,8 @@ internal sealed class VolumeMemory
     /// <param name="loop">The loop.</param>
     /// <param name="incomingBytes">Bytes for what writers of other nodes send; 0 for no such writers.</param>
     public static VolumeMemory Of(Loop loop, long incomingBytes = 0) => new(
-        new PayloadPool(AnswerBytes, loop.Buffers, isLazy: true),
-        incomingBytes == 0 ? null : new PayloadPool(incomingBytes, loop.Buffers, isLazy: true));
+        PayloadPool.ForReplies(AnswerBytes, loop),
+        incomingBytes == 0 ? null : PayloadPool.ForWrites(incomingBytes, loop, isLazy: true));
 
     /// <summary>Rents a block for an incoming reply; false if none is free.</summary>
     /// <param name="lengthBytes">1 to 1 MiB.</param>
@@ -56,7 +51,6 @@ internal sealed class VolumeMemory
     public bool TryRentAnswer(int lengthBytes, out IoBuffer buffer)
     {
         buffer = default;
-        _hasAnswered = true;
         return _answers.FreeBytes >= lengthBytes + QuestionBytes && _answers.TryRent(lengthBytes, out buffer);
     }
 
@@ -74,27 +68,15 @@ internal sealed class VolumeMemory
             TryRentAnswer(lengthBytes, out buffer);
     }
 
-    /// <summary>Releases the reply pool's memory if it has been idle.</summary>
-    /// <param name="now">The clock.</param>
-    public void OnTick(long now)
-    {
-        if (_hasAnswered || _answers.FreeBytes < _answers.CapacityBytes)
-        {
-            _hasAnswered = false;
-            _answeredAt = now;
-        }
-        else if (now - _answeredAt > KeepsAnswersNs)
-        {
-            _answers.Trim();
-        }
-    }
+    /// <summary>Frees the reply pool's own memory.</summary>
+    /// <param name="_">The clock.</param>
+    public void OnTick(long _) => _answers.Trim();
 
     /// <summary>Copies a short payload into a block.</summary>
     /// <param name="bytes">At most a page.</param>
     /// <exception cref="InvalidOperationException">Too many requests are in flight.</exception>
     public IoBuffer CopyOf(ReadOnlySpan<byte> bytes)
     {
-        _hasAnswered = true;
         if (!_answers.TryRent(bytes.Length, out IoBuffer buffer))
         {
             throw new InvalidOperationException("there is no memory for the payload of another request");
@@ -111,13 +93,6 @@ internal sealed class VolumeMemory
     /// <summary>A holder gives a block back.</summary>
     /// <param name="buffer">A block of one of the pools.</param>
     public void Return(in IoBuffer buffer) => PoolOf(buffer).Return(buffer);
-
-    /// <summary>Releases the unused memory of the pools owned here.</summary>
-    public void Trim()
-    {
-        _answers.Trim();
-        _incoming?.Trim();
-    }
 
     /// <summary>Frees the pools owned here; no block may still be held.</summary>
     public void Free()

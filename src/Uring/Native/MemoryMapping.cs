@@ -10,6 +10,7 @@ namespace Ublk.Uring.Native;
 public sealed unsafe class MemoryMapping : SafeHandle
 {
     private const int AdviceDontFork = 10;
+    private const int AdviceDontNeedLocked = 24; // Since 5.18.
 
     private MemoryMapping(nint address, nuint length) : base(nint.Zero, ownsHandle: true)
     {
@@ -96,6 +97,20 @@ public sealed unsafe class MemoryMapping : SafeHandle
     /// <summary>Keeps the pages in memory; returns 0 or −errno (ENOMEM: RLIMIT_MEMLOCK).</summary>
     public int Lock() =>
         Libc.Result(Libc.Lock((nint)Pointer, (nuint)LengthBytes));
+
+    /// <summary>Returns the whole pages of a part to the kernel, even if they are locked.</summary>
+    /// <param name="part">Anonymous memory that is neither registered nor in use; its bytes are lost.</param>
+    public void Discard(in IoBuffer part)
+    {
+        IoBuffer inside = Slice((long)(part.Address - (ulong)Pointer), part.LengthBytes);
+        ulong mask = (ulong)Environment.SystemPageSize - 1;
+        ulong start = (inside.Address + mask) & ~mask;
+        ulong end = (inside.Address + (ulong)inside.LengthBytes) & ~mask;
+        if (start < end)
+        {
+            _ = Libc.Advise((nint)start, (nuint)(end - start), AdviceDontNeedLocked);
+        }
+    }
 
     /// <inheritdoc/>
     protected override bool ReleaseHandle() => Libc.Unmap(handle, (nuint)LengthBytes) == 0;

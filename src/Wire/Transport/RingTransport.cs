@@ -13,7 +13,7 @@ public sealed class RingTransport : IDisposable
     /// <summary>Operations a connection has in flight at most: one receive and one send.</summary>
     public const int OperationsPerConnection = 2;
 
-    private readonly ProvidedBuffers _buffers;
+    private readonly TransportMemory _memory;
     private readonly HashSet<ITransportMember> _members = [];
     private readonly Stack<ReceiveSegment> _segments = new();
     private readonly Stack<GatherList> _lists = new();
@@ -36,8 +36,7 @@ public sealed class RingTransport : IDisposable
 
         Loop = loop;
         Options = options;
-        _buffers = new ProvidedBuffers(
-            loop.Ring, options.BufferGroup, options.BufferCount, options.BufferBytes);
+        _memory = TransportMemory.Join(loop, options);
     }
 
     /// <summary>The loop.</summary>
@@ -49,13 +48,13 @@ public sealed class RingTransport : IDisposable
     /// <summary>Open connections, and connection attempts in progress.</summary>
     public int ConnectionCount => _members.Count;
 
-    /// <summary>Provided buffers not yet returned to the kernel.</summary>
-    public int HeldBufferCount { get; private set; }
+    /// <summary>Provided buffers of its group not yet returned to the kernel.</summary>
+    public int HeldBufferCount => _memory.HeldCount;
 
     /// <summary>Receives that went into blocks because no provided buffer was left.</summary>
     public long StarvedReceiveCount { get; internal set; }
 
-    internal BlockPool Blocks { get; } = new();
+    internal BlockPool Blocks => _memory.Blocks;
 
     /// <summary>
     /// Takes ownership of a connected socket and closes it when the connection ends, or at once if it is
@@ -96,8 +95,7 @@ public sealed class RingTransport : IDisposable
 
         _isStopped = true;
         _isDisposed = true;
-        _buffers.Dispose();
-        Blocks.Dispose();
+        _memory.Dispose();
         while (_lists.TryPop(out GatherList? list))
         {
             list.Dispose();
@@ -149,22 +147,11 @@ public sealed class RingTransport : IDisposable
     /// <summary>Whether the kernel may still have provided buffers, by the completions seen so far.</summary>
     internal bool HasFreeBuffers => HeldBufferCount < Options.BufferCount;
 
-    internal ReadOnlyMemory<byte> TakeBuffer(ushort id, int lengthBytes)
-    {
-        HeldBufferCount++;
-        return _buffers.Memory(id, lengthBytes);
-    }
+    internal ReadOnlyMemory<byte> TakeBuffer(ushort id, int lengthBytes) => _memory.Hold(id, lengthBytes);
 
-    internal void ReturnBuffer(ushort id)
-    {
-        HeldBufferCount--;
-        if (!_isDisposed)
-        {
-            _buffers.Return(id);
-        }
-    }
+    internal void ReturnBuffer(ushort id) => _memory.Return(id);
 
-    internal ushort BufferGroup => _buffers.Group;
+    internal ushort BufferGroup => Options.BufferGroup;
 
     internal ReceiveSegment RentSegment() =>
         _segments.TryPop(out ReceiveSegment? segment) ? segment : new ReceiveSegment();

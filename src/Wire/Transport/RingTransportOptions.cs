@@ -3,7 +3,7 @@ namespace Ublk.Wire.Transport;
 /// <summary>Limits of the connections of one loop.</summary>
 public sealed record RingTransportOptions
 {
-    /// <summary>Number of the group of provided buffers, unique in the loop's ring.</summary>
+    /// <summary>The group of provided buffers; a loop's transports with the same number share it.</summary>
     public ushort BufferGroup { get; init; } = 1;
 
     /// <summary>

@@ -46,6 +46,17 @@ public sealed class ClusterControllerTests
     }
 
     [Fact]
+    public void ItIsAlertAHeartbeatBeforeAHostCountsAsSilent()
+    {
+        _ = Pass(5000, 1, 2, 3);
+        Assert.False(_controller.IsAlert(_nowMs));
+        Assert.Empty(Pass(_options.SilenceMs - ControlOptions.PeriodMs - 200, 1, 2).Actions);
+        Assert.True(_controller.IsAlert(_nowMs));
+        _ = Pass(1000, 1, 2, 3);
+        Assert.False(_controller.IsAlert(_nowMs));
+    }
+
+    [Fact]
     public void ItIsDecidedWithinTheTimeOfTheLease()
     {
         Pass(5000, 1, 2, 3);

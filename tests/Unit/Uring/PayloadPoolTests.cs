@@ -222,7 +222,7 @@ public sealed class PayloadPoolTests
     public void ALazyArenaIsThereWhileSomebodyHasABlock()
     {
         using Loop loop = TestLoop.Create();
-        using var pool = new PayloadPool(MiB, loop.Buffers, isLazy: true);
+        using var pool = PayloadPool.ForWrites(MiB, loop, isLazy: true);
         for (int round = 0; round < 2; round++)
         {
             Assert.Equal(16, loop.Buffers.FreeCount);

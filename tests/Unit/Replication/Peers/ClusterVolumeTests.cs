@@ -26,6 +26,20 @@ public sealed class ClusterVolumeTests
     }
 
     [Fact]
+    public void ReplicasClearTheirIntentsAndThenRest()
+    {
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()], hasLocal: false);
+        world.Attach();
+        Work(world, 100);
+        ServedReplica replica = world.Nodes[0].Served;
+        Assert.True(replica.IsAwake);
+        world.Until(() => !replica.IsAwake);
+        Assert.Equal(0, replica.Replica.Driver!.Machine.State.Intents.Count);
+        world.CheckAll();
+        world.Stop();
+    }
+
+    [Fact]
     public void ItIsAttachedAgainAndHasEverything()
     {
         using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]);

@@ -38,7 +38,7 @@ internal sealed class PeerVolume : IDisposable
             new LoopOptions { MaxOperations = 8192, BufferTableSlots = 64, FileTableSlots = 64 },
             TimeProvider.System);
         Transport = new RingTransport(Loop, new RingTransportOptions());
-        Pool = new PayloadPool(32 << 20, Loop.Buffers);
+        Pool = PayloadPool.ForWrites(32 << 20, Loop);
         _stamps = new ulong[sizeBytes / BlockBytes];
         _isBusy = new bool[_stamps.Length];
         HasLocal = hasLocal;

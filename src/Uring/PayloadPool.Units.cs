@@ -1,0 +1,211 @@
+using Ublk.Uring.Native;
+
+namespace Ublk.Uring;
+
+/// <content>
+/// The memory behind the units. The first units are the pool's own arena; the others are borrowed from the
+/// stock while a block of them is rented.
+/// </content>
+public sealed partial class PayloadPool
+{
+    private static readonly TimeSpan s_keepsBorrowed = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_asksAgain = TimeSpan.FromMilliseconds(1);
+
+    private readonly IoBuffer[] _units; // Empty where a unit has no memory now.
+    private readonly int _ownUnits;
+    private readonly Loans? _loans;
+    private BufferTable? _table;
+    private MemoryMapping? _arena;
+    private bool _isRegistered;
+    private ushort _tableIndex;
+    private bool _isDisposed;
+
+    /// <summary>Creates a pool that owns all its memory.</summary>
+    /// <param name="arenaBytes">Size, rounded up to whole largest blocks; at most 1 GiB.</param>
+    /// <param name="table">
+    /// The loop's table, where the arena is registered; null leaves it unregistered.
+    /// </param>
+    public PayloadPool(long arenaBytes, BufferTable? table) : this(arenaBytes)
+    {
+        (_table, _ownUnits) = (table, _units.Length);
+        MakeArena();
+    }
+
+    /// <summary>Creates a pool that borrows, and has no memory yet.</summary>
+    internal PayloadPool(long capacityBytes, Loop loop, int ownUnits, PayloadStock stock)
+        : this(capacityBytes)
+    {
+        (_table, _ownUnits) = (loop.Buffers, ownUnits);
+        _loans = new Loans(stock, loop, new LoopTimer(OnTimer), new PayloadUnit?[_units.Length]);
+    }
+
+    /// <summary>0, or −errno when the arena could not be locked (it works, but may be paged out).</summary>
+    public int LockResult { get; private set; }
+
+    /// <summary>
+    /// Creates a pool that owns one largest block and borrows the rest from the process's stock. While the
+    /// stock is empty, requests take turns in that block, whatever other pools hold.
+    /// </summary>
+    /// <param name="capacityBytes">The most that may be rented at once; at most 1 GiB.</param>
+    /// <param name="loop">The loop; the caller is its thread.</param>
+    /// <param name="isLazy">Whether its own block is allocated only at the first rent.</param>
+    public static PayloadPool ForWrites(long capacityBytes, Loop loop, bool isLazy = false)
+    {
+        var pool = new PayloadPool(capacityBytes, loop, ownUnits: 1, PayloadStock.OfProcess);
+        if (!isLazy)
+        {
+            pool.MakeArena();
+        }
+
+        return pool;
+    }
+
+    /// <summary>
+    /// Creates a pool that borrows all its memory, for callers that count on its capacity: if the stock is
+    /// empty, it asks the kernel itself.
+    /// </summary>
+    /// <param name="capacityBytes">The most that may be rented at once; at most 1 GiB.</param>
+    /// <param name="loop">The loop; the caller is its thread.</param>
+    public static PayloadPool ForReplies(long capacityBytes, Loop loop) =>
+        new(capacityBytes, loop, ownUnits: 0, PayloadStock.OfProcess);
+
+    /// <summary>Registers a pool that was created without a table; before first use.</summary>
+    /// <param name="table">The loop's table.</param>
+    public void Join(BufferTable table)
+    {
+        _table = table;
+        Register(_arena!);
+    }
+
+    /// <summary>Frees the pool's own memory until the next rent, if no block is rented.</summary>
+    public void Trim()
+    {
+        if (_arena is not null && FreeBytes == CapacityBytes)
+        {
+            FreeArena();
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _isDisposed = true;
+        FreeArena();
+        if (_loans is { } loans)
+        {
+            loans.Timer.Cancel();
+            _ = ReturnFreeUnits(loans);
+
+            // The kernel may still write to a block that is rented, so no other volume may get its unit.
+            Array.Clear(loans.Units);
+            Array.Clear(_units);
+        }
+    }
+
+    private bool TryProvide(int unit)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+        if (unit < _ownUnits)
+        {
+            MakeArena();
+            return true;
+        }
+
+        Loans loans = _loans!;
+        PayloadUnit? lent = loans.Stock.Lend() ?? (_ownUnits == 0 ? loans.Stock.Make() : null);
+        if (lent is null ? !loans.IsRefused : !loans.Timer.IsScheduled)
+        {
+            loans.IsRefused = lent is null;
+            loans.Loop.Schedule(loans.Timer, lent is null ? s_asksAgain : s_keepsBorrowed);
+        }
+
+        if (lent is null)
+        {
+            return false;
+        }
+
+        // Only the reserve is registered. Kernels before 6.13 keep what is removed from a table until all
+        // older operations end, and a device's fetches may wait for ever.
+        loans.Units[unit] = lent;
+        IoBuffer memory = lent.Memory.InUnit(unit);
+        _units[unit] = lent.IsOfReserve && _table!.RegisterForGood(lent.Mapping) is { } index
+            ? memory.WithTableIndex(index) : memory;
+        return true;
+    }
+
+    private void OnTimer()
+    {
+        Loans loans = _loans!;
+        loans.IsRefused = false;
+        NotifyWaiters();
+        if (ReturnFreeUnits(loans) > 0 && !loans.Timer.IsScheduled)
+        {
+            loans.Loop.Schedule(loans.Timer, s_keepsBorrowed);
+        }
+    }
+
+    // Returns the number of units that stay borrowed.
+    private int ReturnFreeUnits(Loans loans)
+    {
+        int kept = 0;
+        for (int unit = 0; unit < _units.Length; unit++)
+        {
+            int page = unit << MaxOrder;
+            if (!_isFree[page] || _order[page] != MaxOrder)
+            {
+                kept += loans.Units[unit] is null ? 0 : 1;
+            }
+            else if (unit < _ownUnits)
+            {
+                // A rent tries only the first free unit, so those with memory must come first.
+                Unlink(page, MaxOrder);
+                Push(page, MaxOrder);
+            }
+            else if (loans.Units[unit] is { } lent)
+            {
+                (_units[unit], loans.Units[unit]) = (default, null);
+                loans.Stock.Return(lent);
+            }
+        }
+
+        return kept;
+    }
+
+    private void MakeArena()
+    {
+        _arena = MemoryMapping.Allocate((long)_ownUnits * MaxBlockBytes, populate: true);
+        LockResult = _arena.Lock();
+        Register(_arena);
+        _loans?.Stock.KeepReserve();
+    }
+
+    private void Register(MemoryMapping arena)
+    {
+        _isRegistered = _table is not null && _table.TryRegister(arena, out _tableIndex);
+        for (int unit = 0; unit < _ownUnits; unit++)
+        {
+            IoBuffer memory = arena.Slice((long)unit * MaxBlockBytes, MaxBlockBytes).InUnit(unit);
+            _units[unit] = _isRegistered ? memory.WithTableIndex(_tableIndex) : memory;
+        }
+    }
+
+    private void FreeArena()
+    {
+        if (_isRegistered)
+        {
+            _isRegistered = false;
+            _ = _table!.Clear(_tableIndex);
+            _table.Return(_tableIndex);
+        }
+
+        Array.Clear(_units, 0, _ownUnits);
+        _arena?.Dispose();
+        _arena = null;
+    }
+
+    /// <summary>What a pool has borrowed, by unit, and the timer that returns it or asks again.</summary>
+    private sealed record Loans(PayloadStock Stock, Loop Loop, LoopTimer Timer, PayloadUnit?[] Units)
+    {
+        public bool IsRefused { get; set; }
+    }
+}
