@@ -14,7 +14,7 @@ public sealed partial class PayloadPool
     private readonly IoBuffer[] _units; // Empty where a unit has no memory now.
     private readonly int _ownUnits;
     private readonly Loans? _loans;
-    private BufferTable? _table;
+    private readonly BufferTable? _table;
     private MemoryMapping? _arena;
     private bool _isRegistered;
     private ushort _tableIndex;
@@ -68,14 +68,6 @@ public sealed partial class PayloadPool
     /// <param name="loop">The loop; the caller is its thread.</param>
     public static PayloadPool ForReplies(long capacityBytes, Loop loop) =>
         new(capacityBytes, loop, ownUnits: 0, PayloadStock.OfProcess);
-
-    /// <summary>Registers a pool that was created without a table; before first use.</summary>
-    /// <param name="table">The loop's table.</param>
-    public void Join(BufferTable table)
-    {
-        _table = table;
-        Register(_arena!);
-    }
 
     /// <summary>Frees the pool's own memory until the next rent, if no block is rented.</summary>
     public void Trim()

@@ -43,9 +43,6 @@ internal sealed class NbdService
     /// <summary>Where it listens, with the port that the system chose.</summary>
     public NbdAddress Address => _address.At(_listener.EndPoint);
 
-    /// <summary>Its buffer group number on the loop.</summary>
-    public ushort Number => (ushort)_transport.Options.BufferGroup;
-
     /// <summary>Clients that are connected.</summary>
     public Task<int> ConnectionCountAsync() => _transport.Loop.InvokeAsync(() => _server.ConnectionCount);
 
@@ -54,7 +51,7 @@ internal sealed class NbdService
     /// <param name="pool">Payload memory, 2 MiB or more; for a mirror its own.</param>
     /// <param name="exports">What is served; the first is the default.</param>
     /// <param name="offer">Address and TLS; the name is that of the export.</param>
-    /// <param name="number">Buffer group number, unique on the loop, from 1.</param>
+    /// <param name="number">Buffer group number, from 1; services of a loop may share one.</param>
     /// <param name="time">Clock.</param>
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(

@@ -308,14 +308,13 @@ internal sealed partial class ServedVolume : IDisposable
         };
         _replicas = volume.Replicas;
         Loop loop = Loop;
-        PayloadPool pool = await Task.Run(
-            () => new PayloadPool(_host.WindowBytes, table: null)).ConfigureAwait(false);
+        PayloadPool pool = await loop.InvokeAsync(
+            () => PayloadPool.ForWrites(_host.WindowBytes, loop)).ConfigureAwait(false);
         _pool = pool;
         _volume = await loop.InvokeAsync(() =>
         {
             try
             {
-                pool.Join(loop.Buffers);
                 return ClusterVolumeTarget.Create(options, loop, pool, _host.Time);
             }
             catch

@@ -12,6 +12,9 @@ namespace Ublk.Node.Volumes;
 /// <param name="order">The attach request.</param>
 internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
 {
+    // All exports of a loop share one group. Group 1 is for the sessions with other nodes.
+    private const ushort NbdBufferGroup = 2;
+
     private static readonly UblkDeviceOptions s_shape = new();
 
     // Clients resend requests that are not answered within this time to the next daemon.
@@ -64,7 +67,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         {
             var export = new NbdExport(order.Volume, order.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
-            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, host.Numbers.Rent(), host.Time)
+            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time)
                 .ConfigureAwait(false);
         }
 
@@ -193,7 +196,6 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         {
             _nbd = null;
             await nbd.StopAsync(limit).ConfigureAwait(false);
-            host.Numbers.Return(nbd.Number);
         }
     }
 

@@ -33,9 +33,6 @@ internal sealed record VolumeServices
     /// <summary>Bytes for the payload of the host's writes, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
-    /// <summary>Buffer group numbers for NBD services, unique across loops.</summary>
-    public BufferNumbers Numbers { get; } = new();
-
     /// <summary>The operator's hook program.</summary>
     public required VolumeHook Hook { get; init; }
 
@@ -50,41 +47,4 @@ internal sealed record VolumeServices
     /// <param name="kind">The event kind, in kebab-case.</param>
     /// <param name="text">The human-readable message.</param>
     public void Tell(string volume, string kind, string text) => Log.Tell(Events, volume, kind, text);
-}
-
-/// <summary>Allocates unique numbers for the loops' provided-buffer groups. Any thread.</summary>
-internal sealed class BufferNumbers
-{
-    // Group 1 is used by the sessions with other nodes.
-    private const ushort First = 2;
-
-    private readonly Lock _lock = new();
-    private readonly SortedSet<ushort> _returned = [];
-    private ushort _next = First;
-
-    /// <summary>Takes an unused number.</summary>
-    public ushort Rent()
-    {
-        lock (_lock)
-        {
-            if (_returned.Count == 0)
-            {
-                return _next++;
-            }
-
-            ushort number = _returned.Min;
-            _ = _returned.Remove(number);
-            return number;
-        }
-    }
-
-    /// <summary>Frees a number.</summary>
-    /// <param name="number">The number.</param>
-    public void Return(ushort number)
-    {
-        lock (_lock)
-        {
-            _ = _returned.Add(number);
-        }
-    }
 }

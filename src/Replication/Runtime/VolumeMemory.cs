@@ -68,10 +68,6 @@ internal sealed class VolumeMemory
             TryRentAnswer(lengthBytes, out buffer);
     }
 
-    /// <summary>Frees the reply pool's own memory.</summary>
-    /// <param name="_">The clock.</param>
-    public void OnTick(long _) => _answers.Trim();
-
     /// <summary>Copies a short payload into a block.</summary>
     /// <param name="bytes">At most a page.</param>
     /// <exception cref="InvalidOperationException">Too many requests are in flight.</exception>

@@ -163,7 +163,6 @@ public abstract partial class VolumeTarget
             AskForEpoch(Writer.HasBegun && Primary.HigherEpoch > Epoch ? Primary.HigherEpoch : Epoch);
         }
 
-        Memory.OnTick(Now);
         OnTick();
         ConnectAll();
         if ((Now >= _stopAt || Now >= _leaveAt && !IsLeased) && !_isClosing)

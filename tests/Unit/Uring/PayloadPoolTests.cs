@@ -241,18 +241,6 @@ public sealed class PayloadPoolTests
     }
 
     [Fact]
-    public async Task OneThatWasMadeElsewhereJoinsALoop()
-    {
-        PayloadPool made = await Task.Run(() => new PayloadPool(MiB, table: null));
-        using Loop loop = TestLoop.Create();
-        using PayloadPool pool = made;
-        pool.Join(loop.Buffers);
-        Assert.True(pool.TryRent(4096, out IoBuffer buffer));
-        Assert.True(buffer.TableIndex >= 0);
-        pool.Return(buffer);
-    }
-
-    [Fact]
     public void OutlivesItsLoop()
     {
         Loop loop = TestLoop.Create();
