@@ -59,6 +59,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public ControlPlan Decide(ControlMoment moment)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
+        if (moment.Leader is { } leader)
+        {
+            _watch.Meet(leader, moment.NowMs);
+        }
+
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();

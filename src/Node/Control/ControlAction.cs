@@ -46,7 +46,11 @@ internal sealed record DeleteAction(string Volume, string Reason) : ControlActio
 /// <param name="NowMs">This node's monotonic time in milliseconds.</param>
 /// <param name="UnixMs">Unix time in milliseconds.</param>
 internal sealed record ControlMoment(
-    ClusterState State, IReadOnlyList<uint> Voters, bool Leads, long NowMs, long UnixMs);
+    ClusterState State, IReadOnlyList<uint> Voters, bool Leads, long NowMs, long UnixMs)
+{
+    /// <summary>The node that this one follows as the leader; null for none.</summary>
+    public uint? Leader { get; init; }
+}
 
 /// <summary>The result of one decision of the controller.</summary>
 /// <param name="Actions">Actions to run, at most one per volume.</param>

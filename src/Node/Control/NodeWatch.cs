@@ -64,6 +64,20 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         }
     }
 
+    /// <summary>
+    /// Records that a node is up without a heartbeat. A leader may die before its first heartbeat to a new
+    /// voter, which must not then wait for it as for a host that is booting.
+    /// </summary>
+    /// <param name="node">Its number.</param>
+    /// <param name="nowMs">The current time.</param>
+    public void Meet(uint node, long nowMs)
+    {
+        if (!_nodes.ContainsKey(node))
+        {
+            Of(node).HeardMs = nowMs;
+        }
+    }
+
     /// <summary>The nodes recently heard directly, to include in this node's heartbeats.</summary>
     /// <param name="nowMs">The current time.</param>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) =>

@@ -61,13 +61,14 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
     /// <summary>Plans the next actions.</summary>
     /// <param name="state">The cluster state.</param>
     /// <param name="voters">The metadata voters.</param>
-    /// <param name="leads">Whether this node leads them.</param>
-    public ControlPlan Decide(ClusterState state, IReadOnlyList<uint> voters, bool leads)
+    /// <param name="leader">The node that leads them; null for none.</param>
+    public ControlPlan Decide(ClusterState state, IReadOnlyList<uint> voters, uint? leader)
     {
         long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         lock (_lock)
         {
-            return _controller.Decide(new ControlMoment(state, voters, leads, NowMs, unixMs));
+            return _controller.Decide(
+                new ControlMoment(state, voters, leader == self, NowMs, unixMs) { Leader = leader });
         }
     }
 

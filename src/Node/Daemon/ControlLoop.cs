@@ -90,7 +90,7 @@ internal sealed class ControlLoop : IAsyncDisposable
 
             if (isDue || leads)
             {
-                Act(node, leads);
+                Act(node);
             }
 
             // Only right after a heartbeat, because a new period starts the timer anew.
@@ -132,10 +132,15 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private void Act(RunningNode node, bool leads)
+    private void Act(RunningNode node)
     {
         ClusterState state = node.Metadata.State;
-        ControlPlan plan = node.Control.Decide(state, KeepersOf(state, node.Metadata.Voters), leads);
+        uint? leader = node.Metadata.Leader is { } address ? node.Addresses.Find(address)?.Node : null;
+
+        // An NBD address that moves with its volume names a node as it is reached now.
+        ControlPlan plan = node.Control.Decide(
+            state with { Nodes = [.. state.Nodes.Select(node.Addresses.Current)] },
+            KeepersOf(state, node.Metadata.Voters), leader);
         foreach (ControlNote note in plan.Notes)
         {
             _events.Add(note.Kind, note.Subject, note.Text);

@@ -171,6 +171,7 @@ internal sealed class RunningNode : IAsyncDisposable
             Node = node,
             Lives = lives,
             Metadata = metadata,
+            Addresses = book,
             Loops = loops,
             Replicas = replicas,
             Driver = OpenDriver(time),

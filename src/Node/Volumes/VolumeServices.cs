@@ -20,6 +20,8 @@ internal sealed record VolumeServices
 
     public required IClusterMetadata Metadata { get; init; }
 
+    public required AddressBook Addresses { get; init; }
+
     public required NodeLoops Loops { get; init; }
 
     public required NodeReplicas Replicas { get; init; }

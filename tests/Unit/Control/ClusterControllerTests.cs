@@ -46,6 +46,13 @@ public sealed class ClusterControllerTests
     }
 
     [Fact]
+    public void ALeaderThatDiesBeforeItsFirstHeartbeatIsNotTakenForBooting()
+    {
+        _ = _controller.Decide(new ControlMoment(_cluster.State, [3], false, _nowMs, _nowMs) { Leader = 3 });
+        Assert.IsType<TakeOverAction>(Assert.Single(Pass(2000, 1, 2).Actions));
+    }
+
+    [Fact]
     public void ItIsAlertAHeartbeatBeforeAHostCountsAsSilent()
     {
         _ = Pass(5000, 1, 2, 3);
