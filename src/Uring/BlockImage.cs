@@ -20,8 +20,6 @@ public enum DirectMode
 /// </summary>
 public sealed partial class BlockImage : IDisposable
 {
-    private const int LockExclusive = 2;
-    private const int LockNonBlocking = 4;
     private const int SectorBytes = 512;
     private const nuint BlkGetSize64 = 0x80081272;
     private const nuint BlkSectorSize = 0x1268;
@@ -164,7 +162,7 @@ public sealed partial class BlockImage : IDisposable
         return 0;
     }
 
-    /// <summary>Sets the size of a regular file.</summary>
+    /// <summary>Sets the size of a regular file that is served as a raw disk.</summary>
     /// <param name="path">The file.</param>
     /// <param name="sizeBytes">New size; growing adds a hole.</param>
     /// <exception cref="BlockImageException">When the system refuses.</exception>
@@ -176,6 +174,8 @@ public sealed partial class BlockImage : IDisposable
         {
             throw Failure(path, result, "resize");
         }
+
+        _ = TryMark(file, path, sizeBytes); // Its server has warned if the file takes no mark.
     }
 
     /// <summary>Whether a path names a regular file, which can be resized.</summary>
@@ -183,6 +183,16 @@ public sealed partial class BlockImage : IDisposable
     /// <exception cref="BlockImageException">The path does not exist.</exception>
     public static bool IsRegularFile(string path) =>
         (StatusOf(path).Mode & FileStatus.TypeMask) == FileStatus.TypeRegular;
+
+    /// <summary>Reads a few bytes on the caller's thread; fewer at the end, none after an error.</summary>
+    public byte[] Peek(long offsetBytes, int lengthBytes)
+    {
+        int block = PhysicalBlockBytes, skipped = (int)(offsetBytes % block);
+        using MemoryMapping aligned =
+            MemoryMapping.Allocate((skipped + lengthBytes + block - 1) / block * block);
+        int read = File.ReadAt(aligned.Bytes, offsetBytes - skipped);
+        return [.. aligned.Bytes.Slice(skipped, Math.Clamp(read - skipped, 0, lengthBytes))];
+    }
 
     /// <inheritdoc/>
     public void Dispose() => File.Dispose();
@@ -254,7 +264,8 @@ public sealed partial class BlockImage : IDisposable
         return -result switch
         {
             Errno.ENOENT => new(BlockImageError.Missing,
-                $"{path} does not exist; create it first, for example: truncate -s 10G {path}"),
+                $"{path} does not exist; create it first, for example: " +
+                $"truncate -s 10G {ShellWord.Quote(path)}"),
             Errno.EACCES or Errno.EPERM => new(BlockImageError.NoPermission, cause),
             Errno.EROFS =>
                 new(BlockImageError.NoPermission, $"{cause}; use --read-only") { IsReadOnly = true },
@@ -274,7 +285,7 @@ public sealed partial class BlockImage : IDisposable
 
     private void Lock()
     {
-        int result = Libc.Result(Libc.FileLock(File.Fd, LockExclusive | LockNonBlocking));
+        int result = File.TryLock(isExclusive: true);
         if (result == -Errno.EAGAIN)
         {
             throw new BlockImageException(BlockImageError.Busy,

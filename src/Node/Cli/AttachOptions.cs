@@ -43,6 +43,8 @@ internal sealed class AttachOptions
     private readonly Option<long> _memory = SizeOption("--memory",
         "Locked memory for I/O data: 1M to 1G (default: 32M)");
 
+    private readonly Option<string> _format = FormatOption();
+
     private readonly NbdOptions _nbd = NbdOptions.BesideDevice();
 
     /// <summary>Adds the options to a command.</summary>
@@ -53,6 +55,7 @@ internal sealed class AttachOptions
         [
             _target, _size, _device.Id, _readOnly, _blockSize, _device.Direct, _device.Depth, _queues,
             _writeCopy, _device.AutoBuffers, _memory, _device.Timeout, _device.Processor, _device.Link,
+            _format,
         ];
         foreach (Option option in options)
         {
@@ -85,6 +88,7 @@ internal sealed class AttachOptions
             Target = parse.GetValue(_target),
             SizeBytes = parse.GetValue(_size),
             ReadOnly = parse.GetValue(_readOnly),
+            IsRaw = parse.GetValue(_format) is not null,
             BlockBytes = parse.GetValue(_blockSize),
             Queues = parse.GetValue(_queues),
             WriteCopy = parse.GetValue(_writeCopy) == "on",
@@ -191,6 +195,19 @@ internal sealed class AttachOptions
             value = default;
             return false;
         }
+    }
+
+    internal static Option<string> FormatOption()
+    {
+        var option = new Option<string>("--format")
+        {
+            Description = "Use an image as it is, even if it looks like qcow2, vmdk or a compressed file",
+            HelpName = "raw",
+        };
+        option.CompletionSources.Add("raw");
+        Range(option, value => value is "raw",
+            "only raw is supported; without this option, qublk prints the command that converts the image");
+        return option;
     }
 
     internal static Option<string> OnOff(string name, string description)

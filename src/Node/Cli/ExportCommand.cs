@@ -19,7 +19,7 @@ internal static class ExportCommand
 
     private static readonly NbdOptions s_nbd = NbdOptions.Alone();
 
-    private static readonly Option<string[]> s_names = new("--name")
+    private static readonly Option<string[]> s_names = new("--name", "--nbd-name")
     {
         Description = "Export name; give one per image, in the same order. A client that asks for an empty " +
             "name gets the first export",
@@ -33,6 +33,10 @@ internal static class ExportCommand
     private static readonly Option<int> s_quorum = MirrorOptions.QuorumOption();
 
     private static readonly Option<double> s_scrub = MirrorOptions.ScrubOption();
+
+    private static readonly Option<bool> s_rollback = MirrorOptions.RollbackOption();
+
+    private static readonly Option<string> s_format = AttachOptions.FormatOption();
 
     private static readonly Option<bool> s_readOnly = new("--read-only") { Description = "Reject writes" };
 
@@ -67,6 +71,7 @@ internal static class ExportCommand
         Option[] options =
         [
             s_names, s_mirror, s_quorum, s_scrub, s_readOnly, s_blockSize, s_direct, s_memory, s_processor,
+            s_format, s_rollback,
         ];
         foreach (Option option in options)
         {
@@ -92,6 +97,8 @@ internal static class ExportCommand
         var common = new LocalOptions
         {
             ReadOnly = parse.GetValue(s_readOnly),
+            IsRaw = parse.GetValue(s_format) is not null,
+            AcceptsRollback = parse.GetValue(s_rollback),
             BlockBytes = parse.GetValue(s_blockSize),
             Direct = parse.GetValue(s_direct),
             PoolBytes = memory,
@@ -148,6 +155,11 @@ internal static class ExportCommand
                 result.GetResult(s_scrub) is { Implicit: false })
             {
                 result.AddError($"{s_quorum.Name} and {s_scrub.Name} require {s_mirror.Name}");
+            }
+
+            if (result.GetResult(s_rollback) is { Implicit: false })
+            {
+                result.AddError($"{s_rollback.Name} requires {s_mirror.Name}");
             }
 
             return;

@@ -28,6 +28,10 @@ internal sealed class MirrorOptions
 
     private readonly Option<double> _scrub = ScrubOption();
 
+    private readonly Option<string> _format = AttachOptions.FormatOption();
+
+    private readonly Option<bool> _rollback = RollbackOption();
+
     private readonly NbdOptions _nbd = NbdOptions.BesideDevice();
 
     /// <summary>Adds the options to a command.</summary>
@@ -37,7 +41,7 @@ internal sealed class MirrorOptions
         Option[] options =
         [
             _quorum, _device.Id, _device.Direct, _device.Depth, _device.AutoBuffers, _memory,
-            _device.Timeout, _device.Processor, _device.Link, _scrub,
+            _device.Timeout, _device.Processor, _device.Link, _scrub, _format, _rollback,
         ];
         foreach (Option option in options)
         {
@@ -56,6 +60,8 @@ internal sealed class MirrorOptions
         Images = [.. parse.GetValue(_images)!.Select(Path.GetFullPath)],
         WriteQuorum = parse.GetValue(_quorum),
         ScrubHours = parse.GetValue(_scrub),
+        IsRaw = parse.GetValue(_format) is not null,
+        AcceptsRollback = parse.GetValue(_rollback),
         PoolBytes = parse.GetValue(_memory) is > 0 and long memory ? memory
             : LocalOptions.MirrorDefaults.PoolBytes,
         Nbd = _nbd.Read(parse),
@@ -66,6 +72,13 @@ internal sealed class MirrorOptions
     {
         Description = "Number of replicas that must have a write before it is acknowledged (default: the " +
             "value last used, initially a majority)",
+    };
+
+    /// <summary>The option that opens a restored mirror.</summary>
+    public static Option<bool> RollbackOption() => new(LocalMirror.AcceptRollback)
+    {
+        Description = "Open a mirror whose replicas were all put back from a backup or a snapshot; what " +
+            "was written since is lost",
     };
 
     /// <summary>The option that tells how often replicas are compared.</summary>

@@ -89,7 +89,7 @@ internal sealed class NbdOptions
 
     private static Option<string> NameOption()
     {
-        var name = new Option<string>("--nbd-name")
+        var name = new Option<string>("--nbd-name", "--name")
         {
             Description = "Export name; clients can also use an empty name",
             DefaultValueFactory = _ => "",

@@ -2,7 +2,10 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Text.Json;
+using Ublk.Frontend.Targets;
 using Ublk.Node.Common;
+using Ublk.Node.Local;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -12,6 +15,8 @@ namespace Ublk.Node.Cli;
 /// <summary>Commands for the replica files on this host, in use or not.</summary>
 internal static class ReplicaCommands
 {
+    private const int DefaultBlockBytes = 512;
+
     private static readonly Argument<string> s_image = new("IMAGE")
     {
         Description = "Path of the replica's image; its metadata file is next to it",
@@ -33,7 +38,7 @@ internal static class ReplicaCommands
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
-            var report = ReplicaReport.Of(image, ReplicaStore.Inspect(image, SystemBoot.Of(image)));
+            var report = ReplicaReport.Of(image, Read(image));
             if (output.IsJson)
             {
                 output.Text(JsonSerializer.Serialize(report, ReportJson.Default.ReplicaReport));
@@ -66,7 +71,7 @@ internal static class ReplicaCommands
             string image = parse.GetValue(s_image)!;
             try
             {
-                OpenedReplica found = ReplicaStore.Inspect(image, SystemBoot.Of(image));
+                OpenedReplica found = Read(image);
                 ReplicaVerdict verdict = new(image, "ok", null, null, ReplicaReport.FindingsOf(found));
                 verdict = parse.GetValue(checksums) ? ReplicaChecksums.Compared(verdict, output) : verdict;
                 Answer(output, verdict);
@@ -94,16 +99,11 @@ internal static class ReplicaCommands
             "Keep a checksum of every 4 KiB and verify reads; use it on all replicas of a volume or on " +
             "none. If omitted, --overwrite keeps the existing replica's setting");
         Option<bool> overwrite = Flag("--overwrite", "Overwrite the metadata of an existing replica");
-        var size = new Option<long>("--size")
-        {
-            Description = "Size of the volume (default: the size of the image)",
-            CustomParser = ArgumentParsers.Size,
-        };
-        var maxSize = new Option<long>("--max-size")
-        {
-            Description = "Size that the volume may grow to (default: four times its size)",
-            CustomParser = ArgumentParsers.Size,
-        };
+        Option<long> size = AttachOptions.SizeOption("--size",
+            "Size of the volume (default: the size of the image)");
+        Option<long> maxSize = AttachOptions.SizeOption("--max-size",
+            "Size that the volume may grow to (default: four times its size)");
+        Option<string> format = AttachOptions.FormatOption();
         Option<UInt128> cluster = Id("--cluster"), volume = Id("--volume");
         var replica = new Option<uint>("--replica")
         {
@@ -115,6 +115,7 @@ internal static class ReplicaCommands
             "that are not given are kept from the existing replica")
         {
             s_image, import, replacement, overwrite, checksums, size, maxSize, cluster, volume, replica,
+            format,
         };
         command.Run((parse, output) =>
         {
@@ -124,6 +125,7 @@ internal static class ReplicaCommands
                 throw new CommandException(ExitCode.Usage, "--import and --replacement exclude each other");
             }
 
+            RequireRaw(image, isWaived: parse.GetValue(replacement) || parse.GetValue(format) is not null);
             Superblock? old = parse.GetValue(overwrite) ? ReplicaStore.TryReadSuperblock(image) : null;
             ReplicaIdentity asked = new(
                 new ClusterId(parse.GetValue(cluster)), new VolumeId(parse.GetValue(volume)),
@@ -135,7 +137,7 @@ internal static class ReplicaCommands
                     : parse.GetValue(replacement) ? ImageContent.Replacement : ImageContent.New,
                 SizeBytes = parse.GetValue(size) is > 0 and long bytes ? bytes : SizeOf(image, old),
                 MaxSizeBytes = parse.GetValue(maxSize),
-                LogicalBlockBytes = old?.LogicalBlockBytes ?? 512,
+                LogicalBlockBytes = old?.LogicalBlockBytes ?? DefaultBlockBytes,
                 Options = parse.GetResult(checksums) is not { Implicit: false }
                     ? old?.Options ?? StoreOptions.None
                     : parse.GetValue(checksums) ? StoreOptions.Checksums : StoreOptions.None,
@@ -151,6 +153,31 @@ internal static class ReplicaCommands
             return Task.FromResult((int)ExitCode.Success);
         });
         return command;
+    }
+
+    // The store advises replacing the replica, which loses the volume if it is done to all of them.
+    private static OpenedReplica Read(string image)
+    {
+        try
+        {
+            return ReplicaStore.Inspect(image, SystemBoot.Of(image));
+        }
+        catch (ReplicaStoreException wrong) when (OlderReplica.Of(image, wrong) is not null)
+        {
+            throw new ReplicaStoreException(wrong.Error,
+                $"{image} is older than this boot remembers. If a whole mirror was put back from a backup " +
+                $"or a snapshot, start it with {LocalMirror.AcceptRollback}. Otherwise {wrong.Message}",
+                wrong.OffsetBytes);
+        }
+    }
+
+    private static void RequireRaw(string image, bool isWaived)
+    {
+        if (!isWaived && File.Exists(image) && !RawImages.IsReplica(image))
+        {
+            using BlockImage found = BlockImage.Open(image, readOnly: true, DirectMode.Off);
+            RawImages.Require(found);
+        }
     }
 
     private static Option<bool> Flag(string name, string description) =>
@@ -207,6 +234,7 @@ internal static class ReplicaCommands
         if (File.Exists(image))
         {
             using BlockImage found = BlockImage.Open(image, readOnly: true, DirectMode.Off);
+            WholeBlocks.Require(found, old?.LogicalBlockBytes ?? DefaultBlockBytes);
             return found.SizeBytes;
         }
 

@@ -8,9 +8,14 @@ namespace Ublk.Node.Local;
 internal sealed class LocalBacking
 {
     private readonly Loop _loop;
+    private readonly BlockImage? _image;
+    private readonly long _markedBytes;
 
-    private LocalBacking(Loop loop, IBlockTarget target, PayloadPool pool, LocalMirror? mirror)
+    private LocalBacking(
+        Loop loop, IBlockTarget target, PayloadPool pool, LocalMirror? mirror, BlockImage? image)
     {
+        _image = image;
+        _markedBytes = image?.SizeBytes ?? 0;
         _loop = loop;
         Target = target;
         Pool = pool;
@@ -42,17 +47,23 @@ internal sealed class LocalBacking
         {
             LocalMirror mirror = await LocalMirror.StartAsync(
                 options, loop, run, requests, lockLimit, time).ConfigureAwait(false);
-            return new LocalBacking(loop, mirror.Target, mirror.Pool, mirror);
+            return new LocalBacking(loop, mirror.Target, mirror.Pool, mirror, image: null);
         }
 
-        BlockImage? image = options.Target == LocalTargetKind.Image
-            ? await LockedImages.OpenAsync(
+        if (options.Target == LocalTargetKind.Image)
+        {
+            BlockImage image = await LockedImages.OpenAsync(
                 () => BlockImage.Open(options.Image, options.ReadOnly, options.Direct), lockLimit, time)
-                .ConfigureAwait(false)
-            : null;
-        IBlockTarget target = await loop.InvokeAsync(() => CreateTarget(options, image, loop, requests))
-            .ConfigureAwait(false);
-        return new LocalBacking(loop, target, pool, mirror: null);
+                .ConfigureAwait(false);
+            IBlockTarget served = await ServeAsync(options, image, loop, requests).ConfigureAwait(false);
+            return new LocalBacking(loop, served, pool, mirror: null, image);
+        }
+
+        IBlockTarget target = await loop.InvokeAsync<IBlockTarget>(
+            () => options.Target == LocalTargetKind.Memory
+                ? new MemoryTarget(options.SizeBytes, requests)
+                : new NullTarget(loop, options.SizeBytes, requests)).ConfigureAwait(false);
+        return new LocalBacking(loop, target, pool, mirror: null, image: null);
     }
 
     /// <summary>Finishes requests in flight and closes the target. Stop the frontends first.</summary>
@@ -64,23 +75,29 @@ internal sealed class LocalBacking
             return;
         }
 
+        if (_image is not null && _image.SizeBytes != _markedBytes)
+        {
+            RawImages.Remember(_image);
+        }
+
         await _loop.InvokeAsync(Target.Dispose).ConfigureAwait(false);
     }
 
-    private static IBlockTarget CreateTarget(
-        LocalOptions options, BlockImage? image, Loop loop, int requests)
+    private static async Task<IBlockTarget> ServeAsync(
+        LocalOptions options, BlockImage image, Loop loop, int requests)
     {
-        if (image is null)
-        {
-            return options.Target == LocalTargetKind.Memory
-                ? new MemoryTarget(options.SizeBytes, requests)
-                : new NullTarget(loop, options.SizeBytes, requests);
-        }
-
         try
         {
+            // The format first: a compressed file has an odd size too, and extending it does not help.
+            if (!options.IsRaw && options.TakenOverId is null)
+            {
+                RawImages.RequireForServing(image);
+            }
+
             BlockLimits limits = ImageTarget.LimitsOf(image, options.BlockBytes, requests);
-            return ImageTarget.Create(image, limits, loop);
+            RawImages.Remember(image);
+            return await loop.InvokeAsync(() => ImageTarget.Create(image, limits, loop))
+                .ConfigureAwait(false);
         }
         catch
         {

@@ -1,5 +1,6 @@
 using Ublk.Node.Common;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 
@@ -11,6 +12,9 @@ namespace Ublk.Node.Local;
 /// </summary>
 internal sealed class LocalMirror
 {
+    /// <summary>The option that opens a mirror that was rolled back.</summary>
+    public const string AcceptRollback = "--accept-rollback";
+
     private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(60);
 
     private readonly LocalOptions _options;
@@ -64,9 +68,10 @@ internal sealed class LocalMirror
             LiveDirectory = run.LiveDirectory,
             Writer = new Writer(new NodeId(1), nonce),
             MaxRequests = requests,
+            AcceptsRollback = options.AcceptsRollback && options.TakenOverId is null,
         };
         LocalVolumeFiles files = await LockedImages.OpenAsync(
-            () => LocalVolumeFiles.Open(wanted), lockLimit, time).ConfigureAwait(false);
+            () => Open(options, wanted), lockLimit, time).ConfigureAwait(false);
         LocalMirror mirror = await loop.InvokeAsync(() =>
         {
             var pool = new PayloadPool(options.PoolBytes, loop.Buffers);
@@ -126,6 +131,35 @@ internal sealed class LocalMirror
         await scrubsEnded.ConfigureAwait(false);
 
         await _loop.InvokeAsync(Pool.Dispose).ConfigureAwait(false);
+    }
+
+    private static LocalVolumeFiles Open(LocalOptions options, LocalVolumeOptions wanted)
+    {
+        if (!options.IsRaw)
+        {
+            RawImages.RequireForMirror(options.Images);
+        }
+
+        try
+        {
+            return LocalVolumeFiles.Open(wanted);
+        }
+        catch (ReplicaStoreException older) when (older.Error == ReplicaStoreError.RolledBack)
+        {
+            throw new ReplicaStoreException(older.Error, $"{older.Message}. " + (options.TakenOverId is { } id
+                ? $"The users of device {id} have seen the newer data, so it cannot be taken over. Remove " +
+                    $"it, then start the mirror again: qublk local detach --force {id}"
+                : $"To go on with the older data: {OwnCommandWith(AcceptRollback)}"));
+        }
+    }
+
+    private static string OwnCommandWith(string option)
+    {
+        List<string> words = ["qublk", .. Environment.GetCommandLineArgs().Skip(1)];
+        bool isBackground = Environment.GetEnvironmentVariable(LocalForeground.ReportVariable) is not null;
+        int end = words.IndexOf("--");
+        words.InsertRange(end < 0 ? words.Count : end, isBackground ? ["--background", option] : [option]);
+        return string.Join(' ', words.Select(ShellWord.Quote));
     }
 
     // The loop must not block on file I/O. Each task writes the latest status, so their order is irrelevant.

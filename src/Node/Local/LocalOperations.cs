@@ -3,6 +3,7 @@ using Ublk.Node.Common;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Local;
 
@@ -104,21 +105,21 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         if (sizeBytes % device.BlockBytes != 0)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{sizeBytes} bytes is not a whole number of blocks of {device.BlockBytes} bytes");
+                $"{ByteSize.Exact(sizeBytes)} is not a whole number of blocks of {device.BlockBytes} bytes");
         }
 
         if (sizeBytes < device.SizeBytes && isMirror)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{Sizes.Format(sizeBytes)} is smaller than the current size " +
-                $"({Sizes.Format(device.SizeBytes)}): a mirror only grows");
+                $"{ByteSize.Exact(sizeBytes)} is smaller than the current size " +
+                $"({ByteSize.Exact(device.SizeBytes)}): a mirror only grows");
         }
 
         if (sizeBytes < device.SizeBytes && !mayShrink)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{Sizes.Format(sizeBytes)} is smaller than the current size " +
-                $"({Sizes.Format(device.SizeBytes)}): data beyond the new end would be lost; shrink the " +
+                $"{ByteSize.Exact(sizeBytes)} is smaller than the current size " +
+                $"({ByteSize.Exact(device.SizeBytes)}): data beyond the new end would be lost; shrink the " +
                 "filesystem first, then use --shrink");
         }
 

@@ -82,6 +82,18 @@ internal sealed record LocalOptions
     /// <summary>An additional NBD export of the target; null for none.</summary>
     public NbdOffer? Nbd { get; init; }
 
+    /// <summary>The operator says that the images are raw, whatever they look like.</summary>
+    [JsonIgnore]
+    public bool IsRaw { get; init; }
+
+    /// <summary>The operator accepts a mirror that was rolled back; for this start only.</summary>
+    [JsonIgnore]
+    public bool AcceptsRollback { get; init; }
+
+    /// <summary>The waiting device that this start takes over; null for none.</summary>
+    [JsonIgnore]
+    public int? TakenOverId { get; init; }
+
     /// <summary>A human-readable description of the target.</summary>
     [JsonIgnore]
     public string Subject => Target switch

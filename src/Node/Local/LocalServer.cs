@@ -81,8 +81,8 @@ internal sealed class LocalServer : IAsyncDisposable
         try
         {
             backing = await LocalBacking.StartAsync(
-                options, _thread.Loop, _pool, _run, requests, LockLimit(recoverId is not null), _time)
-                .ConfigureAwait(false);
+                options with { TakenOverId = recoverId }, _thread.Loop, _pool, _run, requests,
+                LockLimit(recoverId is not null), _time).ConfigureAwait(false);
             nbd = await BindNbdAsync(options, backing).ConfigureAwait(false);
             UblkDevice device = recoverId is { } known
                 ? await UblkDevice.RecoverAsync(

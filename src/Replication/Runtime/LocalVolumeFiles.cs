@@ -73,23 +73,11 @@ public sealed class LocalVolumeFiles : IDisposable
     public static LocalVolumeFiles Open(LocalVolumeOptions options)
     {
         var found = new LocalVolumeFiles(options);
-        var failures = new Exception?[options.Images.Count];
-        Parallel.For(0, options.Images.Count, place =>
-        {
-            try
-            {
-                found._files[place] = ReplicaFiles.Open(
-                    options.Images[place], options.Direct, options.LiveDirectory);
-            }
-            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
-            {
-                failures[place] = failure;
-                found._problems[place] = failure.Message;
-            }
-        });
         try
         {
-            found.Judge(failures);
+            Exception?[] failures = found.OpenClosed();
+            ulong? forgotten = found.HasQuorumWithData() ? null : MirrorRollback.Settle(found, failures);
+            found.Judge(forgotten is null ? failures : found.OpenClosed(), forgotten ?? 0);
             return found;
         }
         catch
@@ -149,7 +137,7 @@ public sealed class LocalVolumeFiles : IDisposable
             }
         }
 
-        return null;
+        return OlderReplica.RefusalOf(files);
     }
 
     /// <summary>
@@ -199,6 +187,17 @@ public sealed class LocalVolumeFiles : IDisposable
         return isNew;
     }
 
+    /// <summary>Refuses another number of images than the volume has replicas.</summary>
+    internal void RequireAllNamed(int members)
+    {
+        if (_files.Length != members)
+        {
+            throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
+                $"the volume has {members} replicas, and {_files.Length} are named; name all of " +
+                "them, including lost ones");
+        }
+    }
+
     /// <inheritdoc/>
     public void Dispose()
     {
@@ -232,13 +231,7 @@ public sealed class LocalVolumeFiles : IDisposable
             return wanted == 0 ? QuorumRule.Majority(count) : new QuorumRule(count, wanted);
         }
 
-        if (count != recorded.Members.Length)
-        {
-            throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
-                $"the volume has {recorded.Members.Length} replicas, and {count} are named; name all of " +
-                "them, including lost ones");
-        }
-
+        RequireAllNamed(recorded.Members.Length);
         if (wanted != 0 && wanted != recorded.WriteQuorum)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
@@ -267,10 +260,65 @@ public sealed class LocalVolumeFiles : IDisposable
         return image is null ? new IOException(text) : new BlockImageException(image.Error, text);
     }
 
-    private void Judge(Exception?[] failures)
+    // Returns the failures by places.
+    private Exception?[] OpenClosed()
+    {
+        var failures = new Exception?[_files.Length];
+        Parallel.For(0, _files.Length, place =>
+        {
+            try
+            {
+                _files[place] ??= OpenOne(Options.Images[place]);
+            }
+            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+            {
+                failures[place] = failure;
+            }
+
+            _problems[place] = failures[place]?.Message;
+        });
+        return failures;
+    }
+
+    private ReplicaFiles OpenOne(string image)
+    {
+        ReplicaFiles files = ReplicaFiles.Open(image, Options.Direct, Options.LiveDirectory);
+        if (OlderReplica.RefusalOf(files) is { } refusal)
+        {
+            files.Dispose();
+            throw new ReplicaStoreException(ReplicaStoreError.Damaged, refusal);
+        }
+
+        return files;
+    }
+
+    private bool HasQuorumWithData() =>
+        _files.Count(files => files is not null && !IsBlank(files)) >=
+        RuleOf(Options.WriteQuorum).PromiseQuorum;
+
+    // Recovery would pick one of them, and serve whatever its image happens to contain.
+    private void RefuseOnlyReplacements()
+    {
+        if (_isAnyUsed || Array.Exists(_files, files => files?.Opened.State.Missing.Count == 0))
+        {
+            return;
+        }
+
+        throw Array.IndexOf(_files, null) >= 0
+            ? new ReplicaStoreException(ReplicaStoreError.Missing,
+                "the replicas that can be opened are replacements and hold nothing yet; the others are " +
+                $"needed: {string.Join("; ", _problems.OfType<string>())}")
+            : new ReplicaStoreException(ReplicaStoreError.WrongReplica,
+                "all replicas are formatted as replacements, so there is none to copy from. Formatting has " +
+                "not changed the images. Import the one that has the volume's data, for example: " +
+                $"qublk replica format --import --overwrite {ShellWord.Quote(Any.Path)}");
+    }
+
+    // No epoch of a forgotten page is used again: that is how a page tells other backups from its own files.
+    private void Judge(Exception?[] failures, ulong forgottenEpoch)
     {
         int open = 0, used = 0;
-        ulong highest = 0;
+        ulong highest = forgottenEpoch;
         for (int place = _files.Length - 1; place >= 0; place--)
         {
             if (_files[place] is not { } files)
@@ -300,6 +348,7 @@ public sealed class LocalVolumeFiles : IDisposable
         }
 
         _isAnyUsed = used > 0;
+        RefuseOnlyReplacements();
         NeedsAll = _isAnyUsed && used < Rule.PromiseQuorum;
         if (NeedsAll && open < _files.Length)
         {

@@ -18,6 +18,9 @@ public sealed record LocalVolumeOptions
     /// <summary>The directory for live pages, on a memory filesystem.</summary>
     public required string LiveDirectory { get; init; }
 
+    /// <summary>Whether to open a volume that is, as a whole, older than this boot remembers.</summary>
+    public bool AcceptsRollback { get; init; }
+
     /// <summary>Identifies this process as a writer.</summary>
     public required Writer Writer { get; init; }
 

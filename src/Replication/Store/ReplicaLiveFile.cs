@@ -43,6 +43,22 @@ public sealed class ReplicaLiveFile : IDisposable
         return new ReplicaLiveFile(path, MemoryMapping.Open(file, 0, length, writable: false));
     }
 
+    /// <summary>Whether a process writes to the page. Copies of a replica share one page.</summary>
+    /// <param name="image">Path of an image that has a live page.</param>
+    public static bool IsInUse(string image)
+    {
+        using FileHandle file = FileHandle.Open(ReplicaFormat.LivePath(image), FileAccess.Read);
+        return file.TryLock(isExclusive: true) == -Errno.EAGAIN;
+    }
+
+    /// <summary>Removes the page, as a reboot does.</summary>
+    /// <param name="image">Path of an image that has a live page.</param>
+    public static void Forget(string image)
+    {
+        string path = ReplicaFormat.LivePath(image);
+        File.Delete(File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path);
+    }
+
     /// <summary>
     /// Makes room for a volume that is about to grow: after the image was extended, before the ring has the
     /// new size.
@@ -81,6 +97,8 @@ public sealed class ReplicaLiveFile : IDisposable
         int result = handle.Reserve(0, lengthBytes);
         if (result >= 0)
         {
+            // The mapping keeps the lock, which tells IsInUse of this process.
+            _ = handle.TryLock(isExclusive: false);
             return MemoryMapping.Open(handle, 0, lengthBytes, writable: true);
         }
 

@@ -27,6 +27,8 @@ public enum ReplicaStoreError : byte
     Busy,
     /// <summary>There is no space for it; nothing was changed.</summary>
     NoSpace,
+    /// <summary>A whole mirror is older than this boot remembers; the operator can accept that.</summary>
+    RolledBack,
 }
 
 /// <summary>

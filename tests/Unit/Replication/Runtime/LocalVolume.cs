@@ -90,9 +90,9 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
     }
 
     /// <summary>Opens the replicas and waits until the volume is served.</summary>
-    public LocalVolume Start(Action<LocalVolumeFiles>? prepare = null)
+    public LocalVolume Start(Action<LocalVolumeFiles>? prepare = null, LocalVolumeOptions? options = null)
     {
-        LocalVolumeFiles files = LocalVolumeFiles.Open(Options);
+        LocalVolumeFiles files = LocalVolumeFiles.Open(options ?? Options);
         prepare?.Invoke(files);
         Target = MirrorTarget.Create(files, Loop, Pool);
         Loop.Until(() => Target.Served.IsCompleted);
