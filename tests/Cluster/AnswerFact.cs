@@ -176,11 +176,11 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
         }
 
         const string Option =
-            @"^  (-\w, )?(?<name>--[\w-]+)( <(?<value>[^>]+)>)?(?<must> \(REQUIRED\))?";
+            @"^  (-\w, )?(?<name>--[\w-]+)(, (?<name>--[\w-]+))*( <(?<value>[^>]+)>)?(?<must> \(REQUIRED\))?";
         foreach (Match option in Regex.Matches(text, Option, Lines))
         {
-            foreach (AnswerFact fact in OfOption(
-                option.Groups["name"].Value, option.Groups["value"].Value, option.Groups["must"].Success))
+            foreach (AnswerFact fact in option.Groups["name"].Captures.SelectMany(
+                name => OfOption(name.Value, option.Groups["value"].Value, option.Groups["must"].Success)))
             {
                 yield return fact;
             }

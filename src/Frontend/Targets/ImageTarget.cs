@@ -52,14 +52,7 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
                 $"use --block-size {smallest} or --direct off");
         }
 
-        if (image.SizeBytes == 0 || image.SizeBytes % block != 0)
-        {
-            long rounded = Math.Max(image.SizeBytes / block * block, 1L << 30);
-            throw new BlockImageException(BlockImageError.WrongSize,
-                $"{image.Path} has {image.SizeBytes} bytes, which is not a whole number of blocks of " +
-                $"{block} bytes (at least one); resize it, for example: truncate -s {rounded} {image.Path}");
-        }
-
+        WholeBlocks.Require(image, block);
         bool canPunch = image.CanPunchHole;
         return new BlockLimits
         {

@@ -73,6 +73,13 @@ public sealed class ReplicaFiles : IDisposable
             }
         }
 
+        // An empty file in its place would pass for the data that the metadata describes.
+        if (!System.IO.Path.Exists(path))
+        {
+            throw new BlockImageException(BlockImageError.Missing,
+                $"{path} does not exist; if it is lost, {StoreFiles.Replace(path)}");
+        }
+
         BlockImage image = BlockImage.Open(path, readOnly: false, direct);
         BlockImage? metadata = null, checksums = null;
         try

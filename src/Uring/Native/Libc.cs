@@ -96,6 +96,12 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     public static partial int Sync(int fd);
 
+    [LibraryImport("libc", EntryPoint = "fgetxattr", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial nint GetAttribute(int fd, string name, byte* value, nuint length);
+
+    [LibraryImport("libc", EntryPoint = "fsetxattr", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int SetAttribute(int fd, string name, byte* value, nuint length, int flags);
+
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true)]
     public static partial int Statx(int fd, byte* path, int flags, uint mask, FileStatus* status);
 

@@ -113,6 +113,7 @@ public sealed class MirrorRollbackTests : IDisposable
         _volume.Format(1, ImageContent.Replacement);
         File.Delete(_volume.Images[2]);
         Refuse(_volume.Options, ReplicaStoreError.Missing, "are replacements");
+        Refuse(_volume.Options, ReplicaStoreError.Missing, $"--replacement --overwrite {_volume.Images[2]}");
     }
 
     private static void Refuse(LocalVolumeOptions options, ReplicaStoreError error, string words)
