@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Common;
 
@@ -50,17 +51,5 @@ internal static class Sizes
     }
 
     /// <summary>Formats a size in the largest unit that fits, with one decimal if needed.</summary>
-    public static string Format(long bytes)
-    {
-        decimal value = bytes;
-        int power = 0;
-        while (value >= 1024 && power < Suffixes.Length)
-        {
-            value /= 1024;
-            power++;
-        }
-
-        string unit = power == 0 ? "B" : $"{Suffixes[power - 1]}iB";
-        return $"{value:0.#} {unit}";
-    }
+    public static string Format(long bytes) => ByteSize.Rounded(bytes);
 }

@@ -22,10 +22,10 @@ internal static class AttachmentCauses
                 ? "If the create command was interrupted, delete the volume and create it again: it was " +
                 "never attached, so nothing that was written is lost."
                 : "This may be out of date, because the metadata is unavailable.";
-            yield return new Finding(FindingCode.Creating, Severity.Warning,
+            yield return Findings.Of(FindingCode.Creating, Severity.Warning,
                 $"volume {s.Volume} is being created: its replicas are not ready, and it cannot be " +
                 $"attached yet.{NotThere(s)} {mend}",
-                s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.ShowMetadata);
+                s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.Status);
         }
     }
 
@@ -36,10 +36,10 @@ internal static class AttachmentCauses
             string mend = s.IsCurrent
                 ? "Deletion finishes when their nodes are reachable or have been removed from the cluster."
                 : "Deletion can finish when the metadata is available.";
-            yield return new Finding(FindingCode.Deleting, Severity.Warning,
+            yield return Findings.Of(FindingCode.Deleting, Severity.Warning,
                 $"volume {s.Volume} is being deleted: its data is discarded, and it cannot be attached any " +
                 $"more, but some replica files still exist.{NotThere(s)} {mend}",
-                s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.ShowMetadata);
+                s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.Status);
         }
     }
 
@@ -48,7 +48,7 @@ internal static class AttachmentCauses
         if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true } &&
             s.Deciding.All(replica => replica.CanAnswer))
         {
-            yield return new Finding(FindingCode.Detached, Severity.Ok,
+            yield return Findings.Of(FindingCode.Detached, Severity.Ok,
                 $"{Where(s)}, and all of its {Phrase.Count(s.Deciding.Count(), "replica")} can be " +
                 "reached: it can be attached, with every acknowledged write.", Attach(s));
         }
@@ -63,15 +63,15 @@ internal static class AttachmentCauses
             yield break;
         }
 
-        (string mend, string command) = Shortfall.BringBack(s);
-        (string text, string? then) = s.HasEveryWrite
+        (string mend, Advice command) = Shortfall.BringBack(s);
+        (string text, Advice? then) = s.HasEveryWrite
             ? ($"but {Phrase.And(away)} cannot be used now. The volume can be attached with every " +
                 "acknowledged write; unavailable replicas resync later", Attach(s))
             : away.Count == 0
             ? ($"and can be attached, but {MayBeLost}. No other replica could still have them", Attach(s))
             : ($"and {Phrase.And(away)} cannot be used now. The volume could be attached, but {MayBeLost}. " +
                 $"The unavailable replicas may have them: {mend}", command);
-        yield return new Finding(
+        yield return Findings.Of(
             FindingCode.DetachedDegraded, Severity.Warning, $"{Where(s)}, {text}.", then);
     }
 
@@ -79,8 +79,8 @@ internal static class AttachmentCauses
     {
         if (s.Phase == VolumePhase.Detached && !s.CanRecover)
         {
-            (string mend, string command) = Shortfall.BringBack(s);
-            yield return new Finding(FindingCode.DetachedTooFew, Severity.Critical,
+            (string mend, Advice command) = Shortfall.BringBack(s);
+            yield return Findings.Of(FindingCode.DetachedTooFew, Severity.Critical,
                 $"{Where(s)}, and cannot be attached: {Shortfall.ToBegin(s)}. Nothing is lost by waiting; " +
                 $"{mend}.", command);
         }
@@ -98,14 +98,14 @@ internal static class AttachmentCauses
             "or may not be served there. ";
         if (!s.CanRecover)
         {
-            (string mend, string command) = Shortfall.BringBack(s);
-            yield return new Finding(FindingCode.TakeoverImpossible, Severity.Critical,
+            (string mend, Advice command) = Shortfall.BringBack(s);
+            yield return Findings.Of(FindingCode.TakeoverImpossible, Severity.Critical,
                 what + $"It cannot be attached elsewhere: {Shortfall.ToBegin(s)}. Nothing is lost by " +
                 $"waiting; {mend}.", command);
         }
         else if (s is { IsCurrent: true, HasEveryWrite: true } && s.NodeToAttach is { } target)
         {
-            yield return new Finding(FindingCode.TakeoverPossible, Severity.Critical,
+            yield return Findings.Of(FindingCode.TakeoverPossible, Severity.Critical,
                 what + $"If that node is down and starting its daemon does not help, node {target} can " +
                 "take the volume over: the replicas that answer have every acknowledged write. If node " +
                 $"{s.AttachedNode} is only disconnected, it is fenced and I/O on its device fails.",
@@ -116,10 +116,10 @@ internal static class AttachmentCauses
             string why = !s.IsCurrent ? "the cluster's metadata is unavailable"
                 : !s.HasEveryWrite ? $"{MayBeLost}; the unavailable replicas may have them"
                 : "no active node can be reached";
-            yield return new Finding(FindingCode.AttachedSilent, Severity.Critical,
+            yield return Findings.Of(FindingCode.AttachedSilent, Severity.Critical,
                 what + "Enough replicas answer to attach it elsewhere, but a takeover is unsafe or " +
                 $"impossible now: {why}. First start the daemon on node {s.AttachedNode}.",
-                OperatorCommand.StartDaemon);
+                OperatorCommand.StartDaemon(s.AttachedNode!));
         }
     }
 
@@ -127,10 +127,11 @@ internal static class AttachmentCauses
     {
         if (s.Phase == VolumePhase.NotRunning)
         {
-            yield return new Finding(FindingCode.NotRunning, Severity.Critical,
+            yield return Findings.Of(FindingCode.NotRunning, Severity.Critical,
                 $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers but does " +
                 "not serve it: the daemon has restarted and not resumed the volume yet, or failed to start " +
-                "it. I/O waits. Check the daemon's log on that node.", OperatorCommand.Journal);
+                "it. I/O waits. Check the daemon's log on that node.",
+                OperatorCommand.Journal(s.AttachedNode!));
         }
     }
 
@@ -141,7 +142,7 @@ internal static class AttachmentCauses
         {
             string how = node.Standing == NodeStanding.Draining ? "is being drained" : "is cordoned";
             string? target = s.IsCurrent && s.CanRecover ? s.NodeToAttach : null;
-            yield return new Finding(FindingCode.AttachedOnLeaving,
+            yield return Findings.Of(FindingCode.AttachedOnLeaving,
                 node.Standing == NodeStanding.Draining ? Severity.Warning : Severity.Note,
                 $"volume {s.Volume} is attached to node {name}, which {how}: " + (target is null
                     ? "no other node can take the volume now."
@@ -161,10 +162,11 @@ internal static class AttachmentCauses
         {
             string what = lacksDevice && lacksNbd ? "neither its device nor its NBD address is"
                 : lacksDevice ? "its device is not" : "its NBD address is not";
-            yield return new Finding(FindingCode.FrontendMissing, Severity.Warning,
+            yield return Findings.Of(FindingCode.FrontendMissing, Severity.Warning,
                 $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
                 $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +
-                "daemon's log on that node.", OperatorCommand.Journal);
+                "daemon's log on that node.",
+                OperatorCommand.Journal(s.AttachedNode!));
         }
     }
 
@@ -174,7 +176,7 @@ internal static class AttachmentCauses
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
         if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.AttachedNode is { } node)
         {
-            yield return new Finding(FindingCode.NoFrontend, Severity.Note,
+            yield return Findings.Of(FindingCode.NoFrontend, Severity.Note,
                 $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: no " +
                 "client can read or write it.", s.Node(node) is null || !s.IsCurrent
                     ? OperatorCommand.Show(s.Volume) : OperatorCommand.Attach(s.Volume, node));
@@ -185,7 +187,7 @@ internal static class AttachmentCauses
     {
         if (s.Facts.HasLostIt && s.AttachedNode is { } node && node != s.Facts.AskedNode)
         {
-            yield return new Finding(FindingCode.Moved, Severity.Note,
+            yield return Findings.Of(FindingCode.Moved, Severity.Note,
                 $"node {s.Facts.AskedNode} has lost volume {s.Volume}, which is now attached to node " +
                 $"{node}. Replicas reject any further writes from node {s.Facts.AskedNode}, and I/O fails " +
                 "on any device left there.",
@@ -203,6 +205,6 @@ internal static class AttachmentCauses
     private static string Where(VolumeSituation s) => s.IsCurrent ? $"volume {s.Volume} is not attached"
         : $"according to the metadata on node {s.Facts.AskedNode}, volume {s.Volume} is not attached";
 
-    private static string? Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.ShowMetadata
+    private static Advice Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.Status
         : s.NodeToAttach is { } node ? OperatorCommand.Attach(s.Volume, node) : OperatorCommand.ListNodes;
 }

@@ -24,22 +24,22 @@ internal static class ChangeCauses
             "groups";
         if (s.Phase != VolumePhase.Serving)
         {
-            yield return new Finding(FindingCode.ChangeUnderWay, Severity.Note,
+            yield return Findings.Of(FindingCode.ChangeUnderWay, Severity.Note,
                 $"{what}, and attaching needs max(R, W) reachable replicas in both. The change continues " +
                 "once the volume is served.",
                 OperatorCommand.Show(s.Volume));
         }
         else if (!s.CanServe)
         {
-            (string mend, string command) = Shortfall.BringBack(s);
-            yield return new Finding(FindingCode.ChangeStuck, Severity.Warning,
+            (string mend, Advice command) = Shortfall.BringBack(s);
+            yield return Findings.Of(FindingCode.ChangeStuck, Severity.Warning,
                 $"{what}. The change is stuck: {Shortfall.ToWrite(s)}. It can neither finish nor be undone " +
                 $"without them; {mend}.",
                 command);
         }
         else
         {
-            yield return new Finding(FindingCode.ChangeUnderWay, Severity.Note,
+            yield return Findings.Of(FindingCode.ChangeUnderWay, Severity.Note,
                 $"{what}. No action is needed.", OperatorCommand.Show(s.Volume));
         }
     }
@@ -49,7 +49,7 @@ internal static class ChangeCauses
         long wanted = s.Facts.Record.Configuration.SizeBytes;
         if (s is { Phase: VolumePhase.Serving, Writer.SizeBytes: { } now } && now < wanted)
         {
-            yield return new Finding(FindingCode.SizeChange, Severity.Note,
+            yield return Findings.Of(FindingCode.SizeChange, Severity.Note,
                 $"volume {s.Volume} is growing from {Sizes.Format(now)} to {Sizes.Format(wanted)}: the new " +
                 "size takes effect when a write quorum and all replicas that receive writes have " +
                 "it. " + (!s.CanServe
@@ -65,7 +65,7 @@ internal static class ChangeCauses
         if (record.Standing == VolumeStanding.Ready && record.Configuration.Next is null &&
             record.InForce < record.Configuration.Number && !isToldElsewhere)
         {
-            yield return new Finding(FindingCode.ConfigurationPending, Severity.Note,
+            yield return Findings.Of(FindingCode.ConfigurationPending, Severity.Note,
                 $"configuration {record.Configuration.Number} of volume {s.Volume} is recorded, but the " +
                 $"last one known to be in force is {record.InForce}: " + (s.Phase == VolumePhase.Serving
                     ? "a write quorum of replicas has yet to receive the new one."

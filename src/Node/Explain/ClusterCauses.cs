@@ -24,11 +24,11 @@ internal static class ClusterCauses
                 $"{Phrase.And(silent.Select(node => $"node {node.Name}"))}";
             string mend = silent.Count == 0 ? "Check the state of the metadata."
                 : "Start the daemon on each unreachable node.";
-            yield return new Finding(FindingCode.NoLeader, Severity.Warning,
+            yield return Findings.Of(FindingCode.NoLeader, Severity.Warning,
                 $"the cluster's metadata has no leader: {who}. If volume {s.Volume} is served, I/O " +
                 $"continues, but it cannot be attached, moved or changed without a leader. {mend} This " +
                 "report is based on this node's copy of the metadata and may be out of date.",
-                silent.Count == 0 ? OperatorCommand.ShowMetadata : OperatorCommand.StartDaemon);
+                silent.Count == 0 ? OperatorCommand.Status : OperatorCommand.StartDaemon(silent[0].Name));
         }
     }
 
@@ -39,11 +39,11 @@ internal static class ClusterCauses
         List<NodeView> silent = [.. Voters(s).Where(node => !node.IsReachable)];
         if (s.Facts.MetadataAnswer && silent.Count > 0 && voters - silent.Count == voters / 2 + 1)
         {
-            yield return new Finding(FindingCode.LeaderAtRisk, Severity.Note,
+            yield return Findings.Of(FindingCode.LeaderAtRisk, Severity.Note,
                 $"only {voters - silent.Count} of {voters} metadata voters answer: if one more fails, the " +
                 $"metadata cannot be changed and volume {s.Volume} cannot be attached elsewhere. " +
                 $"Unreachable: {Phrase.And(silent.Select(node => $"node {node.Name}"))}.",
-                OperatorCommand.ShowMetadata);
+                OperatorCommand.StartDaemon(silent[0].Name));
         }
     }
 
@@ -51,7 +51,7 @@ internal static class ClusterCauses
         s.Phase != VolumePhase.Serving ? []
         : s.Replicas.Where(
             replica => replica is { IsNodeReachable: false, IsOpen: true })
-            .Select(replica => new Finding(FindingCode.NodeUnseen, Severity.Note,
+            .Select(replica => Findings.Of(FindingCode.NodeUnseen, Severity.Note,
                 $"node {replica.Node} does not answer node {s.Facts.AskedNode}" +
                 $"{Phrase.InParentheses(replica.NodeView?.Problem)}, but node {s.AttachedNode} reaches " +
                 $"replica {replica.Id} of volume {s.Volume} there: the network between the first two nodes " +
@@ -59,7 +59,7 @@ internal static class ClusterCauses
                 OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> DiskNearlyFull(VolumeSituation s) =>
-        WithReplicas(s).Where(at => IsNearlyFull(at.Node)).Select(at => new Finding(
+        WithReplicas(s).Where(at => IsNearlyFull(at.Node)).Select(at => Findings.Of(
             FindingCode.DiskNearlyFull, Severity.Warning,
             $"the disk of node {at.Node.Name} is nearly full: {Sizes.Format(at.Node.FreeBytes)} of " +
             $"{Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of volume " +
@@ -68,7 +68,7 @@ internal static class ClusterCauses
 
     private static IEnumerable<Finding> DiskShort(VolumeSituation s) =>
         WithReplicas(s).Where(at => at.Node.TotalBytes > 0 && !IsNearlyFull(at.Node) &&
-            MayNeed(s, at.Replica) > at.Node.FreeBytes).Select(at => new Finding(
+            MayNeed(s, at.Replica) > at.Node.FreeBytes).Select(at => Findings.Of(
             FindingCode.DiskShort, Severity.Note,
             $"the disk of node {at.Node.Name} has {Sizes.Format(at.Node.FreeBytes)} left, and replica " +
             $"{at.Replica.Id} of volume {s.Volume} may need {Sizes.Format(MayNeed(s, at.Replica))} more: " +
@@ -76,16 +76,16 @@ internal static class ClusterCauses
             OperatorCommand.ShowNode(at.Node.Name)));
 
     private static IEnumerable<Finding> CertificateExpired(VolumeSituation s) =>
-        s.Nodes.Where(node => node.CertificateExpiresAt <= s.Facts.Now).Select(node => new Finding(
+        s.Nodes.Where(node => node.CertificateExpiresAt <= s.Facts.Now).Select(node => Findings.Of(
             FindingCode.CertificateExpired, Severity.Warning,
             $"the certificate of node {node.Name} expired on {Date(node)}: other nodes refuse its new " +
             $"connections, so volume {s.Volume} loses access to that node when a connection breaks. " +
             "Restart the daemon on that node: it renews an expired certificate when it starts.",
-            OperatorCommand.ShowNode(node.Name)));
+            OperatorCommand.RestartDaemon(node.Name)));
 
     private static IEnumerable<Finding> CertificateNotRenewed(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt > s.Facts.Now && node.CertificateProblem is not null)
-            .Select(node => new Finding(
+            .Select(node => Findings.Of(
                 FindingCode.CertificateNotRenewed, Severity.Warning,
                 $"the certificate of node {node.Name} is due for renewal, but renewal fails" +
                 $"{Phrase.InParentheses(node.CertificateProblem)}. It expires on {Date(node)}: from then " +
@@ -95,18 +95,18 @@ internal static class ClusterCauses
 
     private static IEnumerable<Finding> CertificateExpires(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt is { } end && end > s.Facts.Now &&
-            end - s.Facts.Now <= s_soon && node.CertificateProblem is null).Select(node => new Finding(
+            end - s.Facts.Now <= s_soon && node.CertificateProblem is null).Select(node => Findings.Of(
             FindingCode.CertificateExpires, Severity.Warning,
             $"the certificate of node {node.Name} expires on {Date(node)}: from then on other nodes refuse " +
             $"its new connections, and volume {s.Volume} loses access to that node.",
-            s.IsCurrent ? OperatorCommand.Rotate(node.Name) : OperatorCommand.ShowMetadata));
+            s.IsCurrent ? OperatorCommand.Rotate(node.Name) : OperatorCommand.Status));
 
     private static IEnumerable<Finding> Versions(VolumeSituation s)
     {
         List<NodeView> known = [.. s.Nodes.Where(node => node.Version is not null)];
         if (known.Select(node => node.Version).Distinct(StringComparer.Ordinal).Count() > 1)
         {
-            yield return new Finding(FindingCode.VersionsDiffer, Severity.Note,
+            yield return Findings.Of(FindingCode.VersionsDiffer, Severity.Note,
                 $"the nodes of volume {s.Volume} run different versions: " +
                 $"{Phrase.And(known.Select(node => $"node {node.Name} {node.Version}"))}. Mixed versions " +
                 "are meant only for upgrades; finish the upgrade.", OperatorCommand.ListNodes);
@@ -114,7 +114,7 @@ internal static class ClusterCauses
     }
 
     private static IEnumerable<Finding> Orphans(VolumeSituation s) =>
-        s.Nodes.Where(node => node.Orphans.Count > 0).Select(node => new Finding(
+        s.Nodes.Where(node => node.Orphans.Count > 0).Select(node => Findings.Of(
             FindingCode.Orphans, Severity.Note,
             $"node {node.Name}, used by volume {s.Volume}, has replica files that belong to no volume: " +
             $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They are unused and take up space. Check " +

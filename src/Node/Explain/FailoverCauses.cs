@@ -13,7 +13,7 @@ internal static class FailoverCauses
     {
         if (s.Facts.Control is { } text)
         {
-            yield return new Finding(FindingCode.ControlActs, Severity.Note,
+            yield return Findings.Of(FindingCode.ControlActs, Severity.Note,
                 $"the cluster is handling volume {s.Volume} automatically: {Phrase.OneLine(text)}.",
                 OperatorCommand.Show(s.Volume));
         }
@@ -24,7 +24,7 @@ internal static class FailoverCauses
         bool isManual = s.Facts.Record.Failover == FailoverPolicy.Manual;
         if (s is { Phase: VolumePhase.Silent, IsCurrent: true } && isManual)
         {
-            yield return new Finding(FindingCode.FailoverManual, Severity.Note,
+            yield return Findings.Of(FindingCode.FailoverManual, Severity.Note,
                 $"volume {s.Volume} waits for an operator: its failover is manual. With automatic " +
                 "failover, the cluster attaches it to another node as soon as enough replicas are reachable.",
                 OperatorCommand.FailOver(s.Volume));
@@ -35,7 +35,7 @@ internal static class FailoverCauses
     {
         if (s.Facts.Record.Attachment is { Reason: { } reason } && s.AttachedNode is { } node)
         {
-            yield return new Finding(FindingCode.FailedOver, Severity.Note,
+            yield return Findings.Of(FindingCode.FailedOver, Severity.Note,
                 $"the cluster has attached volume {s.Volume} to node {node} by itself: " +
                 $"{Phrase.OneLine(reason)}.", OperatorCommand.Show(s.Volume));
         }

@@ -13,7 +13,10 @@ internal static class FindingCode
     public const string Healthy = "healthy";
 
     /// <summary>The volume is not attached. All replicas are reachable.</summary>
-    /// <remarks>To use it, run <c>qublk volume attach VOLUME --node NODE --ublk</c>.</remarks>
+    /// <remarks>
+    /// To use it, run <c>qublk volume attach VOLUME --node NODE --ublk</c>. On a host without ublk, use
+    /// <c>--nbd</c> instead.
+    /// </remarks>
     public const string Detached = "detached";
 
     // The volume as a whole, and where it is attached.
@@ -46,7 +49,7 @@ internal static class FindingCode
 
     /// <summary>The attached node is unreachable. Reachable replicas have every acknowledged write.</summary>
     /// <remarks>
-    /// Start its daemon, or run the <c>qublk volume attach --takeover</c> command that the finding prints.
+    /// Start its daemon, or run <c>qublk volume attach VOLUME --takeover</c> as the finding prints it.
     /// After a takeover, I/O on the old device fails.
     /// </remarks>
     public const string TakeoverPossible = "takeover-possible";
@@ -84,7 +87,7 @@ internal static class FindingCode
     public const string Claiming = "claiming";
 
     /// <summary>The writer cannot get an epoch from the cluster's metadata. I/O waits.</summary>
-    /// <remarks>Check <c>qublk metadata show</c> and start the unreachable voters.</remarks>
+    /// <remarks>Check <c>qublk status</c> and start the unreachable voters.</remarks>
     public const string ClaimingNoEpoch = "claiming-without-epoch";
 
     /// <summary>The writer cannot start because too few replicas answer. I/O waits.</summary>
@@ -267,7 +270,7 @@ internal static class FindingCode
     /// <summary>Replicas still differ after the last scrub. Reads may return wrong data.</summary>
     /// <remarks>
     /// Restore any unavailable replicas and run <c>qublk volume scrub VOLUME</c>. If all are in sync, write
-    /// the correct data again through the volume.
+    /// the correct data again through the volume, then scrub again.
     /// </remarks>
     public const string ScrubNoMajority = "scrub-not-repaired";
 
@@ -306,12 +309,12 @@ internal static class FindingCode
     /// The metadata has no reachable leader. I/O continues, but volumes cannot be attached, moved or changed.
     /// </summary>
     /// <remarks>
-    /// Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk metadata show</c>.
+    /// Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk status</c>.
     /// </remarks>
     public const string NoLeader = "metadata-no-leader";
 
     /// <summary>Just enough metadata voters answer. Losing one more blocks all changes.</summary>
-    /// <remarks>Start the unreachable voters. Check <c>qublk metadata show</c>.</remarks>
+    /// <remarks>Start the unreachable voters. Check <c>qublk status</c>.</remarks>
     public const string LeaderAtRisk = "metadata-one-loss-from-stopping";
 
     /// <summary>The queried node cannot reach a replica's node, but the writer can.</summary>
@@ -327,7 +330,7 @@ internal static class FindingCode
     public const string DiskShort = "node-disk-short";
 
     /// <summary>A node's certificate has expired. Other nodes refuse its new connections.</summary>
-    /// <remarks>Restart the daemon on that node. It renews the certificate when it starts.</remarks>
+    /// <remarks>Run <c>systemctl restart qublk</c> on that node. That renews the certificate.</remarks>
     public const string CertificateExpired = "node-certificate-expired";
 
     /// <summary>A node's certificate expires within 14 days.</summary>

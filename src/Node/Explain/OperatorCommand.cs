@@ -5,56 +5,65 @@ namespace Ublk.Node.Explain;
 /// <summary>The commands that findings suggest, exactly as the operator types them.</summary>
 internal static class OperatorCommand
 {
-    /// <summary>To be run on the node that the finding names.</summary>
-    public const string StartDaemon = "systemctl start qublk";
+    public static Advice Status { get; } = new("qublk status");
 
-    /// <summary>To be run on the node that the finding names.</summary>
-    public const string Journal = "journalctl -u qublk";
+    public static Advice ListNodes { get; } = new("qublk node list");
 
-    public const string ListNodes = "qublk node list";
-    public const string ShowMetadata = "qublk metadata show";
-    public const string CreateToken = "qublk token create";
+    public static Advice CreateToken { get; } = new("qublk token create");
 
-    public static string ShowNode(string node) => $"qublk node show {node}";
+    public static Advice StartDaemon(string node) => new("systemctl start qublk", node);
 
-    public static string Rotate(string node) => $"qublk node rotate {node}";
+    public static Advice RestartDaemon(string node) => new("systemctl restart qublk", node);
 
-    public static string Drain(string node) => $"qublk node drain {node}";
+    public static Advice Journal(string node) => new("journalctl -u qublk", node);
 
-    public static string Show(string volume) => $"qublk volume show {volume}";
+    public static Advice ShowNode(string node) => new($"qublk node show {node}");
 
-    public static string Delete(string volume) => $"qublk volume delete {volume}";
+    public static Advice Rotate(string node) => new($"qublk node rotate {node}");
 
-    public static string Detach(string volume) => $"qublk volume detach {volume}";
+    public static Advice Drain(string node) => new($"qublk node drain {node}");
 
-    public static string Move(string volume, string node) => $"qublk volume move {volume} {node}";
+    public static Advice Show(string volume) => new($"qublk volume show {volume}");
 
-    public static string Scrub(string volume) => $"qublk volume scrub {volume}";
+    public static Advice Delete(string volume) => new($"qublk volume delete {volume}");
 
-    public static string AddReplica(string volume) => $"qublk volume add-replica {volume}";
+    public static Advice Detach(string volume) => new($"qublk volume detach {volume}");
+
+    public static Advice Move(string volume, string node) => new($"qublk volume move {volume} {node}");
+
+    public static Advice Scrub(string volume) => new($"qublk volume scrub {volume}");
+
+    public static Advice AddReplica(string volume) => new($"qublk volume add-replica {volume}");
+
+    /// <summary>Adds a replica where one was removed, and restores the write quorum.</summary>
+    public static Advice AddReplica(string volume, string node, int quorum) =>
+        new($"qublk volume add-replica {volume} --node {node} --quorum {quorum}");
+
+    public static Advice RemoveReplica(string volume, uint replica) =>
+        new($"qublk volume remove-replica {volume} {replica}");
 
     /// <summary>Turns on automatic failover.</summary>
-    public static string FailOver(string volume) => $"qublk volume set {volume} --failover auto";
+    public static Advice FailOver(string volume) => new($"qublk volume set {volume} --failover auto");
 
-    public static string SetQuorum(string volume, int replicas) =>
-        $"qublk volume set {volume} --quorum {replicas}";
+    public static Advice SetQuorum(string volume, int replicas) =>
+        new($"qublk volume set {volume} --quorum {replicas}");
 
     /// <summary>Replaces a replica; if the node is null, the cluster chooses one.</summary>
-    public static string Replace(string volume, uint replica, string? node = null) =>
-        $"qublk volume replace-replica {volume} {replica}" + (node is null ? "" : $" --node {node}");
+    public static Advice Replace(string volume, uint replica, string? node = null) =>
+        new($"qublk volume replace-replica {volume} {replica}" + (node is null ? "" : $" --node {node}"));
 
-    /// <summary>To be run on the node that the finding names.</summary>
-    public static string CheckReplica(string image) => $"qublk replica check {Quote(image)}";
+    public static Advice CheckReplica(string image, string node) =>
+        new($"qublk replica check {Quote(image)}", node);
 
     /// <summary>Attaches with a device.</summary>
-    public static string Attach(string volume, string node) =>
-        $"qublk volume attach {volume} --node {node} --ublk";
+    public static Advice Attach(string volume, string node) =>
+        new($"qublk volume attach {volume} --node {node} --ublk");
 
     /// <summary>Attaches the volume to another node, with the same frontends.</summary>
     /// <param name="volume">Name of the volume.</param>
     /// <param name="node">Name of the target node.</param>
     /// <param name="former">The attachment that ends.</param>
-    public static string TakeOver(string volume, string node, AttachmentRecord? former)
+    public static Advice TakeOver(string volume, string node, AttachmentRecord? former)
     {
         // A path is valid on every node. The old node's address is not, so use the default socket instead.
         string nbd = former?.NbdAddress is not { } address ? ""
@@ -63,7 +72,7 @@ internal static class OperatorCommand
         string tls = former?.SecureNbd is not { } files ? ""
             : $" --tls-cert {Quote(files.Certificate)} --tls-key {Quote(files.Key)}" +
                 $" --tls-ca {Quote(files.Authority)}";
-        return $"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover";
+        return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover");
     }
 
     // Puts a word in single quotes unless it is safe for a shell as it is.

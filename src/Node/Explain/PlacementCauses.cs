@@ -10,14 +10,16 @@ internal static class PlacementCauses
     public static IReadOnlyList<Cause> All { get; } = [Domains, Draining, Cordoned];
 
     private static IEnumerable<Finding> Draining(VolumeSituation s) => Of(s, NodeStanding.Draining).Select(
-        replica => new Finding(FindingCode.NodeDraining, Severity.Note,
+        replica => Findings.Of(FindingCode.NodeDraining, Severity.Note,
             $"{replica.Label} of volume {s.Volume} will be moved: node {replica.Node} is being drained. " +
-            "The replica stays in use until its replacement is in sync. If the drain was interrupted, run " +
-            "it again.",
-            s.IsCurrent ? OperatorCommand.Drain(replica.Node) : OperatorCommand.ShowMetadata));
+            "The replica stays in use until its replacement is in sync. " + (s.HasSpareNode
+                ? "If the drain was interrupted, run it again."
+                : "No other node can take it: add a node to the cluster, then drain again."),
+            !s.IsCurrent ? OperatorCommand.Status
+            : s.HasSpareNode ? OperatorCommand.Drain(replica.Node) : OperatorCommand.CreateToken));
 
     private static IEnumerable<Finding> Cordoned(VolumeSituation s) => Of(s, NodeStanding.Cordoned).Select(
-        replica => new Finding(FindingCode.NodeCordoned, Severity.Note,
+        replica => Findings.Of(FindingCode.NodeCordoned, Severity.Note,
             $"{replica.Label} of volume {s.Volume} is on a cordoned node: it stays in use, but node " +
             $"{replica.Node} gets no new replicas.", OperatorCommand.ShowNode(replica.Node)));
 
@@ -45,7 +47,7 @@ internal static class PlacementCauses
                 : better is not null ? $" Node {better} is in another domain; first make sure that all " +
                     "replicas are in sync."
                 : " No node in another domain can take a replica now.";
-            yield return new Finding(FindingCode.SharedDomain, isEnough ? Severity.Note : Severity.Warning,
+            yield return Findings.Of(FindingCode.SharedDomain, isEnough ? Severity.Note : Severity.Warning,
                 $"{Phrase.And(domain.Select(replica => replica.Label))} of volume {s.Volume} are in one " +
                 $"failure domain, {domain.Key}: if it fails, {left} of {group.Replicas} replicas are left, " +
                 "and " +

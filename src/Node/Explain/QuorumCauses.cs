@@ -20,13 +20,13 @@ internal static class QuorumCauses
             yield break;
         }
 
-        (string mend, string command) = Shortfall.BringBack(s);
+        (string mend, Advice command) = Shortfall.BringBack(s);
         string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}.";
         yield return s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
-            ? new Finding(FindingCode.QuorumLostSuspended, Severity.Critical,
+            ? Findings.Of(FindingCode.QuorumLostSuspended, Severity.Critical,
                 $"volume {s.Volume} has suspended writes, and suspends reads too when its lease ends: {what}",
                 command)
-            : new Finding(FindingCode.QuorumLostFailing, Severity.Critical,
+            : Findings.Of(FindingCode.QuorumLostFailing, Severity.Critical,
                 $"writes to volume {s.Volume} fail with an I/O error, by its quorum-loss policy: {what}",
                 command);
     }
@@ -35,8 +35,8 @@ internal static class QuorumCauses
     {
         if (s.NextLoss is { Outcome: LossOutcome.LosesData, Whose: [{ } only] } && s.Deciding.Count() > 1)
         {
-            (string mend, string command) = Shortfall.BringBack(s);
-            yield return new Finding(FindingCode.OneCompleteReplica, Severity.Warning,
+            (string mend, Advice command) = Shortfall.BringBack(s);
+            yield return Findings.Of(FindingCode.OneCompleteReplica, Severity.Warning,
                 $"only {only.Label} is sure to have every acknowledged write of volume {s.Volume}: if its " +
                 "disk fails, some can be lost. Do not stop or change that node until another replica is in " +
                 $"sync; {mend}.",
@@ -51,7 +51,7 @@ internal static class QuorumCauses
             GroupStanding group = s.Groups.First(group => group.Spare < 0);
             IEnumerable<string> lagging = group.Members
                 .Where(replica => replica is { Serves: true, IsInSync: false }).Select(one => one.Label);
-            yield return new Finding(FindingCode.ServedWhileCopying, Severity.Warning,
+            yield return Findings.Of(FindingCode.ServedWhileCopying, Severity.Warning,
                 $"volume {s.Volume} is served more slowly, with {group.InSync} of the " +
                 $"{Phrase.Count(group.WriteQuorum, "replica")} in sync that a write needs: a write to a " +
                 $"region missing on {Phrase.Or(lagging)} waits while that region is copied first. Until " +
@@ -65,7 +65,7 @@ internal static class QuorumCauses
             group => group.Spare == 0 && group.InSync < group.Replicas);
         if (s.Spare == 0 && group is not null && s.NextLoss is { Outcome: LossOutcome.StandsStill } next)
         {
-            yield return new Finding(FindingCode.QuorumJustMet, Severity.Warning,
+            yield return Findings.Of(FindingCode.QuorumJustMet, Severity.Warning,
                 $"volume {s.Volume} has only {Phrase.Count(group.WriteQuorum, "replica")} of " +
                 $"{group.Replicas} in sync, the minimum for a write: {next.Describe(s)}. Not in sync: " +
                 $"{Phrase.And(NotInSync(group))}.", OperatorCommand.Show(s.Volume));
@@ -76,8 +76,8 @@ internal static class QuorumCauses
     {
         if (IsSteady(s, out GroupStanding group) && group.Replicas == 1)
         {
-            (string mend, string command) = OneMore(s);
-            yield return new Finding(FindingCode.SingleReplica, Severity.Note,
+            (string mend, Advice command) = OneMore(s);
+            yield return Findings.Of(FindingCode.SingleReplica, Severity.Note,
                 $"volume {s.Volume} has one replica, on node {group.Members[0].Node}: if that node fails, " +
                 $"I/O stops, and if its disk fails, all data is lost. {mend}", command);
         }
@@ -90,10 +90,10 @@ internal static class QuorumCauses
             string then = s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
                 ? "suspends its writes" : "makes its writes fail";
             int majority = group.Replicas / 2 + 1;
-            (string mend, string command) = majority == group.Replicas ? OneMore(s)
+            (string mend, Advice command) = majority == group.Replicas ? OneMore(s)
                 : ($"A write quorum of {majority} would be enough.",
                     WhenWritten(s, OperatorCommand.SetQuorum(s.Volume, majority)));
-            yield return new Finding(FindingCode.ToleratesNoLoss, Severity.Note,
+            yield return Findings.Of(FindingCode.ToleratesNoLoss, Severity.Note,
                 $"a write to volume {s.Volume} needs all of its {group.Replicas} replicas: the loss of any " +
                 $"one {then}. Until that replica is back, you cannot attach the volume again or replace a " +
                 $"replica. {mend}" + (majority == group.Replicas ? " Then a majority is enough." : ""),
@@ -105,7 +105,7 @@ internal static class QuorumCauses
     {
         if (IsSteady(s, out GroupStanding group) && group.Replicas > 1 && group.WriteQuorum == 1)
         {
-            yield return new Finding(FindingCode.SingleAcknowledgement, Severity.Note,
+            yield return Findings.Of(FindingCode.SingleAcknowledgement, Severity.Note,
                 $"a write to volume {s.Volume} is acknowledged when one of its {group.Replicas} replicas " +
                 "has it: if that replica's disk fails, an acknowledged write can be lost, and all replicas " +
                 "must be reachable to attach the volume again.", OperatorCommand.Show(s.Volume));
@@ -117,20 +117,20 @@ internal static class QuorumCauses
         if (IsSteady(s, out GroupStanding group) && group.WriteQuorum == 1 &&
             s.Facts.Record.Acknowledges == Acknowledgement.Applied)
         {
-            yield return new Finding(FindingCode.SingleVolatile, Severity.Note,
+            yield return Findings.Of(FindingCode.SingleVolatile, Severity.Note,
                 $"a write to volume {s.Volume} is acknowledged when one replica has applied it, before it " +
                 "reaches the disk: if that node loses power, acknowledged writes that were not flushed can " +
                 "be lost. Flushed writes are kept.", OperatorCommand.Show(s.Volume));
         }
     }
 
-    private static (string Text, string Command) OneMore(VolumeSituation s) =>
+    private static (string Text, Advice Command) OneMore(VolumeSituation s) =>
         s.NodeForReplica(_ => true) is { } node
         ? ($"Node {node} can hold another replica.", WhenWritten(s, OperatorCommand.AddReplica(s.Volume)))
         : ("No other node can hold a replica now; add a node to the cluster.", OperatorCommand.CreateToken);
 
     // Membership can change only while the volume accepts writes.
-    private static string WhenWritten(VolumeSituation s, string command) =>
+    private static Advice WhenWritten(VolumeSituation s, Advice command) =>
         s is { Phase: VolumePhase.Serving, IsCurrent: true, CanServe: true }
         ? command : OperatorCommand.Show(s.Volume);
 

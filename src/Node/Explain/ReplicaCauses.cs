@@ -29,14 +29,12 @@ internal static class ReplicaCauses
             return null;
         }
 
-        string mend = replica.Decides && s.ReplacementOf(replica) == Replacement.Safe
-            ? " If the node never returns, the other replicas have every acknowledged write: " +
-            $"'{OperatorCommand.Replace(s.Volume, replica.Id)}' replaces this one." : "";
         return Bad(FindingCode.ReplicaNodeSilent, replica,
             $"{Of(s, replica)} is unreachable: node {replica.Node} does not answer node {s.Facts.AskedNode}" +
             $"{Phrase.InParentheses(replica.NodeView?.Problem ?? replica.View?.Problem)}; " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. The replica resyncs when it returns. Start the daemon " +
-            $"on node {replica.Node}.{mend}", OperatorCommand.StartDaemon);
+            $"on node {replica.Node}.{ReplicaRemedy.IfNodeIsLost(s, replica)}",
+            OperatorCommand.StartDaemon(replica.Node));
     }
 
     private static Finding? Missing(VolumeSituation s, ReplicaStanding replica) => Lost(
@@ -55,22 +53,15 @@ internal static class ReplicaCauses
             "then recovers automatically.",
             OperatorCommand.ShowNode(replica.Node));
 
-    private static Finding? StoreDamaged(VolumeSituation s, ReplicaStanding replica)
+    private static Finding? StoreDamaged(VolumeSituation s, ReplicaStanding replica) => Lost(
+        s, replica, ReplicaFault.StoreDamaged, FindingCode.ReplicaStoreDamaged,
+        "its metadata is corrupt, so it is unknown which of its data is valid.") switch
     {
-        if (Lost(s, replica, ReplicaFault.StoreDamaged, FindingCode.ReplicaStoreDamaged,
-            "its metadata is corrupt, so it is unknown which of its data is valid.")
-            is not { } finding)
-        {
-            return null;
-        }
-
-        return replica.Facts?.Image is not { } image ? finding : finding with
-        {
-            Text = finding.Text + $" To see the damage, run the command below on node {replica.Node}; it " +
-                "changes nothing.",
-            Command = OperatorCommand.CheckReplica(image),
-        };
-    }
+        { } finding when replica.Facts?.Image is { } image => Bad(finding.Code, replica,
+            $"{finding.Text} The command below shows the damage and changes nothing; continue with " +
+            $"{ReplicaRemedy.Of(s, replica).Command}.", OperatorCommand.CheckReplica(image, replica.Node)),
+        var other => other,
+    };
 
     private static Finding? Wrong(VolumeSituation s, ReplicaStanding replica) => Lost(
         s, replica, ReplicaFault.WrongReplica, FindingCode.ReplicaWrong,
@@ -90,7 +81,7 @@ internal static class ReplicaCauses
             "It resyncs automatically when the volume is served.", OperatorCommand.Show(s.Volume));
 
     private static Finding? Learning(VolumeSituation s, ReplicaStanding replica) =>
-        replica.Decides ? null : new Finding(FindingCode.ReplicaLearning, Severity.Note,
+        replica.Decides ? null : Findings.Of(FindingCode.ReplicaLearning, Severity.Note,
             $"{Of(s, replica)} does not count toward the quorum yet: " + (replica.IsInSync
                 ? "it is in sync and waits to be added to the configuration."
                 : $"the volume's data is being copied to it{Progress(s, replica)}.") +
@@ -124,8 +115,7 @@ internal static class ReplicaCauses
                 ? "A scrub restores the data that most replicas have; repeated corruption means that the " +
                     "disk is failing."
                 : "A scrub can repair it once the volume is served."),
-            s.Phase == VolumePhase.Serving && s.Spare >= 0
-                ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume)));
+            s.CanScrub ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume)));
 
     private static Finding? Lost(
         VolumeSituation s, ReplicaStanding replica, ReplicaFault fault, string code, string what)
@@ -135,7 +125,7 @@ internal static class ReplicaCauses
             return null;
         }
 
-        (string mend, string command) = ReplicaRemedy.Of(s, replica);
+        (string mend, Advice command) = ReplicaRemedy.Of(s, replica);
         return Bad(code, replica,
             $"{Of(s, replica)} cannot be used{Why(replica)}: {what} Meanwhile: " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. " +
@@ -146,8 +136,8 @@ internal static class ReplicaCauses
     private static bool Has(VolumeSituation s, ReplicaStanding replica, ReplicaFault fault) =>
         replica.Fault == fault && !(replica.IsInSync && s.Writer is not null);
 
-    private static Finding Bad(string code, ReplicaStanding replica, string text, string? command) =>
-        new(code, replica.Decides ? Severity.Warning : Severity.Note, text, command);
+    private static Finding Bad(string code, ReplicaStanding replica, string text, Advice? command) =>
+        Findings.Of(code, replica.Decides ? Severity.Warning : Severity.Note, text, command);
 
     private static string Of(VolumeSituation s, ReplicaStanding replica) =>
         $"replica {replica.Id} of volume {s.Volume} on node {replica.Node}";

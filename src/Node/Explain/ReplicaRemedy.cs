@@ -9,16 +9,21 @@ internal static class ReplicaRemedy
     /// <param name="s">The volume.</param>
     /// <param name="replica">The replica.</param>
     /// <returns>A sentence, and a command.</returns>
-    public static (string Text, string Command) Of(VolumeSituation s, ReplicaStanding replica)
+    public static (string Text, Advice Command) Of(VolumeSituation s, ReplicaStanding replica)
     {
         if (!replica.Decides)
         {
             return ("It does not count toward the quorum yet.", OperatorCommand.Show(s.Volume));
         }
 
-        (string first, string command) = Shortfall.BringBack(s, except: replica);
+        (string first, Advice command) = Shortfall.BringBack(s, except: replica);
         return s.ReplacementOf(replica) switch
         {
+            Replacement.Safe when !s.HasSpareNode => (
+                "The other replicas have every acknowledged write, but no node is free for a replacement. " +
+                "Once its disk works, remove this replica, which deletes its files, and rebuild it with " +
+                $"{OperatorCommand.AddReplica(s.Volume, replica.Node, s.Groups[0].WriteQuorum)}.",
+                OperatorCommand.RemoveReplica(s.Volume, replica.Id)),
             Replacement.Safe => (
                 "The other replicas have every acknowledged write, so this one can be replaced.",
                 OperatorCommand.Replace(s.Volume, replica.Id)),
@@ -42,6 +47,13 @@ internal static class ReplicaRemedy
             _ => (NotNow(s), NotNowCommand(s, replica)),
         };
     }
+
+    /// <summary>A space and what to do if a silent node stays away; empty if nothing is safe.</summary>
+    public static string IfNodeIsLost(VolumeSituation s, ReplicaStanding replica) =>
+        !replica.Decides || s.ReplacementOf(replica) != Replacement.Safe ? ""
+        : " If the node never returns, the other replicas have every acknowledged write: " +
+            (s.HasSpareNode ? "" : "once another node has joined, ") +
+            $"{OperatorCommand.Replace(s.Volume, replica.Id)} replaces this one.";
 
     /// <summary>Describes how the volume is affected while this replica is unavailable.</summary>
     public static string Meanwhile(VolumeSituation s, ReplicaStanding replica)
@@ -72,7 +84,7 @@ internal static class ReplicaRemedy
         : s.Phase != VolumePhase.Serving ? "Whether it can be replaced is known once the volume is served."
         : "Another change of the volume is in progress: the replica can be replaced only after that.";
 
-    private static string NotNowCommand(VolumeSituation s, ReplicaStanding replica) =>
-        !s.IsCurrent ? OperatorCommand.ShowMetadata
+    private static Advice NotNowCommand(VolumeSituation s, ReplicaStanding replica) =>
+        !s.IsCurrent ? OperatorCommand.Status
         : OperatorCommand.ShowNode(replica.Node);
 }

@@ -15,13 +15,13 @@ internal static class ScrubCauses
         {
             List<string> absent = [.. s.Deciding.Where(replica => !replica.IsInSync)
                 .Select(replica => replica.Away)];
-            (string first, string command) = Shortfall.BringBack(s);
+            (string first, Advice command) = Shortfall.BringBack(s);
             string mend = absent.Count > 0
                 ? $"The correct data may be on {Phrase.And(absent)}: {first}, then scrub again; nothing is " +
                 "overwritten before a majority agrees."
                 : "Without a majority nothing is overwritten. Use the application or filesystem on the " +
-                "volume to find the correct data and write it again.";
-            yield return new Finding(FindingCode.ScrubNoMajority, Severity.Critical,
+                "volume to find the correct data and write it again; the next scrub clears this finding.";
+            yield return Findings.Of(FindingCode.ScrubNoMajority, Severity.Critical,
                 $"after the last scrub of volume {s.Volume}, replicas still differ in " +
                 $"{Phrase.Count(report.BlocksNotRepaired, "block")} of 4 KiB: no majority agrees on the " +
                 $"data, or a repair failed. The result of a read depends on which replica serves it. {mend}",
@@ -33,7 +33,7 @@ internal static class ScrubCauses
     {
         if (ReportOf(s) is { BlocksRepaired: > 0 } report)
         {
-            yield return new Finding(FindingCode.ScrubRepaired, Severity.Note,
+            yield return Findings.Of(FindingCode.ScrubRepaired, Severity.Note,
                 $"the last scrub of volume {s.Volume} repaired " +
                 $"{Phrase.Count(report.BlocksRepaired, "block")} of 4 KiB that a disk had corrupted. All " +
                 "replicas now match there; if it happens again, check the disks.",
@@ -48,9 +48,9 @@ internal static class ScrubCauses
             string why = report.IsBrokenOff ? "was interrupted, because the writer stopped serving the volume"
                 : $"did not compare {Phrase.Count(report.RegionsNotCompared, "region")} of 1 MiB, because " +
                 "fewer than two replicas were in sync or they were too busy";
-            yield return new Finding(FindingCode.ScrubIncomplete, Severity.Note,
+            yield return Findings.Of(FindingCode.ScrubIncomplete, Severity.Note,
                 $"the last scrub of volume {s.Volume} {why}: it may have missed corrupt data.",
-                s.Spare >= 0 ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume));
+                s.CanScrub ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -61,7 +61,7 @@ internal static class ScrubCauses
             s.Replicas.Any(replica => replica.IsDamaged);
         if (isInDoubt && !s.Facts.Record.HasChecksums)
         {
-            yield return new Finding(FindingCode.ChecksumsOff, Severity.Note,
+            yield return Findings.Of(FindingCode.ChecksumsOff, Severity.Note,
                 $"replicas of volume {s.Volume} keep no checksums: only a scrub detects corruption, and it " +
                 "can identify the correct data only if most replicas agree. Checksums can be enabled only " +
                 "when a volume is created.", null);

@@ -29,12 +29,12 @@ internal static class Shortfall
     /// <summary>Which replica or node to restore first, and the command for it.</summary>
     /// <param name="situation">The volume.</param>
     /// <param name="except">A replica to leave out.</param>
-    public static (string Text, string Command) BringBack(
+    public static (string Text, Advice Command) BringBack(
         VolumeSituation situation, ReplicaStanding? except = null) =>
         situation.FirstToReturn(except) switch
         {
-            { IsNodeReachable: false } first =>
-                ($"bring back node {first.Node} first: start its daemon", OperatorCommand.StartDaemon),
+            { IsNodeReachable: false } first => ($"bring back node {first.Node} first: start its daemon",
+                OperatorCommand.StartDaemon(first.Node)),
             { IsOpen: true } first => (
                 $"wait until {first.Label} is in sync first", OperatorCommand.Show(situation.Volume)),
             { } first => ($"bring back {first.Label} first: {first.WhyAway}; check the status of node " +

@@ -41,7 +41,7 @@ internal static class VolumeExplainer
         string all = replicas == 1 ? "its one replica is" : $"all of its {replicas} replicas are";
         string spare = s.Spare > 0 ? $"I/O can survive the loss of {Phrase.Count(s.Spare, "replica")}."
             : "The loss of any replica would stop its I/O.";
-        return new Finding(FindingCode.Healthy, Severity.Ok,
+        return Findings.Of(FindingCode.Healthy, Severity.Ok,
             $"volume {s.Volume} is served on node {s.AttachedNode}, and {all} in sync. {spare}", null);
     }
 }

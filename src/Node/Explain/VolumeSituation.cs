@@ -105,6 +105,10 @@ internal sealed class VolumeSituation
     /// </summary>
     public bool CanServe => Groups.All(group => group.Serving >= group.WriteQuorum);
 
+    /// <summary>Whether a scrub can start, has two replicas to compare, and can write its repairs.</summary>
+    public bool CanScrub => Phase == VolumePhase.Serving && IsCurrent && Spare >= 0 &&
+        Deciding.Count(replica => replica.IsInSync) > 1;
+
     /// <summary>The effect of losing one more replica; null while the volume is not served.</summary>
     public NextLoss? NextLoss => field ??= NextLoss.Of(this);
 
@@ -134,6 +138,10 @@ internal sealed class VolumeSituation
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
             Replicas.All(replica => replica.Node != node.Name) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
+
+    /// <summary>Whether a replacement has a place: a free node, or a replica that was begun.</summary>
+    public bool HasSpareNode => NodeForReplica(_ => true) is not null ||
+        Replicas.Any(replica => replica is { Decides: false, CanAnswer: true });
 
     /// <summary>Determines whether a replica can be replaced.</summary>
     public Replacement ReplacementOf(ReplicaStanding replica)

@@ -14,12 +14,12 @@ internal static class WriterCauses
     {
         if (s.Phase == VolumePhase.Ended)
         {
-            yield return new Finding(FindingCode.WriterEnded, Severity.Critical,
+            yield return Findings.Of(FindingCode.WriterEnded, Severity.Critical,
                 $"volume {s.Volume} is not served: the writer of node {s.AttachedNode} has ended in epoch " +
                 $"{s.Writer!.Epoch}{Phrase.InParentheses(s.Writer.Problem)}, but the metadata still lists " +
                 "the volume as attached there. I/O on its device fails. Detach it, then attach it where it " +
                 "is needed; no acknowledged write is lost.",
-                s.IsCurrent ? OperatorCommand.Detach(s.Volume) : OperatorCommand.ShowMetadata);
+                s.IsCurrent ? OperatorCommand.Detach(s.Volume) : OperatorCommand.Status);
         }
     }
 
@@ -30,10 +30,10 @@ internal static class WriterCauses
             string why = s.Writer.Problem is { } problem ? Phrase.OneLine(problem)
                 : s.CanRecover ? "a higher epoch is promised, or a replica became unavailable during startup"
                 : Shortfall.ToBegin(s);
-            yield return new Finding(FindingCode.WriterFailed, Severity.Critical,
+            yield return Findings.Of(FindingCode.WriterFailed, Severity.Critical,
                 $"node {s.AttachedNode} could not begin to serve volume {s.Volume} in epoch " +
                 $"{s.Writer.Epoch}: {why}. It retries automatically; I/O waits, and nothing is lost. Check " +
-                "the daemon's log on that node.", OperatorCommand.Journal);
+                "the daemon's log on that node.", OperatorCommand.Journal(s.AttachedNode!));
         }
     }
 
@@ -50,15 +50,15 @@ internal static class WriterCauses
             : $"node {s.AttachedNode} asks the replicas of volume {s.Volume} for epoch {writer.Epoch}";
         if (writer.Problem is { } problem)
         {
-            yield return new Finding(FindingCode.ClaimingNoEpoch, Severity.Critical,
+            yield return Findings.Of(FindingCode.ClaimingNoEpoch, Severity.Critical,
                 $"node {s.AttachedNode} cannot begin to serve volume {s.Volume}: it could not get an epoch " +
                 $"from the cluster's metadata ({Phrase.OneLine(problem)}). I/O waits, and resumes " +
-                "automatically when the metadata is available.", OperatorCommand.ShowMetadata);
+                "automatically when the metadata is available.", OperatorCommand.Status);
         }
         else if (!s.CanRecover)
         {
-            (string mend, string command) = Shortfall.BringBack(s);
-            yield return new Finding(
+            (string mend, Advice command) = Shortfall.BringBack(s);
+            yield return Findings.Of(
                 s.CanPromise ? FindingCode.ClaimingMemoryLost : FindingCode.ClaimingTooFew, Severity.Critical,
                 $"{what}, but cannot get it: {Shortfall.ToBegin(s)}. I/O waits, and no replica is changed " +
                 $"meanwhile; {mend}.",
@@ -66,7 +66,7 @@ internal static class WriterCauses
         }
         else
         {
-            yield return new Finding(FindingCode.Claiming, Severity.Warning,
+            yield return Findings.Of(FindingCode.Claiming, Severity.Warning,
                 $"{what}: {s.Groups.Min(group => group.Answering)} are reachable and " +
                 $"{s.Groups.Max(group => group.PromiseQuorum)} are needed. They answer when the previous " +
                 "writer's lease has expired (2 s at most), which prevents stale reads. I/O waits and " +
@@ -89,7 +89,7 @@ internal static class WriterCauses
                 PrimaryStage.Starting => "is recording the start of epoch {1} on the replicas of volume {0}",
                 _ => "is starting volume {0}, at a stage that only its newer release knows",
             };
-            yield return new Finding(FindingCode.Reconciling, Severity.Warning,
+            yield return Findings.Of(FindingCode.Reconciling, Severity.Warning,
                 $"node {s.AttachedNode} {string.Format(what, s.Volume, s.Writer.Epoch)}. I/O waits until " +
                 "that is done, then resumes automatically.",
                 OperatorCommand.Show(s.Volume));
@@ -100,10 +100,11 @@ internal static class WriterCauses
     {
         if (s is { Phase: VolumePhase.Serving, Writer.LacksLease: true, CanServe: true })
         {
-            yield return new Finding(FindingCode.LeaseLost, Severity.Critical,
+            yield return Findings.Of(FindingCode.LeaseLost, Severity.Critical,
                 $"node {s.AttachedNode} has no lease to read volume {s.Volume}, although enough replicas " +
                 "are in sync: they answer too late, or a clock is wrong. Reads wait to avoid returning " +
-                "stale data. Check the load on the nodes and their daemons' logs.", OperatorCommand.Journal);
+                "stale data. Check the load on the nodes and their daemons' logs.",
+                OperatorCommand.Journal(s.AttachedNode!));
         }
     }
 }

@@ -164,7 +164,8 @@ internal sealed partial class Admissions
             }
             else
             {
-                _effects.Close(target, CloseReason.Failed, $"region {copy.Region}: {status} at {place}");
+                _effects.Close(
+                    target, CloseReason.Failed, AnswerWords.NotCopied(copy.Region, status, place != target));
             }
         }
     }

@@ -31,7 +31,7 @@ internal sealed partial class Promotion
 
     private void OnCopyFailed(RegionCopy copy, int place, AnswerStatus status)
     {
-        _effects.Close(place, CloseReason.Failed, $"region {copy.Region} could not be reconciled: {status}");
+        _effects.Close(place, CloseReason.Failed, AnswerWords.NotCopied(copy.Region, status));
         Fail();
     }
 

@@ -31,7 +31,16 @@ public enum ScrubOutcome : byte
 /// <param name="Replicas">The replicas with wrong data; without a majority, all compared ones.</param>
 /// <param name="Outcome">What became of them.</param>
 public readonly record struct ScrubDifference(
-    long OffsetBytes, long LengthBytes, ReplicaMask Replicas, ScrubOutcome Outcome);
+    long OffsetBytes, long LengthBytes, ReplicaMask Replicas, ScrubOutcome Outcome)
+{
+    /// <summary>The outcome in an operator's words.</summary>
+    public string DescribeOutcome() => Outcome switch
+    {
+        ScrubOutcome.Repaired => "repaired from the others",
+        ScrubOutcome.NoMajority => "no majority of replicas agrees, so nothing was changed",
+        _ => "could not be repaired",
+    };
+}
 
 /// <summary>What a scrub has seen so far.</summary>
 public sealed record ScrubReport

@@ -1,25 +1,27 @@
+using System.Text.Json;
+
 namespace Ublk.Tests.Cluster.Findings;
 
 /// <summary>Waits for findings of 'volume explain'.</summary>
 internal static class Explained
 {
-    /// <summary>Waits until a node has reported each of the findings, together or in turn.</summary>
+    /// <summary>
+    /// Waits until a node has reported each of the findings, together or in turn. Then runs those of their
+    /// commands that change nothing.
+    /// </summary>
     /// <returns>The findings of its last answer.</returns>
     public static async Task<string[]> TellsAsync(this TestNode node, string volume, params string[] codes)
     {
-        HashSet<string> awaited = [.. codes];
-        string[] told = [];
-        await Wait.UntilAsync(
-            async () =>
-            {
-                told = await CodesAsync(node, volume);
-                awaited.ExceptWith(told);
-                return awaited.Count == 0;
-            },
-            () => $"{node.Name} tells {string.Join(", ", told)} of volume {volume}, " +
-                $"and not {string.Join(", ", awaited)}");
+        (List<JsonElement> found, string[] told) = await UntilToldAsync(node, volume, codes);
+        await node.LookAsync(found);
         return told;
     }
+
+    /// <summary>Waits for one finding, and returns it.</summary>
+    public static async Task<JsonElement> FindingAsync(this TestNode node, string volume, string code) =>
+        (await UntilToldAsync(node, volume, [code])).Found[0];
+
+    public static string Code(this JsonElement finding) => finding.GetProperty("code").GetString()!;
 
     /// <summary>For transient findings: provokes them repeatedly until they are reported.</summary>
     public static async Task WhileRepeatingAsync(this Task told, Func<Task> cause)
@@ -44,15 +46,36 @@ internal static class Explained
     public static Task CreateAsync(this TestNode node, string volume, params string[] options) =>
         node.DoAsync(["volume", "create", volume, "--size", "64M", .. options]);
 
-    private static async Task<string[]> CodesAsync(TestNode node, string volume)
+    /// <summary>The findings now; none if the volume does not exist.</summary>
+    public static async Task<IReadOnlyList<JsonElement>> FindingsAsync(this TestNode node, string volume)
     {
         try
         {
-            return [.. (await node.ExplainAsync(volume)).Select(one => one.GetProperty("code").GetString()!)];
+            return await node.ExplainAsync(volume);
         }
         catch (HttpRequestException failure) when (failure.StatusCode == System.Net.HttpStatusCode.NotFound)
         {
             return [];
         }
+    }
+
+    private static async Task<(List<JsonElement> Found, string[] Told)> UntilToldAsync(
+        TestNode node, string volume, string[] codes)
+    {
+        HashSet<string> awaited = [.. codes];
+        List<JsonElement> found = [];
+        string[] told = [];
+        await Wait.UntilAsync(
+            async () =>
+            {
+                IReadOnlyList<JsonElement> findings = await node.FindingsAsync(volume);
+                found.AddRange(findings.Where(finding => awaited.Contains(finding.Code())));
+                told = [.. findings.Select(Code)];
+                awaited.ExceptWith(told);
+                return awaited.Count == 0;
+            },
+            () => $"{node.Name} tells {string.Join(", ", told)} of volume {volume}, " +
+                $"and not {string.Join(", ", awaited)}");
+        return (found, told);
     }
 }

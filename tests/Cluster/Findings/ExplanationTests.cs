@@ -19,7 +19,7 @@ public sealed class ExplanationTests
             Task<Outcome> attach = cluster.Alpha.AskAsync("volume", "attach", "db", "--nbd");
             string[] codes = await cluster.Beta.TellsAsync("db", "claiming-without-quorum");
             Assert.DoesNotContain("attached-not-running", codes, StringComparer.Ordinal);
-            await delta.StartAsync();
+            await cluster.FollowAsync("db", "claiming-without-quorum");
             (await attach).Done();
             await cluster.Beta.TellsAsync("db", "healthy");
         });
@@ -123,6 +123,7 @@ public sealed class ExplanationTests
             }
 
             await cluster.Beta.TellsAsync("sums", "replica-damaged");
+            await ScrubEndsTheComplaintAsync(cluster, "sums");
             string[] nodes = [.. cluster.Nodes.SelectMany(node => new[] { "--node", node.Name })];
             await cluster.Alpha.DoAsync("cluster", "set", "--overcommit", "20");
             await cluster.Alpha.DoAsync(["volume", "create", "thin", "--size", "1G", .. nodes]);
@@ -131,7 +132,37 @@ public sealed class ExplanationTests
             await cluster.Beta.TellsAsync("db", "node-orphan-files");
             cluster.Disks[2].Fill();
             await cluster.Beta.TellsAsync("db", "node-disk-nearly-full");
+            await FullDiskIsNamedAsync(cluster, "db");
         });
+    }
+
+    // The scrub itself finds the damage at gamma, where the writer is not.
+    private static async Task ScrubEndsTheComplaintAsync(TestCluster cluster, string volume)
+    {
+        await RotAsync(cluster.ImagesOf((await cluster.Alpha.VolumeAsync(volume))!.Value)
+            .Single(image => image.StartsWith(cluster.Gamma.Data, StringComparison.Ordinal)));
+        await cluster.FollowAsync(volume, "replica-damaged");
+        await TestCluster.UntilVolumeAsync(
+            cluster.Beta, volume, view => view.GetProperty("health").GetString() == "healthy", "is healthy");
+    }
+
+    // Gamma has no room for a write, and after the move none for the copy of it.
+    private static async Task FullDiskIsNamedAsync(TestCluster cluster, string volume)
+    {
+        using (NbdClient client = await NbdClient.ConnectAsync(
+            cluster.Alpha.SocketOf(volume), volume, default))
+        {
+            byte[] data = new byte[1 << 20];
+            new Random(1).NextBytes(data);
+            Assert.Equal(0u, await client.WriteAsync(8 << 20, data, isFua: true));
+        }
+
+        await cluster.Alpha.DoAsync("volume", "move", volume, "beta");
+        await TestCluster.UntilVolumeAsync(
+            cluster.Beta, volume,
+            view => view.GetProperty("replicas").EnumerateArray().Any(replica => replica.Member("problem")
+                ?.GetString()?.Contains("its disk is full", StringComparison.Ordinal) == true),
+            "names the full disk");
     }
 
     // Silently corrupts a block on disk.

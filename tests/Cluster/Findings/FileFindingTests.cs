@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Ublk.Testing;
 using Xunit;
 
@@ -33,6 +34,16 @@ public sealed class FileFindingTests
             await alpha.TellsAsync("damaged", "replica-store-damaged");
             await alpha.TellsAsync("locked", "replica-closed");
             await alpha.TellsAsync("secure", "frontend-missing");
+
+            JsonElement check = await alpha.FindingAsync("damaged", "replica-store-damaged");
+            Assert.Same(gamma, cluster.HostOf(check));
+            (await gamma.AskAsync(check.GetProperty("command").GetString()!.Split(' ')[1..]))
+                .Refused(7, damaged);
+
+            // No node is free for a replacement, so the replica is rebuilt where it was.
+            await alpha.TypeQuotedAsync(await cluster.FollowAsync("wrong", "replica-wrong"), "add-replica");
+            await alpha.TellsAsync("wrong", "healthy");
+            Assert.Equal(3, TestCluster.HoldersOf((await alpha.VolumeAsync("wrong"))!.Value).Length);
         });
 
         async Task<string> ImageAsync(string volume, params string[] options)

@@ -34,6 +34,9 @@ public sealed class NodeFindingTests
             await alpha.TellsAsync("any", "single-acknowledgement");
             await alpha.ServeAsync("all", "--quorum", "3");
             await alpha.TellsAsync("all", "healthy", "tolerates-no-loss");
+            await cluster.FollowAsync("all", "tolerates-no-loss");
+            await cluster.FollowAsync("one", "detached");
+            await cluster.FollowAsync("one", "single-replica");
             await alpha.TellsAsync("new", "creating").WhileRepeatingAsync(async () =>
             {
                 await alpha.CreateAsync("new");
@@ -52,6 +55,7 @@ public sealed class NodeFindingTests
                 "all", "shared-failure-domain", "replica-node-cordoned", "attached-on-leaving-node");
             await alpha.AskAsync("node", "drain", "gamma"); // Its replica has nowhere to go.
             await alpha.TellsAsync("all", "replica-node-draining");
+            await cluster.FollowAsync("all", "attached-on-leaving-node");
         });
     }
 
@@ -80,6 +84,11 @@ public sealed class NodeFindingTests
             await alpha.TellsAsync("fails", "change-stuck");
             await alpha.AskAsync("volume", "delete", "idle", "--yes");
             await alpha.TellsAsync("idle", "deleting");
+
+            Assert.Contains(
+                "-> on node gamma: systemctl start qublk\n",
+                (await alpha.DoAsync("volume", "explain", "waits")).Output);
+            await cluster.FollowAsync("waits", "quorum-lost-suspended");
         });
     }
 
@@ -98,6 +107,9 @@ public sealed class NodeFindingTests
             await alpha.DoAsync("node", "cordon", "alpha");
             await alpha.DoAsync("node", "cordon", "beta");
             await alpha.TellsAsync("db", "attached-node-silent");
+            await alpha.DoAsync("node", "uncordon", "beta");
+            await cluster.FollowAsync("db", "takeover-possible");
+            await cluster.FollowAsync("pair", "failover-manual");
         });
     }
 

@@ -17,10 +17,12 @@ internal static partial class ExplanationRules
     // All commands that may be suggested. None discards data or forcibly excludes a node.
     private static readonly Regex[] s_commands =
     [
-        Verb("systemctl start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
-        Verb("qublk metadata show"), Verb("qublk token create"),
+        Verb("systemctl (re)?start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
+        Verb("qublk status"), Verb("qublk token create"),
         Verb($"qublk node (show|rotate|drain) {Name}"),
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
+        Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
+        Verb($"qublk volume remove-replica {Name} [0-9]+"),
         Verb($"qublk volume move {Name} {Name}"),
         Verb($"qublk volume set {Name} (--failover auto|--quorum [0-9]+)"),
         Verb($"qublk volume replace-replica {Name} [0-9]+( --node {Name})?"),
@@ -45,10 +47,14 @@ internal static partial class ExplanationRules
             Assert.Contains(finding.Severity, s_severities, StringComparer.Ordinal);
             Assert.Contains(finding.Code, Codes);
             AssertReads(facts, finding);
+            Assert.Equal(NeedsHost().IsMatch(finding.Command ?? ""), finding.RunOn is not null);
             foreach (string command in CommandsOf(finding))
             {
                 Assert.True(s_commands.Any(verb => verb.IsMatch(command)), $"no command: {command}");
                 AssertSafe(facts, finding, command);
+                string complaints = command.StartsWith("qublk ", StringComparison.Ordinal)
+                    ? AdvisedCommands.ComplaintsOf(command) : "";
+                Assert.True(complaints.Length == 0, $"{command}: {complaints}");
             }
         }
 
@@ -165,6 +171,9 @@ internal static partial class ExplanationRules
     [GeneratedRegex("'((?:qublk|systemctl|journalctl) [^']*)'")]
     private static partial Regex Quoted();
 
-    [GeneratedRegex("replace-replica [^ ]+ ([0-9]+)")]
+    [GeneratedRegex("^(?:systemctl|journalctl|qublk replica) ")]
+    private static partial Regex NeedsHost();
+
+    [GeneratedRegex("(?:replace|remove)-replica [^ ]+ ([0-9]+)")]
     private static partial Regex Replaces();
 }

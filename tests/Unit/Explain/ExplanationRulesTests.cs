@@ -35,6 +35,7 @@ public sealed class ExplanationRulesTests
         Assert.Superset(new HashSet<string>(StringComparer.Ordinal)
         {
             "--takeover", "replace-replica", "delete", "attach", "move", "detach", "scrub", "add-replica",
+            "remove-replica",
         }, commands);
     }
 
@@ -72,10 +73,12 @@ public sealed class ExplanationRulesTests
     public void ReplacementNeedsEveryAcknowledgedWriteElsewhere()
     {
         VolumeStory story = VolumeStory.Of(5).Closed(2, ReplicaFault.FileMissing, "no such file");
+        Assert.Equal("qublk volume remove-replica db 2", Command(story));
+        story = story.Joined("zeta", 6);
         Assert.Equal("qublk volume replace-replica db 2", Command(story));
         Assert.Equal("qublk volume replace-replica db 2", Command(story.Away("delta")));
         Assert.Equal("systemctl start qublk", Command(story.Away("delta").Away("epsilon")));
-        Assert.Equal("qublk metadata show", Command(story.NoLeader()));
+        Assert.Equal("qublk status", Command(story.NoLeader()));
         Assert.Equal("qublk node show beta", Command(story.Record(record => record with { InForce = 2 })));
 
         static string? Command(VolumeStory story) => VolumeExplainer.Explain(story.Facts)

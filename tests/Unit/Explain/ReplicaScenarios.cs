@@ -14,6 +14,8 @@ internal static class ReplicaScenarios
         new("degraded-node-away", "degraded", Healthy.Away("beta")),
         new("degraded-node-away-of-five", "degraded", Of(5).Away("beta")),
         new("file-missing", "degraded", Healthy.Closed(2, ReplicaFault.FileMissing, "no such file")),
+        new("file-missing-spare-node", "degraded",
+            Healthy.Joined("delta", 4).Closed(2, ReplicaFault.FileMissing, "no such file")),
         new("file-missing-one-more-away", "suspended",
             Healthy.Away("gamma").Closed(2, ReplicaFault.FileMissing, "no such file")),
         new("file-missing-one-resyncing", "suspended",

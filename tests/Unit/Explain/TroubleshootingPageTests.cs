@@ -19,7 +19,11 @@ public sealed class TroubleshootingPageTests
 
         Run `qublk volume explain VOLUME` on any node. It lists findings, most severe first; look up their
         codes below. If a finding prints a command, prefer it to the general remedy here: it takes the state
-        of the other replicas into account. Replace words in capitals with your own values.
+        of the other replicas into account. Replace words in capitals with your own values. A command
+        after `on node NAME:` must be run on that node's host; the others work on any node.
+
+        `replace-replica` needs a node that has no replica of the volume. If there is none, the finding
+        advises `remove-replica` and `add-replica` instead.
 
         This page is generated from the comments in `src/Node/Explain/FindingCode.cs`. To update it, run
         `TroubleshootingPageTests` with `QUBLK_GOLDEN=write`.

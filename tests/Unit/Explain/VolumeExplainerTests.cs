@@ -106,7 +106,8 @@ public sealed class VolumeExplainerTests
                 .Append('\n');
             if (finding.Command is { } command)
             {
-                text.Append("  -> ").Append(command).Append('\n');
+                string where = finding.RunOn is { } node ? $"on node {node}: " : "";
+                text.Append("  -> ").Append(where).Append(command).Append('\n');
             }
         }
 
