@@ -82,7 +82,7 @@ internal static class AttachmentCauses
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.DetachedTooFew, Severity.Critical,
                 $"{Where(s)}, and cannot be attached: {Shortfall.ToBegin(s)}. Nothing is lost by waiting; " +
-                $"{mend}.", command);
+                $"{mend}.{Shortfall.LastResort(s)}", command);
         }
     }
 
@@ -101,7 +101,7 @@ internal static class AttachmentCauses
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.TakeoverImpossible, Severity.Critical,
                 what + $"It cannot be attached elsewhere: {Shortfall.ToBegin(s)}. Nothing is lost by " +
-                $"waiting; {mend}.", command);
+                $"waiting; {mend}.{Shortfall.LastResort(s)}", command);
         }
         else if (s is { IsCurrent: true, HasEveryWrite: true } && s.NodeToAttach is { } target)
         {

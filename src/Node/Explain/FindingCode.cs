@@ -196,7 +196,8 @@ internal static class FindingCode
     /// <summary>A replica's node is unreachable.</summary>
     /// <remarks>
     /// Run <c>systemctl start qublk</c> on that node. If the node is permanently lost, run
-    /// <c>qublk volume replace-replica VOLUME REPLICA</c>, but only if the finding suggests it.
+    /// <c>qublk volume replace-replica VOLUME REPLICA</c>, but only if the finding suggests it. If the host
+    /// has lost its disk, run <c>qublk node join TOKEN --address HOST --replaces NODE</c> on it.
     /// </remarks>
     public const string ReplicaNodeSilent = "replica-node-silent";
 

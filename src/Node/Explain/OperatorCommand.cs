@@ -42,6 +42,14 @@ internal static class OperatorCommand
     public static Advice RemoveReplica(string volume, uint replica) =>
         new($"qublk volume remove-replica {volume} {replica}");
 
+    /// <summary>Gives a node's name and replicas to the empty host on which it is run.</summary>
+    public static Advice JoinInPlaceOf(string node) =>
+        new($"qublk node join TOKEN --address HOST --replaces {node}");
+
+    /// <summary>Can lose acknowledged writes: for a finding's text only, never for its command.</summary>
+    public static Advice AcceptLoss(string volume, string kept, IEnumerable<string> off) =>
+        new($"qublk volume accept-loss {volume} --keep {kept} --is-off {string.Join(" --is-off ", off)}");
+
     /// <summary>Turns on automatic failover.</summary>
     public static Advice FailOver(string volume) => new($"qublk volume set {volume} --failover auto");
 

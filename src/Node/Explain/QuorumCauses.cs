@@ -21,7 +21,8 @@ internal static class QuorumCauses
         }
 
         (string mend, Advice command) = Shortfall.BringBack(s);
-        string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}.";
+        string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}." +
+            Shortfall.LastResort(s);
         yield return s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
             ? Findings.Of(FindingCode.QuorumLostSuspended, Severity.Critical,
                 $"volume {s.Volume} has suspended writes, and suspends reads too when its lease ends: {what}",

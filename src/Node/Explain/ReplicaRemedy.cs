@@ -53,7 +53,9 @@ internal static class ReplicaRemedy
         !replica.Decides || s.ReplacementOf(replica) != Replacement.Safe ? ""
         : " If the node never returns, the other replicas have every acknowledged write: " +
             (s.HasSpareNode ? "" : "once another node has joined, ") +
-            $"{OperatorCommand.Replace(s.Volume, replica.Id)} replaces this one.";
+            $"{OperatorCommand.Replace(s.Volume, replica.Id)} replaces this one. If the host has lost its " +
+            $"disk, get a token with {OperatorCommand.CreateToken} and run " +
+            $"{OperatorCommand.JoinInPlaceOf(replica.Node)} on that host.";
 
     /// <summary>Describes how the volume is affected while this replica is unavailable.</summary>
     public static string Meanwhile(VolumeSituation s, ReplicaStanding replica)

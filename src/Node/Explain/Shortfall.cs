@@ -42,6 +42,29 @@ internal static class Shortfall
             null => ("check the volume's replicas", OperatorCommand.Show(situation.Volume)),
         };
 
+    /// <summary>
+    /// A space and the way out if one whole replica is left and the nodes of all others are silent; else
+    /// empty. For volumes that lack their quorum.
+    /// </summary>
+    public static string LastResort(VolumeSituation s)
+    {
+        List<ReplicaStanding> left = [.. s.Deciding.Where(one => one.IsNodeReachable || one.IsOpen)];
+        if (left is not [{ IsNodeReachable: true, IsOpen: true, View.MissingRegions: null or 0 } kept])
+        {
+            return "";
+        }
+
+        // A silent writer may still run, even on a node without a replica.
+        List<string> off = [.. s.Deciding.Where(one => one != kept).Select(one => one.Node)
+            .Union(s.Phase == VolumePhase.Silent ? [s.AttachedNode!] : [], StringComparer.Ordinal)];
+        return off.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
+            : $" As a last resort, if {Phrase.And(off.Select(node => $"node {node}"))} " +
+            $"{(off.Count == 1 ? "is" : "are")} switched off and lost for good: " +
+            (s.IsCurrent ? "" : "recover the metadata as OPERATIONS.md describes, then ") +
+            $"{OperatorCommand.AcceptLoss(s.Volume, kept.Node, off)} continues with replica {kept.Id} " +
+            "alone, which can lose acknowledged writes.";
+    }
+
     private static string Of(
         VolumeSituation situation, Func<GroupStanding, int> quorum, Func<ReplicaStanding, bool> counts,
         string must, string have)

@@ -61,7 +61,7 @@ internal static class WriterCauses
             yield return Findings.Of(
                 s.CanPromise ? FindingCode.ClaimingMemoryLost : FindingCode.ClaimingTooFew, Severity.Critical,
                 $"{what}, but cannot get it: {Shortfall.ToBegin(s)}. I/O waits, and no replica is changed " +
-                $"meanwhile; {mend}.",
+                $"meanwhile; {mend}.{Shortfall.LastResort(s)}",
                 command);
         }
         else

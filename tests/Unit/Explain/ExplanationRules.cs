@@ -14,7 +14,7 @@ internal static partial class ExplanationRules
 {
     private const string Name = "[a-z][a-z0-9.-]*";
 
-    // All commands that may be suggested. None discards data or forcibly excludes a node.
+    // All commands that may be suggested. Only accept-loss can lose acknowledged writes.
     private static readonly Regex[] s_commands =
     [
         Verb("systemctl (re)?start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
@@ -23,6 +23,8 @@ internal static partial class ExplanationRules
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
         Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
         Verb($"qublk volume remove-replica {Name} [0-9]+"),
+        Verb($"qublk volume accept-loss {Name} --keep {Name}( --is-off {Name})+"),
+        Verb($"qublk node join TOKEN --address HOST --replaces {Name}"),
         Verb($"qublk volume move {Name} {Name}"),
         Verb($"qublk volume set {Name} (--failover auto|--quorum [0-9]+)"),
         Verb($"qublk volume replace-replica {Name} [0-9]+( --node {Name})?"),
@@ -97,6 +99,16 @@ internal static partial class ExplanationRules
                 group.Replicas.Count(id => MayAnswer(facts, id)) >=
                 Math.Max(group.WriteQuorum, group.Replicas.Count + 1 - group.WriteQuorum)));
             Assert.Contains("every acknowledged write", finding.Text, StringComparison.Ordinal);
+        }
+
+        if (command.Contains("accept-loss", StringComparison.Ordinal))
+        {
+            // A script that runs the commands of findings must never get this one.
+            Assert.NotEqual(command, finding.Command, StringComparer.Ordinal);
+            Assert.Equal("critical", finding.Severity);
+            Assert.Contains("can lose acknowledged writes", finding.Text, StringComparison.Ordinal);
+            Assert.All(command.Split(" --is-off ").Skip(1), off =>
+                Assert.DoesNotContain(facts.Nodes, node => node.Name == off && node.IsReachable));
         }
 
         if (Replaces().Match(command) is { Success: true } match)

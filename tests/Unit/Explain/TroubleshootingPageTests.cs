@@ -25,6 +25,10 @@ public sealed class TroubleshootingPageTests
         `replace-replica` needs a node that has no replica of the volume. If there is none, the finding
         advises `remove-replica` and `add-replica` instead.
 
+        If a majority of a volume's replicas is lost for good, the last resort is
+        `qublk volume accept-loss VOLUME --keep NODE --is-off NODE`. It can lose acknowledged writes; read
+        [OPERATIONS](OPERATIONS.md) first.
+
         This page is generated from the comments in `src/Node/Explain/FindingCode.cs`. To update it, run
         `TroubleshootingPageTests` with `QUBLK_GOLDEN=write`.
 
