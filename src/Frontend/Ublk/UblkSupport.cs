@@ -103,8 +103,9 @@ public static class UblkSupport
         if (deviceBytes > target.SizeBytes || blockBytes < target.Limits.LogicalBlockBytes)
         {
             throw new UblkException(UblkError.Mismatch,
-                $"device {deviceId} has {deviceBytes} bytes in blocks of {blockBytes}, the image has " +
-                $"{target.SizeBytes} in blocks of {target.Limits.LogicalBlockBytes}: wrong image?");
+                $"device {deviceId} has {ByteSize.Exact(deviceBytes)} in blocks of {blockBytes}, the " +
+                $"image has {ByteSize.Exact(target.SizeBytes)} in blocks of " +
+                $"{target.Limits.LogicalBlockBytes}: wrong image?");
         }
 
         return info;

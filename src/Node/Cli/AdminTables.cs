@@ -213,7 +213,8 @@ internal static class AdminTables
             output.Say($"{finding.Severity,-8} {finding.Text}");
             if (finding.Command is { } command)
             {
-                output.Say($"{"",-8} -> {command}");
+                string where = finding.RunOn is { } node ? $"on node {node}: " : "";
+                output.Say($"{"",-8} -> {where}{command}");
             }
         }
     }

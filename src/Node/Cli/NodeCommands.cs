@@ -183,7 +183,7 @@ internal sealed class NodeCommands(CompletionNames names)
     private static async Task<string> ThisNodeAsync(AdminSession session) =>
         (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
         throw new CommandException(ExitCode.NotFound,
-            "this node belongs to no cluster, so it has no key; see 'qublk node init' and 'qublk node join'");
+            "this node belongs to no cluster, so it has no key; see 'qublk status'");
 
     private Argument<string> Name()
     {

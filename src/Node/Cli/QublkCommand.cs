@@ -65,13 +65,7 @@ internal sealed class QublkCommand
             return await parse.InvokeAsync(around, ended).ConfigureAwait(false);
         }
 
-        List<string> complaints = [.. parse.Errors.Select(error => error.Message.TrimEnd('.'))];
-        if (UnknownOption(parse) is { } unknown)
-        {
-            complaints = [$"there is no option '{unknown}'"];
-        }
-
-        if (complaints.Count > 0)
+        if (ComplaintsOf(parse) is { Count: > 0 } complaints)
         {
             var output = new Output(
                 arguments.Contains(CommandRunner.Json.Name), around.Output, around.Error);
@@ -81,6 +75,13 @@ internal sealed class QublkCommand
 
         return await parse.InvokeAsync(around, ended).ConfigureAwait(false);
     }
+
+    /// <summary>Why a command line would be refused; empty if it is valid. Runs nothing.</summary>
+    /// <param name="arguments">Its words, without the program's name.</param>
+    public IReadOnlyList<string> Check(string[] arguments) => ComplaintsOf(_root.Parse(arguments));
+
+    private static List<string> ComplaintsOf(ParseResult parse) => UnknownOption(parse) is { } unknown
+        ? [$"there is no option '{unknown}'"] : [.. parse.Errors.Select(error => error.Message.TrimEnd('.'))];
 
     // Errors echo misplaced arguments to the user and to logs, so tokens must be masked.
     private static string WithoutSecrets(string text, string[] arguments) => arguments

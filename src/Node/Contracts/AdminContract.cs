@@ -271,7 +271,9 @@ internal sealed record JobView
 /// <param name="Severity">ok, note, warning or critical.</param>
 /// <param name="Text">The condition and its cause.</param>
 /// <param name="Command">A safe command that fixes it or shows more; null if no action is needed.</param>
-internal sealed record Finding(string Code, string Severity, string Text, string? Command = null);
+/// <param name="RunOn">The node on whose host the command must be run; null if any node will do.</param>
+internal sealed record Finding(
+    string Code, string Severity, string Text, string? Command = null, string? RunOn = null);
 
 /// <summary>A volume's state, and the reasons for it.</summary>
 /// <param name="Volume">The volume.</param>

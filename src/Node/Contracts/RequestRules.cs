@@ -31,7 +31,7 @@ internal static class RequestRules
     /// <summary>The number of a replica.</summary>
     public static uint Replica(string? text) =>
         Number(text) is > 0 and <= uint.MaxValue and { } number ? (uint)number
-            : throw Wrong($"'{text}' is not a replica number; see 'qublk volume show'");
+            : throw Wrong($"'{text}' is not a replica number; see 'qublk volume show NAME'");
 
     /// <summary>The number of a job.</summary>
     public static ulong Job(string? text) =>

@@ -238,8 +238,8 @@ internal sealed class ClusterSnapshot
                 ? (regions * StoreFormat.RegionBytes + rate - 1) / rate : null,
             Problem = status is { IsOpen: false } ? status.Problem
                 : place?.Stage == ReplicaStage.InSync ? null
-                : place?.Problem ??
-                    (status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null),
+                : place?.Problem is { } problem ? status?.Fault.Explain(problem) ?? problem
+                : status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null,
             Damage = status?.Damage ?? place?.Damage,
         };
     }

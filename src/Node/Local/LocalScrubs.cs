@@ -82,13 +82,7 @@ internal sealed class LocalScrubs(
             wrong.Add(options.Images[place]);
         }
 
-        string outcome = difference.Outcome switch
-        {
-            ScrubOutcome.Repaired => "repaired from the others",
-            ScrubOutcome.NoMajority => "no majority of replicas agrees, so nothing was changed",
-            _ => "could not be repaired",
-        };
         return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} differ in " +
-            $"{string.Join(", ", wrong)}: {outcome}";
+            $"{string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
     }
 }

@@ -94,7 +94,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         {
             throw new CommandException(ExitCode.TimedOut,
                 $"the mirror has not grown within {s_answerLimit.TotalSeconds} s, and will grow when it " +
-                "can; check 'qublk local show', then repeat the resize with the same size");
+                "can; check 'qublk local show DEVICE', then repeat the resize with the same size");
         }
         catch (Exception failure) when (failure is SocketException or JsonException)
         {

@@ -83,7 +83,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         {
             throw new CommandException(ExitCode.BadImage,
                 $"the recovery of the metadata in {options.Directory} was interrupted; repeat it: " +
-                "qublk metadata recover");
+                "qublk metadata recover --data DIR");
         }
 
         files.Tidy();

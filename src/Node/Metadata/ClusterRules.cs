@@ -1,6 +1,7 @@
 using System.Buffers;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Metadata;
 
@@ -95,8 +96,8 @@ internal static class ClusterRules
     public static string? ProblemOfSize(long sizeBytes, int blockBytes) =>
         blockBytes is not (512 or 4096) ? $"blocks of {blockBytes} bytes are not supported: use 512 or 4096"
         : sizeBytes <= 0 || sizeBytes % blockBytes != 0 || sizeBytes > StoreFormat.MaxVolumeBytes
-            ? $"a volume of {sizeBytes} bytes is invalid: use whole blocks of {blockBytes} bytes, at most " +
-            $"{StoreFormat.MaxVolumeBytes} bytes"
+            ? $"a volume of {ByteSize.Exact(sizeBytes)} is invalid: use whole blocks of {blockBytes} " +
+            $"bytes, at most {ByteSize.Exact(StoreFormat.MaxVolumeBytes)}"
         : null;
 
     /// <summary>Why an overcommit factor is invalid; null if it is valid.</summary>

@@ -81,7 +81,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
                 throw new CommandException(ExitCode.Usage,
                     $"{lost} cannot be replaced: " + (lost == _metadata.Address ? "it leads the metadata"
                         : $"there are {voters.Count} voters, and with one lost there is no majority; on " +
-                        "the surviving voter run: qublk metadata recover"));
+                        "the surviving voter, stop the daemon and run: qublk metadata recover --data DIR"));
             }
 
             ClusterState state = _metadata.State;

@@ -126,7 +126,7 @@ internal sealed partial class ServedVolume
         IEnumerable<uint> wrong = _replicas.Where(one => difference.Replicas.Has(one.Place))
             .Select(one => one.Id);
         return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} of volume {Name} differed on " +
-            $"replicas {string.Join(", ", wrong)}: {difference.Outcome}";
+            $"replicas {string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
     }
 
     private static string Describe(ScrubReport report) =>

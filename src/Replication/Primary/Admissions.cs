@@ -143,7 +143,7 @@ internal sealed partial class Admissions : IReplicaAnswers
             }
             else
             {
-                _effects.Close(place, CloseReason.TimedOut, "the promise could not be given yet");
+                _effects.Close(place, CloseReason.TimedOut, "the replica cannot accept a new writer yet");
             }
         }
     }
@@ -260,7 +260,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         }
         else
         {
-            _effects.Close(place, CloseReason.Failed, $"the start was not recorded: {started.Status}");
+            _effects.Close(place, CloseReason.Failed, AnswerWords.NotStarted(started.Status));
         }
     }
 

@@ -134,7 +134,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
         else if (claim.Answer == ClaimAnswer.Failed)
         {
-            _effects.Close(place, CloseReason.TimedOut, "the promise could not be given yet");
+            _effects.Close(place, CloseReason.TimedOut, "the replica cannot accept a new writer yet");
         }
         else
         {
@@ -230,8 +230,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
         else
         {
-            _effects.Close(
-                place, CloseReason.Failed, $"the epoch's start was not recorded: {started.Status}");
+            _effects.Close(place, CloseReason.Failed, AnswerWords.NotStarted(started.Status));
         }
     }
 

@@ -92,8 +92,7 @@ public sealed partial class VolumePrimary
     {
         if (configured.Status != AnswerStatus.Ok)
         {
-            _effects.Close(
-                place, CloseReason.Failed, $"the configuration was not accepted: {configured.Status}");
+            _effects.Close(place, CloseReason.Failed, AnswerWords.NotConfigured(configured.Status));
         }
         else if (configured.Number != _membership.Newest)
         {

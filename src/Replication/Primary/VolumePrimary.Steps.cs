@@ -33,7 +33,7 @@ public sealed partial class VolumePrimary
                 }
                 else if (_isOpen[place])
                 {
-                    _effects.Close(place, CloseReason.Superseded, "serving began before the claim arrived");
+                    _effects.Close(place, CloseReason.Superseded, "the replica was late and will resync");
                 }
             }
 

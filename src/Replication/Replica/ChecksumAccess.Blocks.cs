@@ -80,6 +80,10 @@ internal sealed partial class ChecksumAccess
                 (operation.Bad ??= []).Add(block, kept);
                 _effects.FoundCorrupt(block * Block);
             }
+            else
+            {
+                _effects.FoundIntact(block * Block);
+            }
         }
         else if (operation.Result < 0)
         {

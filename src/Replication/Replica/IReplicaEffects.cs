@@ -65,6 +65,12 @@ public interface IReplicaEffects
     /// <param name="offsetBytes">Start of the 4 KiB in the volume.</param>
     void FoundCorrupt(long offsetBytes);
 
+    /// <summary>A block was read and matches its checksum. Only for reports, so it may be ignored.</summary>
+    /// <param name="offsetBytes">Start of the 4 KiB in the volume.</param>
+    void FoundIntact(long offsetBytes)
+    {
+    }
+
     /// <summary>
     /// Extend the image, the checksum file, and the live page, durably; ends with
     /// <see cref="ReplicaMachine.OnImageGrown"/>.

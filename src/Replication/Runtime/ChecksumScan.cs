@@ -48,7 +48,7 @@ public static class ChecksumScan
         if (!replica.Superblock.Options.HasFlag(StoreOptions.Checksums))
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
-                $"{image} keeps no checksums; they are chosen at format: qublk replica format --checksums");
+                $"{image} keeps no checksums; they are chosen when a replica is formatted (--checksums)");
         }
 
         using FileHandle bytes = Opened(image);

@@ -13,6 +13,10 @@ internal interface IReplicaHome
     /// <param name="offsetBytes">Start of the 4 KiB.</param>
     void OnCorrupt(long offsetBytes);
 
+    /// <summary>A block matches its checksum.</summary>
+    /// <param name="offsetBytes">Start of the 4 KiB.</param>
+    void OnIntact(long offsetBytes);
+
     /// <summary>A stopped replica has no more I/O in flight.</summary>
     /// <param name="driver">The replica's driver.</param>
     void OnReplicaQuiet(ReplicaDriver driver);

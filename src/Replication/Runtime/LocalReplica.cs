@@ -23,8 +23,8 @@ internal interface IReplicaKeeper
     /// <summary>Its files are closed, or could not be opened.</summary>
     void OnClosed(LocalReplica replica);
 
-    /// <summary>A corrupt block was found.</summary>
-    void OnDamaged(LocalReplica replica);
+    /// <summary>Its first corrupt block was found, or its last one is intact again.</summary>
+    void OnDamageChanged(LocalReplica replica);
 }
 
 /// <summary>Reads replicas for the host.</summary>
@@ -55,6 +55,7 @@ internal sealed class LocalReplica : IReplicaHome
     private readonly VolumeMemory _memory;
     private readonly EventTurn _turn;
     private readonly IReplicaKeeper _keeper;
+    private readonly CorruptBlocks _corrupt = new();
     private TaskCompletionSource? _closed;
     private int _failures;
     private ReplicaFault _fault;
@@ -93,8 +94,8 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>The kind of problem; even an open replica may be out of space.</summary>
     public ReplicaFault Fault => IsOpen && Driver!.Machine.LacksRoom ? ReplicaFault.NoSpace : _fault;
 
-    /// <summary>Describes known data corruption; null for none.</summary>
-    public string? Damage { get; set; }
+    /// <summary>Known corruption: what a writer has set, or else what reads found; null for none.</summary>
+    public string? Damage { get => field ?? _corrupt.Describe(); set; }
 
     /// <summary>Whether automatic reopening is suspended.</summary>
     public bool IsHeld { get; set; }
@@ -147,6 +148,7 @@ internal sealed class LocalReplica : IReplicaHome
         {
             MustReopen = false;
             Damage = null;
+            _corrupt.Clear();
             Driver = new ReplicaDriver(files, new ReplicaOptions
             {
                 Volume = files.Identity.Volume,
@@ -189,7 +191,7 @@ internal sealed class LocalReplica : IReplicaHome
             {
                 string problem = Driver.IsLost || Problem is null
                     ? "writing to its disk failed" : Problem;
-                Lose(hasFailed: true, problem);
+                Lose(hasFailed: true, Driver.WithCause(problem));
             }
         }
         else if (Driver is null && !IsOpening && !IsHeld && _loop.NowNs >= NextAttemptAt)
@@ -209,13 +211,19 @@ internal sealed class LocalReplica : IReplicaHome
             read.Name, (int)read.LengthBytes, isCurrent ? result : -Uring.Native.Errno.EIO);
     }
 
-    // Every read finds the corruption again; keep the existing report, which may be more serious.
     void IReplicaHome.OnCorrupt(long offsetBytes)
     {
-        if (Damage is null)
+        if (_corrupt.Add(offsetBytes))
         {
-            Damage = $"the 4 KiB at {offsetBytes} are not what was written; a scrub repairs them";
-            _keeper.OnDamaged(this);
+            _keeper.OnDamageChanged(this);
+        }
+    }
+
+    void IReplicaHome.OnIntact(long offsetBytes)
+    {
+        if (_corrupt.Remove(offsetBytes))
+        {
+            _keeper.OnDamageChanged(this);
         }
     }
 

@@ -1,6 +1,7 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
@@ -109,8 +110,9 @@ public sealed class LocalVolumeFiles : IDisposable
             agreement.IsRecorded && state.SizeBytes < agreement.SizeBytes;
         if (!isSize || found.LogicalBlockBytes != wanted.LogicalBlockBytes)
         {
-            return $"{files.Path} has {state.SizeBytes} bytes in blocks of {found.LogicalBlockBytes}, and " +
-                $"the volume {agreement.SizeBytes} in blocks of {wanted.LogicalBlockBytes}";
+            return $"{files.Path} has {ByteSize.Exact(state.SizeBytes)} in blocks of " +
+                $"{found.LogicalBlockBytes}, and the volume {ByteSize.Exact(agreement.SizeBytes)} in " +
+                $"blocks of {wanted.LogicalBlockBytes}";
         }
 
         if (files.HasChecksums != Any.HasChecksums)
@@ -118,7 +120,7 @@ public sealed class LocalVolumeFiles : IDisposable
             (ReplicaFiles with, ReplicaFiles without) = files.HasChecksums ? (files, Any) : (Any, files);
             return $"{with.Path} keeps checksums, and {without.Path} does not: all replicas of a volume " +
                 "do, or none. Format one of them as a replacement, with --checksums true or false: " +
-                "qublk replica format --replacement --overwrite";
+                "qublk replica format --replacement --overwrite IMAGE";
         }
 
         if (_files[place] is { } before && before.Identity.Replica != found.Identity.Replica)

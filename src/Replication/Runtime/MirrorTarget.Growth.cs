@@ -1,6 +1,7 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Runtime;
 
@@ -76,9 +77,10 @@ public sealed partial class MirrorTarget
         {
             return new VolumeGrowthException(VolumeGrowthError.WrongSize,
                 sizeBytes < SizeBytes
-                    ? $"{sizeBytes} bytes are less than the {SizeBytes} of the volume; it cannot shrink"
-                    : $"a volume of {sizeBytes} bytes is invalid: it needs whole blocks of {block} bytes, " +
-                    $"and at most {StoreFormat.MaxVolumeBytes} bytes");
+                    ? $"the volume has {ByteSize.Exact(SizeBytes)} and cannot shrink to " +
+                    $"{ByteSize.Exact(sizeBytes)}"
+                    : $"a volume of {ByteSize.Exact(sizeBytes)} is invalid: it needs whole blocks of " +
+                    $"{block} bytes, and at most {ByteSize.Exact(StoreFormat.MaxVolumeBytes)}");
         }
 
         if (IsStopping || Primary.Stage != PrimaryStage.Serving)

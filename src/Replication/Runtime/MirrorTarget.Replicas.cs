@@ -62,7 +62,7 @@ public sealed partial class MirrorTarget
         _replicas[place].Hurry();
     }
 
-    void IReplicaKeeper.OnDamaged(LocalReplica replica) => OnChanged?.Invoke();
+    void IReplicaKeeper.OnDamageChanged(LocalReplica replica) => OnChanged?.Invoke();
 
     void IReplicaKeeper.OnClosed(LocalReplica replica) => EndIfQuiet();
 

@@ -29,5 +29,8 @@ internal sealed partial class ReplicaDriver
         $"{Machine.HasFailed}, stopped {IsStopped}, {_image.InFlightCount} under way, " +
         $"{_payloads.Count} payload blocks";
 
+    /// <summary>Adds the cause to the text of a failure, which the state machines do not know.</summary>
+    public string WithCause(string problem) => ReplicaFaults.Of(FirstError).Explain(problem);
+
     private void NoteError(int result) => FirstError = FirstError == 0 && result < 0 ? result : FirstError;
 }

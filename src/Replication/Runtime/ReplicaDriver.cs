@@ -288,6 +288,8 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
 
     void IReplicaEffects.FoundCorrupt(long offsetBytes) => _home.OnCorrupt(offsetBytes);
 
+    void IReplicaEffects.FoundIntact(long offsetBytes) => _home.OnIntact(offsetBytes);
+
     void IReplicaEffects.GrowImage(ulong io, long sizeBytes)
     {
         long before = Machine.State.SizeBytes;
@@ -339,7 +341,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     {
         if (_sessions.Remove(session, out IReplicaSession? peer))
         {
-            peer.End(reason, text);
+            peer.End(reason, reason == CloseReason.Failed ? WithCause(text) : text);
         }
     }
 

@@ -1,6 +1,7 @@
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Runtime;
 
@@ -33,7 +34,7 @@ internal static class ReplicaGrowth
             if (length < sizeBytes && image.IsBlockDevice)
             {
                 return new ReplicaRoom(
-                    0, 0, $"{image.Path} has {length} bytes only; make the device longer first");
+                    0, 0, $"{image.Path} has only {ByteSize.Exact(length)}; make the device longer first");
             }
 
             if (length < sizeBytes)
@@ -73,7 +74,7 @@ internal static class ReplicaGrowth
         RingSpace.IsEnough(files.Opened.Superblock.RingRecords, sizeBytes) ? null
             : new VolumeGrowthException(VolumeGrowthError.NoSpace,
                 $"{ReplicaFormat.MetadataPath(files.Path)} is too short for a volume of " +
-                $"{sizeBytes} bytes; recreate each replica, one at a time, with " +
+                $"{ByteSize.Exact(sizeBytes)}; recreate each replica, one at a time, with " +
                 $"qublk replica format {files.Path} --replacement --overwrite --max-size {sizeBytes}");
 
     /// <summary>Undoes <see cref="MakeRoom"/> after a cancelled growth. Blocks.</summary>

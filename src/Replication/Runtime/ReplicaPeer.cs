@@ -128,7 +128,8 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         {
             Session.Close(
                 CloseReason.UnknownReplica,
-                $"replica {open.Replica} of volume {open.Volume} is not open on this node");
+                found is null ? $"its node has not loaded replica {open.Replica} yet, or has removed it"
+                    : $"its node cannot use the replica's files: {found.Problem ?? "they are being opened"}");
             return false;
         }
 

@@ -210,7 +210,7 @@ public sealed class ServedReplica : IReplicaKeeper
     {
     }
 
-    void IReplicaKeeper.OnDamaged(LocalReplica replica)
+    void IReplicaKeeper.OnDamageChanged(LocalReplica replica)
     {
     }
 }

@@ -138,7 +138,8 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
     void IWriterHome.OnClosing(int place, CloseReason reason, string text)
     {
-        SetProblem(place, text);
+        ReplicaDriver? failed = reason == CloseReason.Failed ? LocalAt(place)?.Driver : null;
+        SetProblem(place, failed?.WithCause(text) ?? text);
         if (LocalAt(place) is { } local)
         {
             local.MustReopen |= reason == CloseReason.Failed;

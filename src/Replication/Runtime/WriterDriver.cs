@@ -316,11 +316,11 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     void IPrimaryEffects.StillDiffers(int replica, int region) => _home.OnDamaged(
         replica,
-        $"data copied to region {region} reads back differently: its disk or memory is bad");
+        $"data copied to offset {region} MiB reads back differently: its disk or memory is bad");
 
     void IPrimaryEffects.BlockLost(int replica, long offsetBytes) => _home.OnDamaged(
         replica,
-        $"the 4 KiB at {offsetBytes} are not what was written, and no other replica has them: they " +
+        $"the 4 KiB at byte {offsetBytes} are not what was written, and no other replica has them: they " +
         "cannot be read until they are written again");
 
     void IPrimaryEffects.Differs(in ScrubDifference difference) => _home.OnDifference(difference);

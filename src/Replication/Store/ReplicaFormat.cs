@@ -1,5 +1,6 @@
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Store;
 
@@ -145,9 +146,9 @@ public static class ReplicaFormat
         if (!superblock.IsPossible || !RingSpace.IsEnough(superblock.RingRecords, options.SizeBytes))
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"a volume of {options.SizeBytes} bytes with blocks of {options.LogicalBlockBytes} is " +
-                $"invalid: blocks must be 512 to 4096 bytes, a power of two; the size a multiple of that, " +
-                $"at most {StoreFormat.MaxVolumeBytes} bytes");
+                $"a volume of {ByteSize.Exact(options.SizeBytes)} with blocks of " +
+                $"{options.LogicalBlockBytes} is invalid: blocks must be 512 to 4096 bytes, a power of " +
+                $"two; the size a multiple of that, at most {ByteSize.Exact(StoreFormat.MaxVolumeBytes)}");
         }
 
         return superblock;
@@ -161,8 +162,8 @@ public static class ReplicaFormat
         }
 
         throw new ReplicaStoreException(ReplicaStoreError.AlreadyFormatted,
-            $"{path} already exists; see: qublk replica inspect, or overwrite it with " +
-            "qublk replica format --overwrite");
+            $"{path} already exists; see: qublk replica inspect IMAGE, or overwrite it with " +
+            "qublk replica format --overwrite IMAGE");
     }
 
     // Returns whether it created the image.
@@ -178,8 +179,8 @@ public static class ReplicaFormat
         if (existing.SizeBytes < options.SizeBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{image} has {existing.SizeBytes} bytes, but the volume needs {options.SizeBytes}; " +
-                $"extend it: truncate -s {options.SizeBytes} {image}");
+                $"{image} has {ByteSize.Exact(existing.SizeBytes)}, but the volume needs " +
+                $"{ByteSize.Exact(options.SizeBytes)}; extend it: truncate -s {options.SizeBytes} {image}");
         }
 
         return false;
@@ -207,13 +208,13 @@ public static class ReplicaFormat
             File.Delete(image);
             string reason = failure is IOException ? failure.Message : "too large for its filesystem";
             throw new ReplicaStoreException(ReplicaStoreError.Failed,
-                $"cannot create {image} with {options.SizeBytes} bytes: {reason}; choose a smaller size " +
-                "or another filesystem");
+                $"cannot create {image} with {ByteSize.Exact(options.SizeBytes)}: {reason}; choose a " +
+                "smaller size or another filesystem");
         }
         catch (IOException) when (File.Exists(image))
         {
             throw new ReplicaStoreException(ReplicaStoreError.HasContent,
-                $"{image} already exists; use qublk replica format --import " +
+                $"{image} already exists; repeat the command with --import " +
                 "if it holds the volume's data, or --replacement to overwrite it from the other replicas");
         }
 

@@ -1,4 +1,5 @@
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Store;
 
@@ -108,6 +109,7 @@ public sealed class ReplicaLiveFile : IDisposable
             File.Delete(path);
         }
 
-        throw new IOException($"no space for {path} ({lengthBytes} bytes): {Errno.Describe(result)}");
+        throw new IOException(
+                $"no space for {path} ({ByteSize.Rounded(lengthBytes)}): {Errno.Describe(result)}");
     }
 }

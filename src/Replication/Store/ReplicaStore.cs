@@ -1,4 +1,5 @@
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
@@ -191,8 +192,8 @@ public static class ReplicaStore
         if (imageBytes < sizeBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{image} has {imageBytes} bytes, but the volume needs {sizeBytes}: it was truncated; " +
-                StoreFiles.Replace(image));
+                $"{image} has {ByteSize.Exact(imageBytes)}, but the volume needs " +
+                $"{ByteSize.Exact(sizeBytes)}: it was truncated; " + StoreFiles.Replace(image));
         }
     }
 }

@@ -1,4 +1,5 @@
 using Ublk.Uring.Native;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Store;
 
@@ -30,7 +31,7 @@ internal static class StoreFiles
 
         throw result == -Errno.ENOENT
             ? new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{path} does not exist: {image} is not a replica; format it with qublk replica format")
+                $"{path} does not exist: {image} is not a replica; see 'qublk replica format --help'")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
                 $"cannot open {path}: {Errno.Describe(result)}");
     }
@@ -58,7 +59,7 @@ internal static class StoreFiles
             }
         }
 
-        Superblock found = copies[0] ?? copies[1] ?? throw NoSuperblock(path, length, verdicts);
+        Superblock found = copies[0] ?? copies[1] ?? throw NoSuperblock(image, path, length, verdicts);
         RefuseNewer(path, verdicts);
         if (copies[0] is { } first && copies[1] is { } second && first != second)
         {
@@ -98,7 +99,7 @@ internal static class StoreFiles
         {
             bool isFull = result is -Errno.ENOSPC or -Errno.EDQUOT;
             throw new ReplicaStoreException(isFull ? ReplicaStoreError.NoSpace : ReplicaStoreError.Failed,
-                $"{(isFull ? "no space for" : "cannot write")} {path} ({lengthBytes} bytes): " +
+                $"{(isFull ? "no space for" : "cannot write")} {path} ({ByteSize.Rounded(lengthBytes)}): " +
                 $"{Errno.Describe(result)}; nothing was changed");
         }
     }
@@ -133,7 +134,7 @@ internal static class StoreFiles
     }
 
     private static ReplicaStoreException NoSuperblock(
-        string path, long length, SuperblockVerdict[] verdicts)
+        string image, string path, long length, SuperblockVerdict[] verdicts)
     {
         RefuseNewer(path, verdicts);
         string where = $"{path} ({length} bytes)";
@@ -141,14 +142,16 @@ internal static class StoreFiles
         {
             return new ReplicaStoreException(ReplicaStoreError.NotFormatted,
                 $"{where} has no superblock: its format was never completed; " +
-                "format it again: qublk replica format --overwrite");
+                $"format it again: qublk replica format --overwrite {image} " +
+                "--cluster ID --volume ID --replica NUMBER");
         }
 
         return verdicts[0] != SuperblockVerdict.NotOurs &&
             Array.IndexOf(verdicts, SuperblockVerdict.Damaged) >= 0 && length >= 2 * Superblock.Bytes
             ? new ReplicaStoreException(ReplicaStoreError.Damaged,
                 $"{where}: both superblocks are damaged; format it as a replacement, which is copied " +
-                "from the other replicas: qublk replica format --replacement --overwrite", 0)
+                $"from the other replicas: qublk replica format --replacement --overwrite {image} " +
+                "--cluster ID --volume ID --replica NUMBER", 0)
             : new ReplicaStoreException(ReplicaStoreError.NotOurs,
                 $"{where} is not the metadata of a replica; move it away, or specify another image", 0);
     }

@@ -285,7 +285,7 @@ public sealed class GrowthTests
         volume.Format(2, ImageContent.Replacement, isImageMade: true);
         volume.Target.ReopenReplica(2);
         volume.Loop.Until(() => volume.Target.Status()[2].Problem?.Contains(
-            "and the volume 16777216", StringComparison.Ordinal) == true);
+            "and the volume 16 MiB", StringComparison.Ordinal) == true);
         Assert.Equal(16 * MiB, volume.Target.SizeBytes);
         volume.Grow(32 * MiB);
         volume.Target.ReopenReplica(2);
