@@ -26,13 +26,6 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
     private static readonly NbdExport s_export = new("disk", "", new ModelTarget(DiskBytes, s_limits), 4);
 
     private readonly PayloadPool _pool = new(4 << 20, table: null);
-    private readonly IoBuffer _zeros;
-
-    public NbdTarget()
-    {
-        FuzzFailure.Unless(_pool.TryRent(4096, out _zeros), "no memory to begin with");
-        _zeros.Span.Clear();
-    }
 
     public void Run(byte[] input)
     {
@@ -121,9 +114,9 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
         var scheduler = new ManualScheduler();
         var export = new NbdExport("disk", "", new ModelTarget(DiskBytes, s_limits), 4);
         (MemoryConnection near, MemoryConnection far) = MemoryConnection.Pair(scheduler, 64 << 20);
-        var options = new NbdTransmissionOptions { MaxPayloadBytes = 2 << 20, MaxHeldBytes = 2 << 20 };
+        var options = new NbdTransmissionOptions { MaxPayloadBytes = 1 << 18, MaxHeldBytes = 2 << 20 };
         Task run = new NbdTransmission(
-            far, new NbdAgreement(export, style, HasContext: true), options, _pool, _zeros).RunAsync();
+            far, new NbdAgreement(export, style, HasContext: true), options, _pool).RunAsync();
         for (int at = 0; at < said.Length && !run.IsCompleted; at += pieceBytes)
         {
             near.Output.Write(said.AsSpan(at, Math.Min(pieceBytes, said.Length - at)));

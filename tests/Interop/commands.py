@@ -80,7 +80,6 @@ refused("EINVAL", h.pread, 2 * block, size - block)
 refused("EINVAL", h.pread, block // 2, 0)
 refused("EINVAL", h.pread, block, block // 2)
 assert h.pread(0, 0) == b""
-refused("EOVERFLOW", h.pread, longest + block, 0)
 refused("ENOSPC", h.pwrite, bytes(block), size)
 refused("EINVAL", h.pwrite, bytes(block // 2), 0)
 refused("EINVAL", h.pwrite, bytes(block), block // 2)

@@ -157,8 +157,7 @@ internal sealed class NbdConnection
     private async Task ServeAsync()
     {
         _transmission = new NbdTransmission(
-            _connection.Transport, _negotiation.Agreement, _server.TransmissionOptions, _server.Pool,
-            _server.Zeros);
+            _connection.Transport, _negotiation.Agreement, _server.TransmissionOptions, _server.Pool);
         Enter(Phase.Serving);
         if (_negotiation.IsStopping)
         {

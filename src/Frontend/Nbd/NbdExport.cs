@@ -56,6 +56,11 @@ public sealed class NbdExport
 
     internal NbdTargetQueue Requests { get; }
 
+    internal NbdRangeOrder Order { get; } = new();
+
+    /// <summary>Admits one oversize request at a time, which limits the memory outside the pool.</summary>
+    internal NbdRangeOrder OversizeOrder { get; } = new();
+
     internal BlockLimits Limits => Target.Limits;
 
     /// <summary>
@@ -65,6 +70,12 @@ public sealed class NbdExport
         Math.Max(Limits.LogicalBlockBytes, Math.Max(Limits.PhysicalBlockBytes, Limits.OptimalIoBytes)));
 
     internal bool CanTrim => !IsReadOnly && Limits.MaxDiscardBytes > 0;
+
+    /// <summary>
+    /// The target as a device beside this export must use it. If the device wrote to the target directly, a
+    /// client's write to part of a block could put the block's old bytes back.
+    /// </summary>
+    public IBlockTarget ShareTarget() => new NbdSharedTarget(this);
 
     // These flags hold for any target: an operation that it lacks is emulated with those that it has.
     internal NbdTransmissionFlags FlagsFor(NbdReplyStyle style)

@@ -98,7 +98,7 @@ internal sealed partial class NbdNegotiation
         bool withPadding = !_clientFlags.HasFlag(NbdHandshakeFlags.NoZeroes);
         NbdOptionReplies.ExportName(
             output, export.Target.RefreshSize(), export.FlagsFor(_style), withPadding);
-        Agree(export, _style);
+        Agree(export, hasBlockSize: false);
     }
 
     private void AnswerList(IBufferWriter<byte> output)
@@ -153,28 +153,16 @@ internal sealed partial class NbdNegotiation
             return;
         }
 
-        if (!TellInfo(option, export, data[sizeof(ushort)..], output) &&
-            export.Limits.LogicalBlockBytes > DefaultBlockBytes)
-        {
-            // The client may be configured with the block size, as with 'nbd-client -b'. Send it anyway;
-            // requests for partial blocks get EINVAL ("Size constraints").
-            NbdOptionReplies.InfoBlockSize(output, option, export, _options.MaxPayloadBytes);
-        }
-
+        bool hasBlockSize = TellInfo(option, export, data[sizeof(ushort)..], output);
         NbdOptionReplies.InfoExport(output, option, export.Target.RefreshSize(), export.FlagsFor(_style));
         NbdOptionReplies.End(output, option, NbdOptionReply.Ack);
         if (option == NbdOption.Go)
         {
-            Agree(export, _style);
+            Agree(export, hasBlockSize);
         }
     }
 
-    /// <summary>
-    /// The block size assumed for clients that do not ask: one sector. The protocol's default is 1 byte, but
-    /// in practice no such client reads or writes less than a sector.
-    /// </summary>
-    private const int DefaultBlockBytes = 512;
-
+    // Returns whether the client asked for the block size.
     private bool TellInfo(
         NbdOption option, NbdExport export, ReadOnlySpan<byte> wanted, IBufferWriter<byte> output)
     {

@@ -35,7 +35,12 @@ internal enum NbdNegotiationStage : byte
 /// <param name="Export">The export.</param>
 /// <param name="Style">The format of requests and replies.</param>
 /// <param name="HasContext">Whether BLOCK_STATUS may ask for base:allocation.</param>
-internal readonly record struct NbdAgreement(NbdExport Export, NbdReplyStyle Style, bool HasContext);
+/// <param name="HasBlockSize">
+/// Whether the client asked for the block size, and so promised to keep to it. Other clients may address
+/// single bytes ("Size constraints").
+/// </param>
+internal readonly record struct NbdAgreement(
+    NbdExport Export, NbdReplyStyle Style, bool HasContext, bool HasBlockSize = false);
 
 /// <summary>The policy and limits of a negotiation.</summary>
 internal sealed record NbdNegotiationOptions
@@ -230,9 +235,9 @@ internal sealed partial class NbdNegotiation
         Stage = NbdNegotiationStage.Ended;
     }
 
-    private void Agree(NbdExport export, NbdReplyStyle style)
+    private void Agree(NbdExport export, bool hasBlockSize)
     {
-        Agreement = new NbdAgreement(export, style, _contextExport == export);
+        Agreement = new NbdAgreement(export, _style, _contextExport == export, hasBlockSize);
         Stage = NbdNegotiationStage.Agreed;
     }
 

@@ -43,6 +43,9 @@ internal static class NbdProtocol
     /// </summary>
     public const int MaxPayloadBytes = 32 << 20;
 
+    /// <summary>Longest read or write that is served, whatever was advertised; nbdkit's limit.</summary>
+    public const int MaxRequestBytes = 64 << 20;
+
     /// <summary>The only metadata context: which ranges of an export hold nothing.</summary>
     public static ReadOnlySpan<byte> AllocationContext => "base:allocation"u8;
 

@@ -19,6 +19,12 @@ internal readonly record struct NbdRequest(
     /// <summary>Length of an extended header.</summary>
     public const int ExtendedBytes = 4 + 2 + 2 + 8 + 8 + 8;
 
+    /// <summary>Whether it reads or writes data.</summary>
+    public bool IsTransfer => Command is NbdCommand.Read or NbdCommand.Write;
+
+    /// <summary>Whether it changes the export.</summary>
+    public bool Changes => Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes;
+
     /// <summary>Length of a request header.</summary>
     /// <param name="style">What was negotiated.</param>
     public static int HeadBytes(NbdReplyStyle style) =>

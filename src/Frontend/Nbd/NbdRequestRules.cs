@@ -39,8 +39,7 @@ internal readonly record struct NbdRequestRules(
             return NbdOutcome.UnknownFlags;
         }
 
-        bool changes = isWrite || request.Command is NbdCommand.Trim or NbdCommand.WriteZeroes;
-        if (changes && IsReadOnly)
+        if (request.Changes && IsReadOnly)
         {
             return NbdOutcome.ReadOnly;
         }
@@ -80,8 +79,7 @@ internal readonly record struct NbdRequestRules(
                 ? NbdOutcome.WriteBeyondEnd : NbdOutcome.BeyondEnd;
         }
 
-        bool hasPayload = request.Command is NbdCommand.Read or NbdCommand.Write;
-        if (hasPayload && request.LengthBytes > (ulong)MaxPayloadBytes)
+        if (request.IsTransfer && request.LengthBytes > (ulong)MaxPayloadBytes)
         {
             bool isInChunks = request.Command == NbdCommand.Read && Style != NbdReplyStyle.Simple;
             return isInChunks ? NbdOutcome.TooLongToAnswer : NbdOutcome.TooLong;

@@ -7,15 +7,12 @@ namespace Ublk.Frontend.Nbd;
 /// <summary>
 /// Serves exports to NBD clients. Accepts from any listener whose connections belong to the loop, and handles
 /// them on the loop's thread. Requests from all connections to an export reach its target in the order in
-/// which they were read.
+/// which they were read, unless they wait for a request to part of a block.
 /// </summary>
 public sealed class NbdServer
 {
     /// <summary>Maximum number of exports.</summary>
     public const int MaxExports = 256;
-
-    /// <summary>Size in bytes of the buffer of zeros for targets without write-zeroes.</summary>
-    private const int ZeroBytes = 256 << 10;
 
     private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(500);
 
@@ -58,21 +55,14 @@ public sealed class NbdServer
             throw new ArgumentException("TLS is offered to clients but not configured", nameof(options));
         }
 
-        if (!pool.TryRent(ZeroBytes, out IoBuffer zeros))
-        {
-            throw new InvalidOperationException("the payload memory is in use by others");
-        }
-
-        zeros.Span.Clear();
         _loop = loop;
         _time = time;
         _timer = new LoopTimer(OnTick);
         Pool = pool;
-        Zeros = zeros;
         Exports = exports;
         Options = options;
 
-        // The zeros occupy one of the largest blocks, which is therefore not available for payload.
+        // One of the largest blocks is left over for the edges of the longest request.
         long usable = Math.Min(options.MaxPayloadMemoryBytes, pool.CapacityBytes - PayloadPool.MaxBlockBytes);
         int longest = (int)Math.Min(NbdProtocol.MaxPayloadBytes,
             usable / PayloadPool.MaxBlockBytes * PayloadPool.MaxBlockBytes);
@@ -102,13 +92,12 @@ public sealed class NbdServer
     /// <summary>The reason for the last fault; null if there was none.</summary>
     public string? LastFault { get; private set; }
 
+    /// <summary>What is served.</summary>
+    public IReadOnlyList<NbdExport> Exports { get; }
+
     internal NbdServerOptions Options { get; }
 
-    internal IReadOnlyList<NbdExport> Exports { get; }
-
     internal PayloadPool Pool { get; }
-
-    internal IoBuffer Zeros { get; }
 
     internal NbdNegotiationOptions NegotiationOptions { get; }
 
@@ -161,7 +150,7 @@ public sealed class NbdServer
         await Task.WhenAny(ended, Task.Delay(limit, _time)).ConfigureAwait(false);
         await _loop.InvokeAsync(AbortAll).ConfigureAwait(false);
         await ended.ConfigureAwait(false);
-        await _loop.InvokeAsync(End).ConfigureAwait(false);
+        await _loop.InvokeAsync(_timer.Cancel).ConfigureAwait(false);
     }
 
     /// <summary>Removes a closed connection.</summary>
@@ -251,13 +240,6 @@ public sealed class NbdServer
             connection.Abort("the server is stopping");
         }
 
-        return true;
-    }
-
-    private bool End()
-    {
-        _timer.Cancel();
-        Pool.Return(Zeros);
         return true;
     }
 }

@@ -35,7 +35,7 @@ public sealed record NbdServerOptions
 
     /// <summary>
     /// Memory for payload in bytes: 1 MiB or more, so that one client cannot have all of it. The longest read
-    /// or write is 32 MiB, this, or what the server's memory holds, whichever is least.
+    /// or write that is advertised is 32 MiB, this, or what the server's memory holds, whichever is least.
     /// </summary>
     public long MaxPayloadMemoryBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Ublk.Uring;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Frontend.Nbd;
 
@@ -9,7 +10,7 @@ internal sealed partial class NbdTransmission
     private int _unsentPayloads;
 
     /// <inheritdoc/>
-    void Wire.Transport.IPayloadOwner.OnPayloadSent(in IoBuffer payload)
+    void IPayloadOwner.OnPayloadSent(in IoBuffer payload)
     {
         _unsentPayloads--;
         MadeProgress();
@@ -20,8 +21,20 @@ internal sealed partial class NbdTransmission
     // The only place where an accepted request completes.
     private void Finish(int slot)
     {
+        _export.Order.Leave(_tickets[slot]!);
         Operation operation = _operations[slot];
+        if (operation.IsPiece)
+        {
+            FinishPiece(slot);
+            return;
+        }
+
         bool hasRead = operation.Request.Command == NbdCommand.Read && operation.Outcome == NbdOutcome.Done;
+        if (hasRead && operation.HasEdges)
+        {
+            CutEdges(operation);
+        }
+
         if (hasRead && !_isBroken && !IsHole(operation))
         {
             _operations.Return(slot);
@@ -31,17 +44,21 @@ internal sealed partial class NbdTransmission
         {
             ReturnParts(slot);
             _operations.Return(slot);
-
-            // A client that reconnects finds the volume's new server; an error would reach its filesystem.
-            _isStopping |= operation.Outcome == NbdOutcome.TargetGone;
-            if (operation.Outcome == NbdOutcome.Done || !_isStopping)
-            {
-                Answer(operation.Request, operation.Outcome);
-            }
+            AnswerOrLeave(operation.Request, operation.Outcome);
         }
 
         LeaveIfStopping();
         GoOn();
+    }
+
+    // A client that reconnects finds the volume's new server; an error would reach its filesystem.
+    private void AnswerOrLeave(in NbdRequest request, NbdOutcome outcome)
+    {
+        _isStopping |= outcome == NbdOutcome.TargetGone;
+        if (outcome == NbdOutcome.Done || !_isStopping)
+        {
+            Answer(request, outcome);
+        }
     }
 
     // Scans the bytes instead of asking the filesystem: this works for every target, and real data usually
@@ -78,11 +95,16 @@ internal sealed partial class NbdTransmission
         Flush();
     }
 
-    private void AnswerData(in NbdRequest request, int part)
+    private void BeginData(in NbdRequest request)
     {
         AnsweredCount++;
         Span<byte> room = _output.GetSpan(NbdReplyWriter.MaxHeadBytes);
         _output.Advance(NbdReplyWriter.Data(room, _rules.Style, request));
+    }
+
+    private void AnswerData(in NbdRequest request, int part)
+    {
+        BeginData(request);
         while (part != NoPart)
         {
             Part sent = _parts[part];

@@ -14,13 +14,15 @@ internal sealed partial class NbdTransmission
     // Below this size, a copy costs less than two separate receives instead of one multishot receive.
     private const int LongPayloadBytes = 128 << 10;
 
+    private const string CutShort = "the connection ends in the middle of a request";
+
     private Stage _stage;
     private NbdRequest _refused;
     private NbdOutcome _refusal;
     private ulong _skipBytes;
     private int _current;
     private int _fillingPart;
-    private int _filledBytes;
+    private IoBuffer _unfilled;
     private bool _hasPartOfHead;
     private bool _isInLine;
 
@@ -36,6 +38,10 @@ internal sealed partial class NbdTransmission
         /// The next bytes are payload of a request that was refused; its reply follows then.
         /// </summary>
         Skip,
+        /// <summary>A request that is too long for the pool waits or is served.</summary>
+        Oversize,
+        /// <summary>The next bytes are the payload of such a request.</summary>
+        OversizePayload,
         /// <summary>Nothing more is read.</summary>
         Ended,
     }
@@ -66,19 +72,27 @@ internal sealed partial class NbdTransmission
         return true;
     }
 
-    private bool IsInRequest => _hasPartOfHead || _stage is Stage.Payload or Stage.Skip;
+    private bool IsInRequest =>
+        _hasPartOfHead || _stage is Stage.Payload or Stage.Skip or Stage.OversizePayload;
 
     private bool MustWait => _isFlushing || _stage == Stage.Memory ||
         (_stage == Stage.Head && InFlightCount == _operations.Capacity);
 
     private async Task ReceiveAsync()
     {
-        while (true)
+        while (_stage != Stage.Ended)
         {
             ReadResult read = await _input.ReadAsync().ConfigureAwait(false);
             MadeProgress();
             ReadOnlySequence<byte> left = read.Buffer;
             ParseInput(ref left);
+            if (_oversize is { } oversize)
+            {
+                _input.AdvanceTo(left.Start);
+                await ServeOversizeAsync(oversize).ConfigureAwait(false);
+                continue;
+            }
+
             if (!read.IsCompleted && IsLongPayloadNext(left))
             {
                 await ReceiveLongPayloadAsync().ConfigureAwait(false);
@@ -94,7 +108,7 @@ internal sealed partial class NbdTransmission
 
             if (read.IsCompleted && !mustWait)
             {
-                Complaint ??= IsInRequest ? "the connection ends in the middle of a request" : null;
+                Complaint ??= IsInRequest ? CutShort : null;
                 return;
             }
 
@@ -166,14 +180,20 @@ internal sealed partial class NbdTransmission
     private void Begin(in NbdRequest request)
     {
         ulong payloadBytes = request.PayloadBytes(_rules.Style);
-        if (payloadBytes > NbdProtocol.MaxPayloadBytes)
+        if (payloadBytes > NbdProtocol.MaxRequestBytes)
         {
             Refuse($"a request has {payloadBytes} bytes of payload");
             return;
         }
 
         NbdOutcome outcome = Check(request);
-        if (outcome == NbdOutcome.Done && (request.LengthBytes > 0 || request.Command == NbdCommand.Flush))
+        bool isValid = outcome == NbdOutcome.Done;
+        if (isValid && request.IsTransfer && request.LengthBytes > (ulong)_options.MaxPayloadBytes)
+        {
+            _oversize = new Oversize(this, request);
+            _stage = Stage.Oversize;
+        }
+        else if (isValid && (request.LengthBytes > 0 || request.Command == NbdCommand.Flush))
         {
             Accept(request);
         }
@@ -190,12 +210,12 @@ internal sealed partial class NbdTransmission
         }
     }
 
-    // Beyond the known end: the target may have grown since.
+    // Beyond the known end: the target may have grown since. Only its whole blocks can be used.
     private NbdOutcome Check(in NbdRequest request)
     {
-        NbdOutcome outcome = _rules.Check(request, _export.Target.SizeBytes);
+        NbdOutcome outcome = _rules.Check(request, _export.Target.SizeBytes & -_blockBytes);
         return outcome is NbdOutcome.BeyondEnd or NbdOutcome.WriteBeyondEnd
-            ? _rules.Check(request, _export.Target.RefreshSize()) : outcome;
+            ? _rules.Check(request, _export.Target.RefreshSize() & -_blockBytes) : outcome;
     }
 
     private void Accept(in NbdRequest request)
@@ -203,7 +223,10 @@ internal sealed partial class NbdTransmission
         ref Operation operation = ref _operations.Rent(out int slot);
         operation.Request = request;
         operation.FirstPart = NoPart;
-        if (request.Command is NbdCommand.Read or NbdCommand.Write)
+        operation.IsPiece = _oversize is not null;
+        operation.BeforeBytes = (int)((long)request.OffsetBytes & (_blockBytes - 1));
+        operation.AfterBytes = (int)(-(long)(request.OffsetBytes + request.LengthBytes) & (_blockBytes - 1));
+        if (request.IsTransfer || request.Command == NbdCommand.WriteZeroes)
         {
             _current = slot;
             _stage = Stage.Memory;
@@ -218,7 +241,7 @@ internal sealed partial class NbdTransmission
     private void TakeMemory()
     {
         NbdRequest request = _operations[_current].Request;
-        long length = (long)request.LengthBytes;
+        int length = _operations[_current].MemoryBytes;
         bool isTooMuch = HeldBytes > 0 && HeldBytes + length > _options.MaxHeldBytes;
         bool isTooFar = request.Command == NbdCommand.Read && _readBytes > 0 &&
             _readBytes + length > _mostReadBytes;
@@ -241,10 +264,14 @@ internal sealed partial class NbdTransmission
 
     private void UseMemory()
     {
-        if (_operations[_current].Request.Command == NbdCommand.Write)
+        if (_operations[_current].IsPiece)
+        {
+            StartPiece(_current);
+        }
+        else if (_operations[_current].Request.Command == NbdCommand.Write)
         {
             _fillingPart = _operations[_current].FirstPart;
-            _filledBytes = 0;
+            _unfilled = PayloadOf(_operations[_current], _fillingPart);
             _stage = Stage.Payload;
         }
         else
@@ -256,9 +283,8 @@ internal sealed partial class NbdTransmission
 
     private bool TryTakePayload(scoped ref ReadOnlySequence<byte> left)
     {
-        IoBuffer memory = _parts[_fillingPart].Memory;
-        int count = (int)Math.Min(left.Length, memory.LengthBytes - _filledBytes);
-        left.Slice(0, count).CopyTo(memory.Span[_filledBytes..]);
+        int count = (int)Math.Min(left.Length, _unfilled.LengthBytes);
+        left.Slice(0, count).CopyTo(_unfilled.Span);
         left = left.Slice(count);
         Filled(count);
         return _stage != Stage.Payload || !left.IsEmpty;
@@ -267,15 +293,18 @@ internal sealed partial class NbdTransmission
     // A write starts only after its whole payload has arrived, so a truncated write changes nothing.
     private void Filled(int bytes)
     {
-        _filledBytes += bytes;
-        if (_filledBytes < _parts[_fillingPart].Memory.LengthBytes)
+        _unfilled = _unfilled.Slice(bytes, _unfilled.LengthBytes - bytes);
+        if (_unfilled.LengthBytes > 0)
         {
             return;
         }
 
         _fillingPart = _parts[_fillingPart].Next;
-        _filledBytes = 0;
-        if (_fillingPart == NoPart)
+        if (_fillingPart != NoPart)
+        {
+            _unfilled = PayloadOf(_operations[_current], _fillingPart);
+        }
+        else
         {
             _stage = Stage.Head;
             Serve(_current);
@@ -284,13 +313,12 @@ internal sealed partial class NbdTransmission
 
     private bool IsLongPayloadNext(in ReadOnlySequence<byte> left) =>
         _longPayload is not null && _stage == Stage.Payload && left.IsEmpty &&
-        _parts[_fillingPart].Memory.LengthBytes - _filledBytes >= LongPayloadBytes;
+        _unfilled.LengthBytes >= LongPayloadBytes;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReceiveLongPayloadAsync()
     {
-        IoBuffer memory = _parts[_fillingPart].Memory;
-        IoBuffer rest = memory.Slice(_filledBytes, memory.LengthBytes - _filledBytes);
+        IoBuffer rest = _unfilled;
         if (await _longPayload!.ReceiveAsync(rest).ConfigureAwait(false))
         {
             MadeProgress();

@@ -13,11 +13,14 @@ internal sealed partial class NbdTransmission
 
     private readonly SlotTable<Operation> _operations;
     private readonly SlotTable<Part> _parts;
+    private readonly NbdTicket?[] _tickets;
 
     private enum Step : byte
     {
         /// <summary>A read, a write or a flush: all of it at once.</summary>
         Whole,
+        /// <summary>Reading the blocks that are changed only in part.</summary>
+        Edges,
         /// <summary>A range, in steps of the target's maximum length.</summary>
         Range,
         /// <summary>Zeros, written as data because the target has no other way.</summary>
@@ -50,6 +53,10 @@ internal sealed partial class NbdTransmission
         {
             GoWithoutTarget(slot);
         }
+        else if (operation.Outcome == NbdOutcome.Done && operation.Step == Step.Edges)
+        {
+            OnEdgesRead(slot);
+        }
         else if (operation.Outcome == NbdOutcome.Done && operation.LeftBytes > 0)
         {
             TakeStep(slot);
@@ -66,34 +73,42 @@ internal sealed partial class NbdTransmission
         }
     }
 
+    /// <inheritdoc/>
+    void INbdTicketOwner.OnTurn(int slot) => Start(slot);
+
     private void Serve(int slot)
     {
         ref Operation operation = ref _operations[slot];
-        NbdRequest request = operation.Request;
-        bool isForced = request.Has(NbdCommandFlags.Fua) && _export.Limits.HasVolatileCache;
-        bool isForcedWrite = isForced && _export.Limits.CanForceUnitAccess;
-        switch (request.Command)
+        var range = new NbdRange(
+            operation.StartBytes, operation.EndBytes, operation.Request.Changes, operation.HasEdges);
+        if (operation.Request.Command == NbdCommand.BlockStatus)
+        {
+            TellExtents(slot);
+        }
+        else if (_export.Order.Enter(_tickets[slot] ??= new NbdTicket(this, slot), range))
+        {
+            Start(slot);
+        }
+    }
+
+    private void Start(int slot)
+    {
+        switch (_operations[slot].Request.Command)
         {
             case NbdCommand.Read:
                 Transfer(slot, BlockOperation.Read, BlockRequestFlags.None);
                 break;
+            case NbdCommand.Write when _operations[slot].HasEdges:
+                ReadEdges(slot);
+                break;
             case NbdCommand.Write:
-                operation.NeedsSync = isForced && !isForcedWrite;
-                Transfer(slot, BlockOperation.Write,
-                    isForcedWrite ? BlockRequestFlags.ForceUnitAccess : BlockRequestFlags.None);
+                Write(slot);
                 break;
             case NbdCommand.Flush:
                 Submit(slot, BlockOperation.Flush, BlockRequestFlags.None, 0, 0);
                 break;
             case NbdCommand.Trim or NbdCommand.WriteZeroes:
-                operation.NeedsSync = isForced;
-                operation.Step = Step.Range;
-                operation.AtBytes = (long)request.OffsetBytes;
-                operation.LeftBytes = (long)request.LengthBytes;
-                TakeStep(slot);
-                break;
-            case NbdCommand.BlockStatus:
-                TellExtents(slot);
+                StartRange(slot);
                 break;
             default:
                 Finish(slot); // Nothing of an export is kept in memory, so there is nothing to cache.
@@ -101,11 +116,50 @@ internal sealed partial class NbdTransmission
         }
     }
 
+    private bool IsForced(in NbdRequest request) =>
+        request.Has(NbdCommandFlags.Fua) && _export.Limits.HasVolatileCache;
+
+    private void Write(int slot)
+    {
+        bool isForced = IsForced(_operations[slot].Request);
+        bool isForcedWrite = isForced && _export.Limits.CanForceUnitAccess;
+        _operations[slot].NeedsSync = isForced && !isForcedWrite;
+        Transfer(slot, BlockOperation.Write,
+            isForcedWrite ? BlockRequestFlags.ForceUnitAccess : BlockRequestFlags.None);
+    }
+
+    // The steps cover the whole blocks of the range. A trim, which is a hint, leaves its edges alone.
+    private void StartRange(int slot)
+    {
+        ref Operation operation = ref _operations[slot];
+        operation.NeedsSync = IsForced(operation.Request);
+        operation.AtBytes = operation.StartBytes + (operation.BeforeBytes > 0 ? _blockBytes : 0);
+        long end = operation.EndBytes - (operation.AfterBytes > 0 ? _blockBytes : 0);
+        operation.LeftBytes = Math.Max(0, end - operation.AtBytes);
+        if (operation.HasEdges && operation.Request.Has(NbdCommandFlags.FastZero))
+        {
+            operation.Outcome = NbdOutcome.NotFast;
+            Finish(slot);
+        }
+        else if (operation.HasEdges && operation.Request.Command == NbdCommand.WriteZeroes)
+        {
+            ReadEdges(slot);
+        }
+        else if (operation.LeftBytes > 0)
+        {
+            TakeStep(slot);
+        }
+        else
+        {
+            Finish(slot);
+        }
+    }
+
     private void Transfer(int slot, BlockOperation kind, BlockRequestFlags flags)
     {
         ref Operation operation = ref _operations[slot];
         ulong token = _operations.IdOf(slot);
-        long offset = (long)operation.Request.OffsetBytes;
+        long offset = operation.StartBytes;
         for (int part = operation.FirstPart; part != NoPart; part = _parts[part].Next)
         {
             operation.PartsLeft++;
@@ -134,8 +188,9 @@ internal sealed partial class NbdTransmission
     private void TakeStep(int slot)
     {
         ref Operation operation = ref _operations[slot];
+        operation.Step = operation.Step == Step.Zeros ? Step.Zeros : Step.Range;
         bool isTrim = operation.Request.Command == NbdCommand.Trim;
-        long mostBytes = operation.Step == Step.Zeros ? _zeros.LengthBytes
+        long mostBytes = operation.Step == Step.Zeros ? NbdZeros.LengthBytes
             : isTrim ? _export.Limits.MaxDiscardBytes : _export.Limits.MaxWriteZeroesBytes;
         if (mostBytes == 0)
         {
@@ -150,8 +205,7 @@ internal sealed partial class NbdTransmission
         operation.StepBytes = length;
         if (operation.Step == Step.Zeros)
         {
-            Submit(slot, BlockOperation.Write, BlockRequestFlags.None, at, length,
-                _zeros.Slice(0, (int)length));
+            Submit(slot, BlockOperation.Write, BlockRequestFlags.None, at, length, _zeros.Take((int)length));
             return;
         }
 
@@ -204,8 +258,10 @@ internal sealed partial class NbdTransmission
         // Neighbours of one kind are merged, so the extents alone do not bound the work.
         for (int looks = 0; lengthBytes > 0 && looks < 4 * MaxExtents; looks++)
         {
-            BlockExtent found = source?.ExtentAt(offsetBytes) ?? new BlockExtent(lengthBytes, IsHole: false);
-            long length = Math.Min(found.LengthBytes, lengthBytes);
+            long before = offsetBytes & (_blockBytes - 1);
+            BlockExtent found = source?.ExtentAt(offsetBytes - before) ??
+                new BlockExtent(before + lengthBytes, IsHole: false);
+            long length = Math.Min(found.LengthBytes - before, lengthBytes);
             NbdExtentFlags flags =
                 found.IsHole ? NbdExtentFlags.Hole | NbdExtentFlags.Zero : NbdExtentFlags.None;
             if (count > 0 && extents[count - 1].Flags == flags)
@@ -228,65 +284,16 @@ internal sealed partial class NbdTransmission
         return count;
     }
 
-    private bool TryRentAll(int slot)
-    {
-        ref Operation operation = ref _operations[slot];
-        while (operation.RentedBytes < (int)operation.Request.LengthBytes)
-        {
-            int length = Math.Min(
-                (int)operation.Request.LengthBytes - operation.RentedBytes, PayloadPool.MaxBlockBytes);
-            if (!_pool.TryRent(length, out IoBuffer memory))
-            {
-                return false;
-            }
-
-            _parts.Rent(out int part) = new Part { Memory = memory, Next = NoPart };
-            if (operation.FirstPart == NoPart)
-            {
-                operation.FirstPart = part;
-            }
-            else
-            {
-                _parts[operation.LastPart].Next = part;
-            }
-
-            operation.LastPart = part;
-            operation.RentedBytes += length;
-            HeldBytes += length;
-            _readBytes += operation.Request.Command == NbdCommand.Read ? length : 0;
-        }
-
-        return true;
-    }
-
-    private void ReturnParts(int slot)
-    {
-        ref Operation operation = ref _operations[slot];
-        int part = operation.FirstPart;
-        operation.FirstPart = NoPart;
-        operation.RentedBytes = 0;
-        while (part != NoPart)
-        {
-            Part returned = _parts[part];
-            _parts.Return(part);
-            part = returned.Next;
-            ReturnMemory(returned.Memory, operation.Request.Command == NbdCommand.Read);
-        }
-    }
-
-    private void ReturnMemory(in IoBuffer memory, bool isOfRead)
-    {
-        HeldBytes -= memory.LengthBytes;
-        _readBytes -= isOfRead ? memory.LengthBytes : 0;
-        _pool.Return(memory); // Last, because memory waiters run inside this call.
-    }
-
     private struct Operation
     {
         public NbdRequest Request;
         public Step Step;
         public NbdOutcome Outcome;
         public bool NeedsSync;
+        public bool HoldsZeros;
+
+        /// <summary>Whether it is a piece of an oversize request.</summary>
+        public bool IsPiece;
 
         /// <summary>Requests in flight at the target.</summary>
         public int PartsLeft;
@@ -300,6 +307,23 @@ internal sealed partial class NbdTransmission
         public long AtBytes;
         public long LeftBytes;
         public long StepBytes;
+
+        /// <summary>Bytes of its first and last block that are outside its range.</summary>
+        public int BeforeBytes;
+        public int AfterBytes;
+
+        /// <summary>Memory for the old content of those blocks; empty if it needs none.</summary>
+        public IoBuffer FirstEdge;
+        public IoBuffer LastEdge;
+
+        public readonly bool HasEdges => (BeforeBytes | AfterBytes) != 0;
+
+        /// <summary>Its range, widened to whole blocks.</summary>
+        public readonly long StartBytes => (long)Request.OffsetBytes - BeforeBytes;
+
+        public readonly long EndBytes => (long)(Request.OffsetBytes + Request.LengthBytes) + AfterBytes;
+
+        public readonly int MemoryBytes => Request.IsTransfer ? (int)(EndBytes - StartBytes) : 0;
     }
 
     private struct Part

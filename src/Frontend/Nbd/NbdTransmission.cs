@@ -20,7 +20,7 @@ internal sealed record NbdTransmissionOptions
     /// </summary>
     public long MaxHeldBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 
-    /// <summary>Longest read or write in bytes, as the client was told.</summary>
+    /// <summary>Longest read or write in bytes that gets pool memory at once, as advertised.</summary>
     public int MaxPayloadBytes { get; init; } = NbdProtocol.MaxPayloadBytes;
 
     /// <summary>
@@ -38,7 +38,8 @@ internal sealed record NbdTransmissionOptions
 /// per request. Accepted requests are always executed and answered, except that a broken connection gets no
 /// replies and a stopping one gets no error replies.
 /// </summary>
-internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner, IPayloadWaiter
+internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner, IPayloadWaiter,
+    INbdTicketOwner
 {
     /// <summary>
     /// Maximum bytes of started but unsent reads if the target copies them from host memory: this much stays
@@ -50,7 +51,8 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     private readonly NbdExport _export;
     private readonly NbdRequestRules _rules;
     private readonly PayloadPool _pool;
-    private readonly IoBuffer _zeros;
+    private readonly NbdZeros _zeros;
+    private readonly int _blockBytes;
     private readonly PipeReader _input;
     private readonly PipeWriter _output;
     private readonly IPayloadOutput? _payloads;
@@ -75,23 +77,23 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     /// <param name="agreement">What was negotiated.</param>
     /// <param name="options">Limits.</param>
     /// <param name="pool">Memory for payload.</param>
-    /// <param name="zeros">A block of the pool that holds zeros and is never changed.</param>
     public NbdTransmission(
-        IDuplexPipe pipes, in NbdAgreement agreement, NbdTransmissionOptions options, PayloadPool pool,
-        in IoBuffer zeros)
+        IDuplexPipe pipes, in NbdAgreement agreement, NbdTransmissionOptions options, PayloadPool pool)
     {
         _options = options;
         _export = agreement.Export;
         _pool = pool;
-        _zeros = zeros;
+        _zeros = new NbdZeros(pool);
+        _blockBytes = _export.Limits.LogicalBlockBytes;
         _mostReadBytes = _export.Limits.IsCached ? CachedReadBytes : long.MaxValue;
         _input = pipes.Input;
         _output = pipes.Output;
         _payloads = _output as IPayloadOutput;
         _longPayload = _input as IPayloadInput;
         _rules = new NbdRequestRules(
-            agreement.Style, _export.Limits.LogicalBlockBytes, options.MaxPayloadBytes, _export.IsReadOnly,
-            _export.CanTrim, agreement.HasContext);
+            agreement.Style, agreement.HasBlockSize ? _blockBytes : 1, NbdProtocol.MaxRequestBytes,
+            _export.IsReadOnly, _export.CanTrim, agreement.HasContext);
+        _tickets = new NbdTicket?[options.MaxRequests];
         _operations = new SlotTable<Operation>(options.MaxRequests, "requests of an NBD client");
 
         // Each request has one part, plus one for each additional block of its memory.
@@ -162,7 +164,8 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
                 ? "the client stalled while sending a request or reading replies" : null;
         }
 
-        bool isIdle = InFlightCount == 0 && _options.IdleLimitNs > 0 && quietNs > _options.IdleLimitNs;
+        bool isIdle = InFlightCount == 0 && _oversize is null && _options.IdleLimitNs > 0 &&
+            quietNs > _options.IdleLimitNs;
         return isIdle ? "the client was idle for too long" : null;
     }
 
@@ -205,6 +208,7 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
             if (_isBroken || !await TryFlushAsync().ConfigureAwait(false))
             {
                 _isFlushing = false;
+                GoOn(); // The reader may be waiting for this flush.
                 return;
             }
 

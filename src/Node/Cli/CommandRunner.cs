@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using System.Runtime.InteropServices;
 using Ublk.Node.Common;
 
@@ -71,5 +72,19 @@ internal static class CommandRunner
         {
             return output.Fail(code, exception.Message);
         }
+        catch (ArgumentException refused) when (refused.ParamName == "path" && EmptyIn(parse) is { } name)
+        {
+            // An unset shell variable gives an empty path, which every file function refuses this way.
+            return output.Fail(ExitCode.Usage, $"{name} is empty; give a path");
+        }
     }
+
+    // The name of an argument or option whose value is empty; null if there is none.
+    private static string? EmptyIn(ParseResult parse) => parse.CommandResult.Children
+        .FirstOrDefault(given => given.Tokens.Any(token => token.Value.Length == 0)) switch
+    {
+        ArgumentResult argument => argument.Argument.Name,
+        OptionResult option => option.Option.Name,
+        _ => null,
+    };
 }

@@ -95,8 +95,9 @@ internal sealed class VolumeCommands(CompletionNames names)
         };
         var nbd = new Option<string?>("--nbd")
         {
-            Description = "Serve NBD clients on a unix socket or TCP port of that node. Without a value, " +
-                "use the default socket (then put this option after NAME)",
+            Description = "Serve NBD clients on a unix socket or TCP port of that node (0.0.0.0:PORT or " +
+                "[::]:PORT for all its addresses). Without a value, use the default socket (then put this " +
+                "option after NAME)",
             HelpName = "SOCKET|HOST:PORT",
             Arity = ArgumentArity.ZeroOrOne,
         };
@@ -131,8 +132,15 @@ internal sealed class VolumeCommands(CompletionNames names)
                 session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
             }
 
-            return await ServedAsync(session, await session.Cluster.AttachAsync(
-                volume, request, session.Ended).ConfigureAwait(false)).ConfigureAwait(false);
+            VolumeView view =
+                await session.Cluster.AttachAsync(volume, request, session.Ended).ConfigureAwait(false);
+            if (files is null && NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
+                address!.WarningWithoutTls() is { } warning)
+            {
+                session.Output.Remark($"qublk: {warning}");
+            }
+
+            return await ServedAsync(session, view).ConfigureAwait(false);
         });
     }
 

@@ -14,7 +14,7 @@ namespace Ublk.Node.Common;
 /// TLS for an export. Clients must present a certificate issued by the given CA; all such clients have the
 /// same access. When the files are renewed, new connections use them and existing connections continue.
 /// </summary>
-internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
+internal sealed class ExportTls : INbdTls, IPeerTrust
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2"; // RFC 5280, section 4.2.1.12.
 
@@ -33,7 +33,7 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
         // versions".
         _options = new TlsOptions
         {
-            Certificate = () => _files.Now.Own,
+            Certificate = CurrentCertificate,
             Trust = this,
             Protocols = SslProtocols.Tls12 | SslProtocols.Tls13,
         };
@@ -47,7 +47,7 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
     public static ExportTls Load(ExportTlsFiles files, Loop loop, TimeProvider time) => new(
         loop, time, new FollowedFiles<Certificates>(
             [files.Certificate, files.Key, files.Authority], () => Read(files),
-            text => Output.Note($"qublk: {text}"), time));
+            text => Output.Note($"qublk: {text}")));
 
     /// <summary>Checks that <see cref="Load"/> would succeed.</summary>
     /// <param name="files">Paths of the files.</param>
@@ -90,8 +90,12 @@ internal sealed class ExportTls : INbdTls, IPeerTrust, IAsyncDisposable
             : new PeerIdentity(default, $"the client's certificate is not trusted: {WhyNot(path)}");
     }
 
-    /// <inheritdoc/>
-    public ValueTask DisposeAsync() => _files.DisposeAsync();
+    // Each handshake checks the files, on the thread pool, so an export without clients needs no timer.
+    private SslStreamCertificateContext CurrentCertificate()
+    {
+        _files.LookAgain();
+        return _files.Now.Own;
+    }
 
     private static Certificates Read(ExportTlsFiles files)
     {

@@ -8,42 +8,36 @@ namespace Ublk.Node.Common;
 /// stays. Any thread.
 /// </summary>
 /// <typeparam name="T">The loaded value; never disposed, because it may be in use.</typeparam>
-internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
+internal sealed class FollowedFiles<T> where T : class
 {
-    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(5);
-
     private readonly IReadOnlyList<string> _paths;
     private readonly Func<T> _read;
     private readonly Action<string> _tell;
-    private readonly TimeProvider _time;
-    private readonly CancellationTokenSource _ending = new();
-    private readonly Task _following;
+    private readonly Lock _lock = new();
     private volatile T _now;
     private string _seen;
 
-    /// <summary>Loads the files and starts to watch them.</summary>
+    /// <summary>Loads the files.</summary>
     /// <param name="paths">The files.</param>
     /// <param name="read">Loads the value; may throw any exception.</param>
     /// <param name="tell">Receives a message when a reload succeeds or fails.</param>
-    /// <param name="time">Clock.</param>
-    public FollowedFiles(
-        IReadOnlyList<string> paths, Func<T> read, Action<string> tell, TimeProvider time)
+    public FollowedFiles(IReadOnlyList<string> paths, Func<T> read, Action<string> tell)
     {
         _paths = paths;
         _read = read;
         _tell = tell;
-        _time = time;
         _seen = Look();
         _now = read();
-        _following = Task.Run(FollowAsync);
     }
 
     /// <summary>The last value that loaded successfully.</summary>
     public T Now => _now;
 
-    /// <summary>Reloads the files if they have changed. One call at a time.</summary>
+    /// <summary>Reloads the files if they have changed.</summary>
     public void LookAgain()
     {
+        using Lock.Scope held = _lock.EnterScope();
+
         // Hash before loading, so that the next check detects a change in between.
         string found = Look();
         if (found == _seen)
@@ -60,23 +54,6 @@ internal sealed class FollowedFiles<T> : IAsyncDisposable where T : class
         catch (Exception failure)
         {
             _tell($"{_paths[0]} has changed, but the previous version stays in use: {failure.Message}");
-        }
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask DisposeAsync()
-    {
-        await _ending.CancelAsync().ConfigureAwait(false);
-        await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ending.Dispose();
-    }
-
-    private async Task FollowAsync()
-    {
-        using var timer = new PeriodicTimer(s_period, _time);
-        while (await timer.WaitForNextTickAsync(_ending.Token).ConfigureAwait(false))
-        {
-            LookAgain();
         }
     }
 

@@ -14,6 +14,9 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
     /// <summary>Longest path in bytes. Source: unix(7), sun_path with its zero byte.</summary>
     private const int MaxPathBytes = 107;
 
+    /// <summary>Longest host name; the resolver throws an argument error for longer ones.</summary>
+    private const int MaxHostLength = 254;
+
     /// <summary>
     /// Parses HOST:PORT or [IPV6]:PORT if the text has a colon and no slash, otherwise a path.
     /// </summary>
@@ -42,7 +45,7 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
         string host = text[..colon];
         host = host.StartsWith('[') && host.EndsWith(']') ? host[1..^1] : host;
         bool isPort = int.TryParse(text[(colon + 1)..], NumberStyles.None, null, out int port);
-        if (host.Length == 0 || !isPort || port > IPEndPoint.MaxPort)
+        if (host.Length is 0 or > MaxHostLength || !isPort || port > IPEndPoint.MaxPort)
         {
             problem = $"'{text}' is neither HOST:PORT nor a path (write ./{text} for a path with a colon)";
             return false;
@@ -62,6 +65,32 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
     /// <summary>This address with the port that was actually bound.</summary>
     /// <param name="bound">The bound endpoint.</param>
     public NbdAddress At(EndPoint bound) => bound is IPEndPoint ip ? this with { Port = ip.Port } : this;
+
+    /// <summary>The address for clients: one that listens everywhere is replaced by the node's.</summary>
+    /// <param name="node">The node's address as HOST:PORT; null if it is not known.</param>
+    public NbdAddress OnNode(string? node)
+    {
+        if (!IPAddress.TryParse(Host, out IPAddress? number) ||
+            !(number.Equals(IPAddress.Any) || number.Equals(IPAddress.IPv6Any)))
+        {
+            return this;
+        }
+
+        // [::] accepts IPv4 too, but 0.0.0.0 cannot be reached at an IPv6 address.
+        return node is not null && TryParse(node, out NbdAddress? own, out _) &&
+            (Host.Contains(':') || !own!.Host.Contains(':'))
+            ? this with { Host = own!.Host } : this with { Host = Dns.GetHostName() };
+    }
+
+    /// <summary>The warning for an export without TLS; null if only this host can reach it.</summary>
+    public string? WarningWithoutTls()
+    {
+        bool isLocal = SocketPath is not null ||
+            Host.Equals("localhost", StringComparison.OrdinalIgnoreCase) ||
+            (IPAddress.TryParse(Host, out IPAddress? number) && IPAddress.IsLoopback(number));
+        return isLocal ? null : $"NBD at {this} has no TLS, so anyone who can reach that port has access " +
+            "to the data; protect it with --tls-cert, --tls-key and --tls-ca";
+    }
 
     /// <summary>
     /// The URI of an export. Source: the NBD URI specification (uri.md of the nbd project).

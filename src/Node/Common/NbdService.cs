@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
 using Ublk.Uring;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Transport;
 
 namespace Ublk.Node.Common;
@@ -24,18 +25,15 @@ internal sealed class NbdService
 
     private readonly RingTransport _transport;
     private readonly NbdServer _server;
-    private readonly ExportTls? _tls;
     private readonly NbdAddress _address;
     private readonly IConnectionListener _listener;
     private Task _listening = Task.CompletedTask;
 
     private NbdService(
-        RingTransport transport, NbdServer server, ExportTls? tls, NbdAddress address,
-        IConnectionListener listener)
+        RingTransport transport, NbdServer server, NbdAddress address, IConnectionListener listener)
     {
         _transport = transport;
         _server = server;
-        _tls = tls;
         _address = address;
         _listener = listener;
     }
@@ -53,10 +51,11 @@ internal sealed class NbdService
     /// <param name="offer">Address and TLS; the name is that of the export.</param>
     /// <param name="number">Buffer group number, from 1; services of a loop may share one.</param>
     /// <param name="time">Clock.</param>
+    /// <param name="warn">Receives a warning if the export is unprotected; null for standard error.</param>
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
-        TimeProvider time)
+        TimeProvider time, Action<string>? warn = null)
     {
         ExportTls? tls = offer.Tls is { } files ? ExportTls.Load(files, loop, time) : null;
         var limits = new NbdServerOptions
@@ -80,14 +79,22 @@ internal sealed class NbdService
                     MaxConnections = connections, SilenceLimit = limits.StallLimit + s_stallMargin,
                 });
             IConnectionListener listener = await ListenAsync(listeners, offer.Address).ConfigureAwait(false);
-            return new NbdService(transport, server, tls, offer.Address, listener);
+            if (tls is null && offer.Address.At(listener.EndPoint).WarningWithoutTls() is { } warning)
+            {
+                (warn ?? (text => Output.Note($"qublk: {text}")))(warning);
+            }
+
+            return new NbdService(transport, server, offer.Address, listener);
         }
         catch
         {
-            await EndAsync(transport, server, tls, TimeSpan.Zero).ConfigureAwait(false);
+            await EndAsync(transport, server, TimeSpan.Zero).ConfigureAwait(false);
             throw;
         }
     }
+
+    /// <inheritdoc cref="NbdExport.ShareTarget"/>
+    public IBlockTarget ShareTarget() => _server.Exports.Single().ShareTarget();
 
     /// <summary>Clients are served from now on.</summary>
     public void Open() => _listening = _server.ListenAsync(_listener);
@@ -109,11 +116,10 @@ internal sealed class NbdService
         }
 
         await _listening.ConfigureAwait(false);
-        await EndAsync(_transport, _server, _tls, limit).ConfigureAwait(false);
+        await EndAsync(_transport, _server, limit).ConfigureAwait(false);
     }
 
-    private static async Task EndAsync(
-        RingTransport? transport, NbdServer? server, ExportTls? tls, TimeSpan limit)
+    private static async Task EndAsync(RingTransport? transport, NbdServer? server, TimeSpan limit)
     {
         if (server is not null)
         {
@@ -124,11 +130,6 @@ internal sealed class NbdService
         {
             await transport.StopAsync().ConfigureAwait(false);
             await transport.Loop.InvokeAsync(transport.Dispose).ConfigureAwait(false);
-        }
-
-        if (tls is not null)
-        {
-            await tls.DisposeAsync().ConfigureAwait(false);
         }
     }
 

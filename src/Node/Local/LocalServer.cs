@@ -84,12 +84,13 @@ internal sealed class LocalServer : IAsyncDisposable
                 options with { TakenOverId = recoverId }, _thread.Loop, _pool, _run, requests,
                 LockLimit(recoverId is not null), _time).ConfigureAwait(false);
             nbd = await BindNbdAsync(options, backing).ConfigureAwait(false);
+            var target = nbd?.ShareTarget() ?? backing.Target;
             UblkDevice device = recoverId is { } known
                 ? await UblkDevice.RecoverAsync(
-                    _driver, known, _thread.Loop, backing.Target, backing.Pool, shape, counters, _time)
+                    _driver, known, _thread.Loop, target, backing.Pool, shape, counters, _time)
                     .ConfigureAwait(false)
                 : await UblkDevice.CreateAsync(
-                    _driver, _thread.Loop, backing.Target, backing.Pool, shape, counters, _time)
+                    _driver, _thread.Loop, target, backing.Pool, shape, counters, _time)
                     .ConfigureAwait(false);
             local = new LocalDevice(device, backing, counters, nbd);
         }

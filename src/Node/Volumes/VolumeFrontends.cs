@@ -33,7 +33,8 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     public string? Device => _device?.Path;
 
     /// <summary>URI of the NBD export; null for none.</summary>
-    public string? NbdUri => _nbd?.Address.UriOf(order.Volume, hasTls: order.SecureNbd is not null);
+    public string? NbdUri => _nbd?.Address.OnNode(host.Metadata.State.Node(host.Node.Value)?.Address)
+        .UriOf(order.Volume, hasTls: order.SecureNbd is not null);
 
     /// <summary>Whether another order asks for the same frontends.</summary>
     /// <param name="other">That order.</param>
@@ -67,13 +68,13 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         {
             var export = new NbdExport(order.Volume, order.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
-            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time)
-                .ConfigureAwait(false);
+            _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
+                warning => VolumeLog.Warned(host.Log, order.Volume, warning)).ConfigureAwait(false);
         }
 
         if (order.IsDevice)
         {
-            await StartDeviceAsync(loop, target, pool).ConfigureAwait(false);
+            await StartDeviceAsync(loop, _nbd?.ShareTarget() ?? target, pool).ConfigureAwait(false);
         }
 
         _nbd?.Open();

@@ -55,6 +55,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private VolumePrimary? _primary;
     private Epoch _served;
     private bool _hasStageChanged;
+    private bool _isFreed;
     private bool _isLocalGone;
 
     /// <summary>Creates the driver; it sends nothing before <see cref="Begin"/>.</summary>
@@ -144,6 +145,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="completion">Called when the request completes.</param>
     public void Submit(in BlockRequest request, IBlockCompletion completion)
     {
+        if (_isFreed)
+        {
+            completion.OnBlockCompleted(request.Token, BlockStatus.Gone);
+            return;
+        }
+
         if (Primary.Volume is null)
         {
             _left.Add((request, completion));
@@ -218,6 +225,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>Fails waiting requests and returns all buffers.</summary>
     public void Free()
     {
+        _isFreed = true; // First, because a completion may submit another request.
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
         _payloads.ReturnAll();

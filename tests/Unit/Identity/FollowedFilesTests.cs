@@ -20,9 +20,9 @@ public sealed class FollowedFilesTests : IDisposable
 
     // The links are switched one by one to files with the next number, as certbot does.
     [Fact]
-    public async Task APairWhoseLinksAreTurnedOneByOneIsUsedWhenBothAre()
+    public void APairWhoseLinksAreTurnedOneByOneIsUsedWhenBothAre()
     {
-        await using FollowedFiles<X509Certificate2> files = Begin();
+        FollowedFiles<X509Certificate2> files = Begin();
         string first = files.Now.Thumbprint;
         files.LookAgain();
         Assert.Empty(_told);
@@ -42,7 +42,7 @@ public sealed class FollowedFilesTests : IDisposable
     [Fact]
     public async Task WhatIsHalfWrittenOrMissingIsNotUsed()
     {
-        await using FollowedFiles<X509Certificate2> files = Begin();
+        FollowedFiles<X509Certificate2> files = Begin();
         string first = files.Now.Thumbprint;
         string whole = await File.ReadAllTextAsync(Certificate);
         await File.WriteAllTextAsync(Certificate, whole[..(whole.Length / 2)]);
@@ -64,8 +64,7 @@ public sealed class FollowedFilesTests : IDisposable
         File.CreateSymbolicLink(Certificate, certificate);
         File.CreateSymbolicLink(Key, key);
         return new FollowedFiles<X509Certificate2>(
-            [Certificate, Key], () => X509Certificate2.CreateFromPemFile(Certificate, Key), _told.Add,
-            new StoppedTimers());
+            [Certificate, Key], () => X509Certificate2.CreateFromPemFile(Certificate, Key), _told.Add);
     }
 
     private static void Turn(string link, string to)
@@ -85,13 +84,5 @@ public sealed class FollowedFilesTests : IDisposable
         File.WriteAllText(certificate, made.ExportCertificatePem());
         File.WriteAllText(key, pair.ExportPkcs8PrivateKeyPem());
         return (certificate, key);
-    }
-
-    /// <summary>The test triggers the checks itself.</summary>
-    private sealed class StoppedTimers : TimeProvider
-    {
-        public override ITimer CreateTimer(
-            TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-            System.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 }

@@ -218,19 +218,18 @@ public sealed class NbdNegotiationTests
         Assert.Equal([NbdOptionReply.Ack, NbdOptionReply.ExtendedHeadersRequired], Replies(answers));
     }
 
-    // nbd-client does not ask for the block size: its user supplies it.
+    // nbd-client does not ask for the block size.
     [Theory]
-    [InlineData(NbdOption.Info)]
-    [InlineData(NbdOption.Go)]
-    internal void LargeBlocksAreToldWithoutBeingAskedFor(NbdOption option)
+    [InlineData(true)]
+    [InlineData(false)]
+    public void OnlyAClientThatAsksIsBoundToTheBlockSize(bool asks)
     {
         var target = new ModelTarget(Size, new BlockLimits { LogicalBlockBytes = 4096 });
-        NbdExport[] exports = [new("disk", "", target, 8)];
-        var negotiation = new NbdNegotiation(new(), exports);
-        List<NbdOptionAnswer> answers = Ask(negotiation, Info(option, "disk"));
-        Assert.Equal([NbdOptionReply.Info, NbdOptionReply.Info, NbdOptionReply.Ack], Replies(answers));
-        Assert.Equal("0003" + "00001000" + "00001000" + "02000000", Hex(answers[0]));
-        Assert.Equal(option == NbdOption.Go, negotiation.Stage == NbdNegotiationStage.Agreed);
+        var negotiation = new NbdNegotiation(new(), [new("disk", "", target, 8)]);
+        List<NbdOptionAnswer> answers =
+            Ask(negotiation, Info(NbdOption.Go, "disk", asks ? [NbdInfo.BlockSize] : []));
+        Assert.Equal(asks, Hex(answers[0]) == "0003" + "00001000" + "00001000" + "02000000");
+        Assert.Equal(asks, negotiation.Agreement.HasBlockSize);
     }
 
     // Nothing is disclosed before TLS, and TLS discards everything negotiated before it.

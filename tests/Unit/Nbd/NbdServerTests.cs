@@ -135,7 +135,7 @@ public sealed class NbdServerTests : IDisposable
         Assert.Equal(2, CountSockets());
         Send(client, Request(NbdReplyStyle.Simple, NbdCommand.Read, 1, 0, 512));
         Assert.Equal(16 + 512, Receive(client, 16 + 512).Length);
-        Assert.Equal(_pool.CapacityBytes - (256 << 10), _pool.FreeBytes);
+        Assert.Equal(_pool.CapacityBytes, _pool.FreeBytes);
     }
 
     // Reads and writes of one client, over real sockets: after warm-up nothing is allocated for any of them.
@@ -146,9 +146,8 @@ public sealed class NbdServerTests : IDisposable
     {
         (RingConnection near, RingConnection far) = _world.Pair(isUnix: true);
         var export = new NbdExport("disk", "", _target, 64);
-        Assert.True(_pool.TryRent(4096, out IoBuffer zeros));
         var server = new NbdTransmission(
-            far, new NbdAgreement(export, NbdReplyStyle.Structured, false), new(), _pool, zeros);
+            far, new NbdAgreement(export, NbdReplyStyle.Structured, false), new(), _pool);
         Task run = server.RunAsync();
         byte[] read = Request(NbdReplyStyle.Structured, NbdCommand.Read, 1, 0, bytes);
         byte[] write =
@@ -169,7 +168,6 @@ public sealed class NbdServerTests : IDisposable
         _world.Run(run);
         near.Abort(new ConnectionAbortedException("the test ends"));
         far.Abort(new ConnectionAbortedException("the test ends"));
-        _pool.Return(zeros);
     }
 
     private void Start(NbdServerOptions options, bool isUnix = true)

@@ -141,7 +141,7 @@ public sealed class NbdTransmissionTests
     {
         using var world = new NbdWorld();
         NbdClient client = world.Connect();
-        client.Send(Bytes(NbdCommand.Write, 1, 0, 32 * Mebibyte + 512));
+        client.Send(Bytes(NbdCommand.Write, 1, 0, 64 * Mebibyte + 512));
         Assert.True(client.Run.IsCompletedSuccessfully);
         Assert.NotNull(client.Server.Complaint);
     }

@@ -13,14 +13,10 @@ internal sealed class NbdWorld : IDisposable
 {
     public const int Mebibyte = 1 << 20;
 
-    private readonly IoBuffer _zeros;
-
     public NbdWorld(IBlockTarget target, int poolBytes = 8 * Mebibyte, int maxRequests = 64)
     {
         Export = new NbdExport("disk", "", target, maxRequests);
         Pool = new PayloadPool(poolBytes, table: null);
-        Assert.True(Pool.TryRent(64 << 10, out _zeros));
-        _zeros.Span.Clear();
     }
 
     public NbdWorld(int poolBytes = 8 * Mebibyte)
@@ -36,6 +32,9 @@ internal sealed class NbdWorld : IDisposable
         CanForceUnitAccess = true,
     };
 
+    /// <summary>Whether its clients have negotiated the block size.</summary>
+    public bool HasBlockSize { get; init; } = true;
+
     public ManualScheduler Scheduler { get; } = new();
 
     public NbdExport Export { get; }
@@ -45,13 +44,11 @@ internal sealed class NbdWorld : IDisposable
     public ModelTarget Target => (ModelTarget)Export.Target;
 
     /// <summary>Whether all payload memory has come back.</summary>
-    public bool IsWhole => Pool.FreeBytes == Pool.CapacityBytes - (64 << 10);
+    public bool IsWhole => Pool.FreeBytes == Pool.CapacityBytes;
 
     public NbdClient Connect(
         NbdReplyStyle style = NbdReplyStyle.Structured, NbdTransmissionOptions? options = null) =>
         new(this, style, options ?? new NbdTransmissionOptions { MaxPayloadBytes = 7 * Mebibyte });
-
-    internal IoBuffer Zeros => _zeros;
 
     public void Dispose() => Pool.Dispose();
 }
@@ -70,7 +67,8 @@ internal sealed class NbdClient
         _replies = new NbdReplyReader(style);
         (Connection, MemoryConnection far) = MemoryConnection.Pair(world.Scheduler, 64 * NbdWorld.Mebibyte);
         Server = new NbdTransmission(
-            far, new NbdAgreement(world.Export, style, HasContext: true), options, world.Pool, world.Zeros);
+            far, new NbdAgreement(world.Export, style, HasContext: true, world.HasBlockSize), options,
+            world.Pool);
         Run = Server.RunAsync();
     }
 

@@ -184,9 +184,9 @@ serve "$socket" --block-size 4096
 nbd-client -unix "$socket" "$dev"
 within 10 is_connected
 cp --sparse=always "$image" "$image.before"
-expect_code 1 dd if=/dev/urandom of="$dev" bs=512 count=1 oflag=direct
-says 'Input/output error'
+dd if=/dev/urandom of="$image.before" bs=512 seek=1 count=1 conv=notrunc status=none
+dd if="$image.before" of="$dev" bs=512 skip=1 seek=1 count=1 oflag=direct status=none
 dd if="$dev" of=/dev/null bs=4k count=16 iflag=direct status=none
 disconnect
 stop
-cmp "$image" "$image.before" || fail 'the image has changed'
+cmp "$image" "$image.before" || fail 'the write did not change exactly its sector'
