@@ -341,7 +341,7 @@ internal sealed partial class ServedVolume
 
         foreach (ReplicaRecord fresh in volume.Replicas.Where(one => _replicas.All(was => was.Id != one.Id)))
         {
-            VolumePlace place = VolumePlaces.ByAddress(volume, fresh, state, _seat!.Home);
+            VolumePlace place = VolumePlaces.ByAddress(volume, fresh, state, _host.Addresses, _seat!.Home);
             if (place.Peer is not null)
             {
                 await attached.AddAsync(fresh.Place, place).ConfigureAwait(false);

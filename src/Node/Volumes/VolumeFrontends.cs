@@ -33,7 +33,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     public string? Device => _device?.Path;
 
     /// <summary>URI of the NBD export; null for none.</summary>
-    public string? NbdUri => _nbd?.Address.OnNode(host.Metadata.State.Node(host.Node.Value)?.Address)
+    public string? NbdUri => _nbd?.Address.OnNode(host.Address)
         .UriOf(order.Volume, hasTls: order.SecureNbd is not null);
 
     /// <summary>Whether another order asks for the same frontends.</summary>

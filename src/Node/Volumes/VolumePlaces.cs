@@ -41,7 +41,7 @@ internal static class VolumePlaces
         {
             ServedReplica? served = replica.Node == host.Node.Value
                 ? host.Replicas.Find(new ReplicaName(volume.Id, replica.Id)) : null;
-            VolumePlace place = ByAddress(volume, replica, state, loop);
+            VolumePlace place = ByAddress(volume, replica, state, host.Addresses, loop);
             places[replica.Place] = served is null ? place : place with { Local = served, Peer = null };
         }
 
@@ -51,19 +51,22 @@ internal static class VolumePlaces
     /// <summary>A replica that is reached by its node's address, even if that is this node.</summary>
     /// <param name="volume">Its volume.</param>
     /// <param name="replica">The replica.</param>
-    /// <param name="state">Supplies the node addresses.</param>
+    /// <param name="state">Supplies the nodes.</param>
+    /// <param name="book">Their current addresses.</param>
     /// <param name="loop">The volume's loop here.</param>
     public static VolumePlace ByAddress(
-        VolumeRecord volume, ReplicaRecord replica, ClusterState state, NodeLoop loop) => new(
+        VolumeRecord volume, ReplicaRecord replica, ClusterState state, AddressBook book,
+        NodeLoop loop) => new(
         new ReplicaMember(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation))),
         null,
-        state.Node(replica.Node) is { } node ? PeerOf(volume, node, loop) : null);
+        state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
 
-    private static ReplicaPeerOptions PeerOf(VolumeRecord volume, NodeRecord node, NodeLoop loop) => new()
+    private static ReplicaPeerOptions PeerOf(
+        VolumeRecord volume, NodeRecord node, AddressBook book, NodeLoop loop) => new()
     {
         Session = loop.Session with { Peer = new NodeId(node.Id) },
         Factory = loop.FactoryFor(IdOf(volume)),
-        EndPoint = NodePorts.Sessions(node.Address),
+        EndPoint = new NodeEndPoint(book, node),
     };
 
     private static ReplicaGroup GroupOf(VolumeRecord volume, GroupRecord group)

@@ -22,6 +22,9 @@ internal sealed record VolumeServices
 
     public required AddressBook Addresses { get; init; }
 
+    /// <summary>This node's current address; null if it was removed.</summary>
+    public string? Address => Metadata.State.Node(Node.Value) is { } node ? Addresses.Of(node).Address : null;
+
     public required NodeLoops Loops { get; init; }
 
     public required NodeReplicas Replicas { get; init; }
