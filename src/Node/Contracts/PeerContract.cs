@@ -239,6 +239,9 @@ internal sealed record NodeReport
     /// <summary>Paths of images that the metadata does not list.</summary>
     public required IReadOnlyList<string> Orphans { get; init; }
 
+    /// <summary>Whether it can create ublk devices; null from an older release.</summary>
+    public bool? HasDevices { get; init; }
+
     /// <summary>The disk space that the orphans use; null from an older release.</summary>
     public long? OrphanBytes { get; init; }
 

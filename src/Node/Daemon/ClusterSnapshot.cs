@@ -167,6 +167,8 @@ internal sealed class ClusterSnapshot
         AskedNode = _known.Self,
         View = view,
         Nodes = Nodes,
+        WithoutDevices =
+            Nodes.Where(node => ReportOf(node.Id)?.HasDevices == false).Select(node => node.Name),
         Writer = WriterOf(volume),
         HasLostIt = LossOf(volume, State.Nodes.FirstOrDefault(node => node.Name == _known.Self)) is not null,
         Replicas = [.. volume.Replicas.Select(replica => FactsOf(volume, replica))],

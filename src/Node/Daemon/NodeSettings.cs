@@ -106,11 +106,11 @@ internal sealed record NodeSettings
                 ExitCode.Usage, $"{path} is not valid JSON: {damaged.GetBaseException().Message}");
         }
 
-        string run = configuration["run"] ?? configuration["RUN_DIR"] ?? "/run/qublk";
+        string usualRun = configuration["RUN_DIR"] is { Length: > 0 } given ? given : "/run/qublk";
         return new NodeSettings
         {
-            Data = configuration["data"] ?? "/var/lib/qublk",
-            Run = Path.GetFullPath(run),
+            Data = Parse(configuration, "data", "/var/lib/qublk", TryPath, "a path"),
+            Run = Path.GetFullPath(Parse(configuration, "run", usualRun, TryPath, "a path")),
             Listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address"),
             Address = Parse<string?>(configuration, "address", null, TryNode, "HOST or HOST:PORT"),
             DataAddress = Parse<string?>(
@@ -197,6 +197,8 @@ internal sealed record NodeSettings
         address = parsed ?? IPAddress.Any;
         return isOne;
     }
+
+    private static bool TryPath(string text, out string path) => (path = text).Length > 0;
 
     private static bool TryNode(string text, out string? address) =>
         (address = NodePorts.Normalize(text)) is not null;

@@ -179,7 +179,7 @@ internal static class AttachmentCauses
             yield return Findings.Of(FindingCode.NoFrontend, Severity.Note,
                 $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: no " +
                 "client can read or write it.", s.Node(node) is null || !s.IsCurrent
-                    ? OperatorCommand.Show(s.Volume) : OperatorCommand.Attach(s.Volume, node));
+                    ? OperatorCommand.Show(s.Volume) : OperatorCommand.Attach(s, node));
         }
     }
 
@@ -206,5 +206,5 @@ internal static class AttachmentCauses
         : $"according to the metadata on node {s.Facts.AskedNode}, volume {s.Volume} is not attached";
 
     private static Advice Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.Status
-        : s.NodeToAttach is { } node ? OperatorCommand.Attach(s.Volume, node) : OperatorCommand.ListNodes;
+        : s.NodeToAttach is { } node ? OperatorCommand.Attach(s, node) : OperatorCommand.ListNodes;
 }

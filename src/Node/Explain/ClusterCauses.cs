@@ -117,8 +117,8 @@ internal static class ClusterCauses
         s.Nodes.Where(node => node.Orphans.Count > 0).Select(node => Findings.Of(
             FindingCode.Orphans, Severity.Note,
             $"node {node.Name}, used by volume {s.Volume}, has replica files that belong to no volume: " +
-            $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They are unused and take up space. Check " +
-            "them before you delete them: their data cannot be recovered.",
+            $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They are unused and take up space. " +
+            $"{OperatorCommand.Clean(node.Name)} deletes those whose volume is healthy.",
             OperatorCommand.ShowNode(node.Name)));
 
     private static IEnumerable<NodeView> Voters(VolumeSituation s) =>

@@ -350,7 +350,7 @@ internal static class FindingCode
 
     /// <summary>A node has replica files that belong to no volume.</summary>
     /// <remarks>
-    /// List them with <c>qublk node show NODE</c>. Delete them if their data is not needed.
+    /// List them with <c>qublk node show NODE</c>. Delete them with <c>qublk node clean NODE</c>.
     /// </remarks>
     public const string Orphans = "node-orphan-files";
 }

@@ -1,4 +1,5 @@
 using Ublk.Node.Metadata;
+using static Ublk.Uring.ShellWord;
 
 namespace Ublk.Node.Explain;
 
@@ -18,6 +19,8 @@ internal static class OperatorCommand
     public static Advice Journal(string node) => new("journalctl -u qublk", node);
 
     public static Advice ShowNode(string node) => new($"qublk node show {node}");
+
+    public static Advice Clean(string node) => new($"qublk node clean {node}");
 
     public static Advice Rotate(string node) => new($"qublk node rotate {node}");
 
@@ -63,9 +66,10 @@ internal static class OperatorCommand
     public static Advice CheckReplica(string image, string node) =>
         new($"qublk replica check {Quote(image)}", node);
 
-    /// <summary>Attaches with a device.</summary>
-    public static Advice Attach(string volume, string node) =>
-        new($"qublk volume attach {volume} --node {node} --ublk");
+    /// <summary>Attaches with a device, or over NBD if the node has no ublk driver.</summary>
+    public static Advice Attach(VolumeSituation s, string node) =>
+        new($"qublk volume attach {s.Volume} --node " +
+        $"{node} {(s.Facts.WithoutDevices.Contains(node, StringComparer.Ordinal) ? "--nbd" : "--ublk")}");
 
     /// <summary>Attaches the volume to another node, with the same frontends.</summary>
     /// <param name="volume">Name of the volume.</param>
@@ -82,9 +86,4 @@ internal static class OperatorCommand
                 $" --tls-ca {Quote(files.Authority)}";
         return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover");
     }
-
-    // Puts a word in single quotes unless it is safe for a shell as it is.
-    private static string Quote(string word) =>
-        word.Length > 0 && word.All(letter => char.IsAsciiLetterOrDigit(letter) || "/-_.:+@".Contains(letter))
-            ? word : $"'{word.Replace("'", @"'\''")}'";
 }

@@ -74,6 +74,9 @@ internal sealed record VolumeFacts
     /// <summary>All nodes of the cluster.</summary>
     public required IReadOnlyList<NodeView> Nodes { get; init; }
 
+    /// <summary>Names of the nodes that are known to have no ublk driver.</summary>
+    public IEnumerable<string> WithoutDevices { get; init; } = [];
+
     /// <summary>
     /// The attached node's report; null if the volume is detached, or the node is unreachable or has no
     /// writer for it.

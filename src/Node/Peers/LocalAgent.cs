@@ -57,6 +57,7 @@ internal sealed class LocalAgent : INodeAgent
             CertificateExpiresAt = _credentials.Life.EndsAt,
             CertificateProblem = _credentials.Problem,
             Disk = _directory.DiskFindings,
+            HasDevices = _volumes.HasDevices,
             Orphans = orphans,
             OrphanBytes = orphans.Sum(PromisedRoom.AllocatedBytesOf),
             Jobs = [.. Jobs.Values],

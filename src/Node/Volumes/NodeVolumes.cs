@@ -28,6 +28,9 @@ internal sealed class NodeVolumes(VolumeServices host)
     // Cleanup after an earlier daemon, for volumes that the local metadata does not assign to this node.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
 
+    /// <summary>Whether this node can create ublk devices.</summary>
+    public bool HasDevices => host.Driver is not null;
+
     private ServedVolume[] All
     {
         get

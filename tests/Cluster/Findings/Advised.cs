@@ -45,10 +45,10 @@ internal static class Advised
         node.TypeAsync(Assert.Single(Regex.Matches(
             finding.GetProperty("text").GetString()!, $"(?<=')qublk [a-z]+ {verb} [^']*")).Value);
 
-    // Tests have no terminal on which to confirm, and ublk devices only in the VM.
+    // Tests have no terminal on which to confirm.
     private static async Task TypeAsync(this TestNode node, string line)
     {
-        string[] words = line.Replace("--ublk", "--nbd", StringComparison.Ordinal).Split(' ')[1..];
+        string[] words = line.Split(' ')[1..];
         bool asks = words.Any(word => word is "delete" or "remove-replica" or "--takeover");
         Outcome outcome = await node.AskAsync(asks ? [.. words, "--yes"] : words);
         Assert.True(outcome.Code == 0, $"{line}: {outcome.Text}");
