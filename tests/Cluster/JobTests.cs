@@ -14,12 +14,11 @@ public sealed class JobTests
         {
             (TestNode beta, TestNode delta) = (cluster.Beta, cluster.Nodes[3]);
             await beta.DoAsync(
-                "volume", "create", "db", "--size", "64M", "--node", "beta", "--node", "gamma");
+                "volume", "create", "db", "--size", "256M", "--node", "beta", "--node", "gamma");
             await beta.DoAsync("volume", "create", "idle", "--size", "8M", "--node", "gamma");
             await beta.DoAsync("volume", "attach", "db", "--nbd");
             await using BlockLoad load = await BlockLoad.StartAsync(beta.SocketOf("db"), "db");
-            string leading = (await beta.StatusAsync()).GetProperty("leader").GetString()!;
-            TestNode leader = cluster.Nodes.Single(node => node.Name == leading);
+            TestNode leader = await LeaderAsync(cluster);
 
             // While their target is down, the jobs cannot end before their leader does.
             await delta.KillAsync();
@@ -41,6 +40,8 @@ public sealed class JobTests
             JsonElement idle = (await delta.VolumeAsync("idle"))!.Value;
             Assert.Equal("delta", Assert.Single(TestCluster.HoldersOf(idle)));
             Assert.Null(idle.Member("attachment"));
+
+            await DrainAsync(cluster);
 
             // The writer dies during a scrub, or just after it.
             await load.FinishAsync();
@@ -85,19 +86,57 @@ public sealed class JobTests
 
             Assert.Matches(
                 "orphans of .*first.*qublk node clean gamma", (await gamma.DoAsync("status")).Output);
+            await alpha.DoAsync("volume", "set", "first", "--quorum", "1");
             await cluster.Beta.KillAsync();
             (await alpha.AskAsync("node", "clean", "gamma"))
                 .Refused(6, "first is not healthy", "was deleted");
             Assert.All(images, image => Assert.True(File.Exists(image)));
 
+            // The daemon that was asked dies while a resize waits for beta. The leader finishes it.
+            Task<Outcome> resize = gamma.AskAsync("volume", "resize", "first", "16M");
+            await TestCluster.UntilVolumeAsync(
+                alpha, "first", volume => volume.GetProperty("isChanging").GetBoolean(), "is changing");
             await gamma.KillAsync();
+            Assert.NotEqual(0, (await resize).Code);
             gamma.Settings["orphans"] = "1s";
             await Task.WhenAll(cluster.Beta.StartAsync(), gamma.StartAsync());
             await Wait.UntilAsync(() => Task.FromResult(!File.Exists(images[0])), () => "the orphan stays");
+            await TestCluster.UntilVolumeAsync(
+                alpha, "first", volume => volume.Member("attachment") is null &&
+                    cluster.ImagesOf(volume).All(image => new FileInfo(image).Length == 16 << 20),
+                    "has grown");
             Assert.True(File.Exists(images[1]));
             await alpha.DoAsync("node", "clean", "gamma", "--force");
             Assert.False(File.Exists(images[1]));
         });
+    }
+
+    // The leader dies during the copy, unless this host is fast enough to finish it first.
+    private static async Task DrainAsync(TestCluster cluster)
+    {
+        await WriteLatency.FillAsync(cluster.Beta, "db", "--offset=64m", "--size=192m");
+        TestNode leader = await LeaderAsync(cluster);
+        string drain = await BeginAsync(leader, "node", "drain", "gamma");
+        await TestCluster.UntilVolumeAsync(
+            leader, "db", volume => volume.GetProperty("replicas").EnumerateArray().Any(
+                replica => replica.GetProperty("node").GetString() == "alpha" &&
+                    replica.GetProperty("stage").GetString() is "resyncing" or "in-sync"), "is being copied");
+        await leader.KillAsync();
+        await leader.StartAsync();
+        Assert.Contains("gamma is drained", (await cluster.Nodes[3].DoAsync("job", drain)).Output);
+        await TestCluster.UntilInSyncAsync(cluster.Beta, "db");
+        Assert.Equal(
+            "beta delta alpha",
+            string.Join(' ', TestCluster.HoldersOf((await cluster.Beta.VolumeAsync("db"))!.Value)));
+    }
+
+    private static async Task<TestNode> LeaderAsync(TestCluster cluster)
+    {
+        string? name = null;
+        await TestCluster.UntilAsync(
+            cluster.Beta, status => (name = status.Member("leader")?.GetString()) is not null,
+            "has a leader");
+        return cluster.Nodes.Single(node => node.Name == name);
     }
 
     private static async Task<string> BeginAsync(TestNode node, params string[] command) =>

@@ -8,7 +8,7 @@ namespace Ublk.Tests.Cluster;
 /// <summary>Hosts and disks that are lost for good.</summary>
 public sealed partial class LossTests
 {
-    private const int Usage = 2, NotFound = 5, Busy = 6;
+    private const int Usage = 2, NotFound = 5, Busy = 6, TimedOut = 8;
 
     [Fact]
     public async Task TheManualLeadsFromOneHostToThreeHealthyReplicas()
@@ -68,6 +68,7 @@ public sealed partial class LossTests
             await gamma.DestroyAsync();
             await gamma.StartAsync();
 
+            Task<Outcome> endless = alpha.AskAsync("volume", "set", "idle", "--quorum", "3");
             await Wait.UntilAsync(
                 async () => (await AcceptAsync(alpha, "alpha", "gamma", "pair")).Code == 0,
                 () => "the loss of one of two replicas is not accepted");
@@ -76,8 +77,9 @@ public sealed partial class LossTests
             (await AcceptAsync(alpha, "alpha,beta", "gamma")).Refused(Busy, "without any loss");
             (await AcceptAsync(alpha, "alpha", "alpha")).Refused(Usage, "either kept or off");
 
+            (await endless).Refused(TimedOut, "would stand still");
             Outcome joined = await gamma.DoAsync("node", "join", token, "--replaces", "gamma");
-            Assert.Contains("has all its replicas again", joined.Output);
+            Assert.Contains("has taken the place", joined.Output);
             JsonElement node = await gamma.GetAsync("nodes/gamma");
             Assert.Equal(
                 ("cellar", $"{gamma.Address}:7450", 2),

@@ -70,7 +70,11 @@ internal sealed record AttachOrder
 /// <summary>A request to detach a volume from a node.</summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="IsForced">Detach even if the device is in use; its users get I/O errors.</param>
-internal sealed record DetachOrder(string Volume, bool IsForced);
+internal sealed record DetachOrder(string Volume, bool IsForced)
+{
+    /// <summary>Whether to spare an attachment with a frontend: the order may arrive late.</summary>
+    public bool IsOnlyTemporary { get; init; }
+}
 
 /// <summary>A request to scrub a volume that is attached to the node.</summary>
 /// <param name="Volume">Its name.</param>

@@ -143,8 +143,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     {
         try
         {
-            await AgentOf(attachment.Node).DetachAsync(new DetachOrder(volume, isForced), cancellationToken)
-                .ConfigureAwait(false);
+            var order = new DetachOrder(volume, isForced) { IsOnlyTemporary = attachment.IsTemporary };
+            await AgentOf(attachment.Node).DetachAsync(order, cancellationToken).ConfigureAwait(false);
         }
         catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
         {
@@ -157,7 +157,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         }
 
         // If the node has lost the volume or does not answer, update the metadata on its behalf.
-        if (Metadata.State.Volume(volume)?.Attachment is { } now && now.Nonce == attachment.Nonce)
+        if (Metadata.State.Volume(volume)?.Attachment is { } now && now.Nonce == attachment.Nonce &&
+            now.IsTemporary == attachment.IsTemporary)
         {
             _ = await ExecuteAsync(new DetachVolume(volume, now.Epoch), cancellationToken)
                 .ConfigureAwait(false);
@@ -184,11 +185,15 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         }
     }
 
-    /// <summary>Ends a volume's temporary attachment, if it has one.</summary>
-    public async Task ReleaseAsync(string volume, CancellationToken cancellationToken)
+    /// <summary>
+    /// Ends a volume's temporary attachment. Until jobs are recorded, it must be the caller's own: a job of
+    /// an older release would not attach the volume again.
+    /// </summary>
+    public async Task ReleaseAsync(string volume, bool isOwn, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (state.Volume(volume)?.Attachment is { IsTemporary: true } attachment)
+        if (state.Volume(volume)?.Attachment is { IsTemporary: true } attachment &&
+            (isOwn || state.Level >= ClusterRules.JobsLevel))
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken).ConfigureAwait(false);
         }

@@ -146,7 +146,7 @@ internal sealed partial class ClusterOperations
         }
 
         // A job that has attached the volume for itself continues with the new writer.
-        await _cluster.ReleaseAsync(volume, cancellationToken).ConfigureAwait(false);
+        await _cluster.ReleaseAsync(volume, isOwn: false, cancellationToken).ConfigureAwait(false);
         _ = await Node.Agents.Of(node).AttachAsync(
             new AttachOrder
             {

@@ -69,7 +69,8 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
         work.Say("moving it to another node");
         await work.RetryAsync(async () =>
         {
-            // A detached volume was left half way by the previous leader.
+            // The previous leader may have left the volume detached, and another job may have attached it.
+            await (from.IsTemporary ? Task.CompletedTask : target.ReleaseAsync()).ConfigureAwait(false);
             VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
             if ((volume.Attachment ?? from).Node != from.Node)
             {
@@ -92,6 +93,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
     // The writer scrubs. One that has restarted or taken over knows of no scrub, and begins again.
     private async Task<string> ScrubAsync(string name, VolumeWork target, JobWork work)
     {
+        long unreadyAt = time.GetTimestamp();
         while (true)
         {
             ClusterSnapshot snapshot = await target.LookAsync().ConfigureAwait(false);
@@ -103,8 +105,12 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
                     ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
             }
 
-            if (writer is { Stage: PrimaryStage.Serving, Scrub: null } &&
-                writer.Places.All(place => place.Stage != ReplicaStage.Resyncing))
+            // Its replicas get some time to return, so that all are compared.
+            bool isReady = writer is { Stage: PrimaryStage.Serving, Scrub: null } &&
+                writer.Places.All(place => place.Stage != ReplicaStage.Resyncing);
+            unreadyAt = isReady ? unreadyAt : time.GetTimestamp();
+            if (isReady && (time.GetElapsedTime(unreadyAt) > 2 * JobWork.GoneAfter ||
+                writer!.Places.All(place => place.Stage == ReplicaStage.InSync)))
             {
                 await cluster.AgentOf(volume.Attachment!.Node).ScrubAsync(new ScrubOrder(name), work.Ending)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

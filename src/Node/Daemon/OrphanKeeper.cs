@@ -86,6 +86,8 @@ internal sealed class OrphanKeeper(ClusterAccess cluster, RecentEvents events, T
             : isForced ? null
             : volume is null || name.Replica > volume.LastReplica
             ? "its volume was deleted, or recovered metadata has forgotten it"
+            : volume.GivenUp?.Contains(name.Replica) == true
+            ? $"it may hold the writes whose loss was accepted for volume {volume.Name}"
             : !volume.IsChanging && snapshot.ViewOf(volume).Replicas.All(replica =>
                 replica is { Stage: ReplicaStage.InSync or ReplicaStage.Open, MissingRegions: 0,
                     Damage: null })

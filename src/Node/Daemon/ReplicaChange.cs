@@ -100,7 +100,8 @@ internal sealed class ReplicaChange(
             group.Replicas.Contains(fresh.Id) || !(isLearner || group.Replicas.Contains(leaving.Id)) ? group
             : GroupOf(
                 group.Replicas.Where(one => one != leaving.Id).Append(fresh.Id),
-                step.WriteQuorum > 0 ? step.WriteQuorum : group.WriteQuorum)).ConfigureAwait(false);
+                step.WriteQuorum > 0 || isLearner ? step.WriteQuorum : group.WriteQuorum))
+                    .ConfigureAwait(false);
         if (!(await target.ReadAsync().ConfigureAwait(false)).Configuration.HasVoter(fresh.Id))
         {
             return $"replica {leaving.Id} has left the volume meanwhile, so the new " +
@@ -108,8 +109,9 @@ internal sealed class ReplicaChange(
         }
 
         _ = await DropAsync(leaving).ConfigureAwait(false);
-        await LearnedAsync(before.Name, fresh).ConfigureAwait(false);
-        return $"replica {fresh.Id} has replaced replica {leaving.Id}";
+        bool isInSync = await LearnedAsync(before.Name, fresh, unlessGone: fresh).ConfigureAwait(false);
+        return $"replica {fresh.Id} has replaced replica {leaving.Id}" +
+            (isInSync ? "" : ", but is unavailable now; it will resync when it is back");
     }
 
     private ReplicaRecord? FreshIn(VolumeRecord volume) =>
@@ -149,8 +151,9 @@ internal sealed class ReplicaChange(
         return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
     }
 
-    // Waits until the replica is in sync, or the one that it replaces stays unavailable.
-    private async Task LearnedAsync(string name, ReplicaRecord replica, ReplicaRecord? unlessGone = null)
+    // Waits until the replica is in sync, or returns false if the other given one stays unavailable.
+    private async Task<bool> LearnedAsync(
+        string name, ReplicaRecord replica, ReplicaRecord? unlessGone = null)
     {
         long lastThere = time.GetTimestamp();
         while (true)
@@ -165,7 +168,7 @@ internal sealed class ReplicaChange(
             lastThere = isGone ? lastThere : time.GetTimestamp();
             if (place?.Stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > JobWork.GoneAfter)
             {
-                return;
+                return place?.Stage == ReplicaStage.InSync;
             }
 
             long size = volume.Configuration.SizeBytes;

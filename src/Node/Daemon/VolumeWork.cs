@@ -17,6 +17,7 @@ namespace Ublk.Node.Daemon;
 internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork work, TimeProvider time)
 {
     private long? _hadWriterAt;
+    private bool _hasAttached;
 
     /// <summary>The newest record.</summary>
     public async Task<VolumeRecord> ReadAsync()
@@ -41,16 +42,19 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
     }
 
     /// <summary>Refuses to begin a change that could never come into force.</summary>
-    public Task NeedQuorumAsync() => work.RetryAsync(async () =>
+    /// <param name="wanted">The group after the change; null for the current one.</param>
+    public Task NeedQuorumAsync(GroupRecord? wanted = null) => work.RetryAsync(async () =>
     {
         ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
         VolumeRecord volume = VolumeIn(snapshot.State, name);
-        GroupRecord group = volume.Configuration.Group;
+        GroupRecord group = wanted ?? volume.Configuration.Group;
         int there = snapshot.OpenIn(volume, group);
         if (there < group.WriteQuorum)
         {
-            throw new CommandException(ExitCode.TimedOut,
-                $"volume {name} reaches {there} of its replicas, and a change needs {group.WriteQuorum}; " +
+            throw new CommandException(ExitCode.TimedOut, wanted is not null
+                ? $"volume {name} would stand still: it would need {group.WriteQuorum} replicas, and reach " +
+                $"{there}; bring the others back or remove them first"
+                : $"volume {name} reaches {there} of its replicas, and needs {group.WriteQuorum}; " +
                 "bring the others back or, if they are lost for good, see 'qublk volume accept-loss --help'");
         }
     });
@@ -76,7 +80,8 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
     }
 
     /// <summary>Ends a temporary attachment.</summary>
-    public Task ReleaseAsync() => work.RetryAsync(() => cluster.ReleaseAsync(name, work.Ending));
+    public Task ReleaseAsync() =>
+        work.RetryAsync(() => cluster.ReleaseAsync(name, _hasAttached, work.Ending));
 
     /// <summary>
     /// Changes the voting group through a joint configuration. A change that is under way is finished first,
@@ -96,7 +101,8 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
                 return;
             }
 
-            // If the volume cannot be attached, the change fails before it is recorded.
+            // A change that cannot come into force fails before it is recorded.
+            await (next.Next is null ? Task.CompletedTask : NeedQuorumAsync(next.Next)).ConfigureAwait(false);
             _ = await LookAsync().ConfigureAwait(false);
             work.Say(now.Next is null ? "adding the new quorum group" : "removing the old quorum group");
             try
@@ -152,6 +158,7 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
             {
                 _ = await cluster.AgentOf(node.Id).AttachAsync(new AttachOrder { Volume = name }, work.Ending)
                     .ConfigureAwait(false);
+                _hasAttached = true;
             }
             catch (CommandException busy) when (busy.Code == ExitCode.Busy)
             {

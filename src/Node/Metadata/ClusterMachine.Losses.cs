@@ -28,6 +28,8 @@ internal static partial class ClusterMachine
         return To(state with { Level = Math.Max(state.Level, ClusterRules.JobsLevel) }, volume with
         {
             Replicas = [.. volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id))],
+            GivenUp =
+                [.. volume.GivenUp ?? [], .. volume.Replicas.Select(one => one.Id).Except(group.Replicas)],
             Epoch = volume.Epoch + ForgottenNumbers,
             Configuration = volume.Configuration with
             {
@@ -71,7 +73,7 @@ internal static partial class ClusterMachine
         {
             State = WithJob(after, new JobRecord(old.Name, ReplaceNode.TitleOf(old.Name), steps)
             {
-                BeganAtMs = admit.NowMs, Result = $"node {old.Name} has all its replicas again",
+                BeganAtMs = admit.NowMs, Result = $"node {old.Name} has taken the place of the lost node",
             }),
         };
     }

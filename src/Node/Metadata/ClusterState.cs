@@ -208,6 +208,9 @@ internal sealed record VolumeRecord
     /// <summary>All its replicas, including non-voting ones.</summary>
     public required IReadOnlyList<ReplicaRecord> Replicas { get; init; }
 
+    /// <summary>Replicas that <see cref="AcceptLoss"/> has given up; null for none.</summary>
+    public IReadOnlyList<uint>? GivenUp { get; init; }
+
     /// <summary>The highest number that a replica was given.</summary>
     public required uint LastReplica { get; init; }
 

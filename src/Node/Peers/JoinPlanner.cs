@@ -51,7 +51,8 @@ internal sealed class JoinPlanner(
     }
 
     /// <summary>
-    /// The volumes with a replica on a lost node, those with the fewest whole copies first.
+    /// The volumes with a replica on a lost node, those with the fewest whole copies first. Those that need
+    /// all their replicas come last: they cannot be rebuilt until an operator accepts the loss.
     /// </summary>
     /// <param name="state">The cluster.</param>
     /// <param name="lost">The node.</param>
@@ -60,7 +61,9 @@ internal sealed class JoinPlanner(
         ClusterState state, uint lost, IReadOnlySet<ReplicaName> whole) => state.Volumes
         .Where(volume => volume.Standing == VolumeStanding.Ready &&
             volume.Replicas.Any(one => one.Node == lost))
-        .OrderBy(volume => volume.Replicas.Count(one => whole.Contains(new ReplicaName(volume.Id, one.Id))))
+        .OrderBy(
+            volume => volume.Configuration.Group is var group && group.WriteQuorum == group.Replicas.Count)
+        .ThenBy(volume => volume.Replicas.Count(one => whole.Contains(new ReplicaName(volume.Id, one.Id))))
         .ThenBy(volume => volume.Attachment is null).ThenBy(volume => volume.Configuration.SizeBytes);
 
     private NodeRecord ReplacedBy(JoinOrder order) =>

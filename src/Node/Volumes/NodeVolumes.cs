@@ -127,7 +127,8 @@ internal sealed class NodeVolumes(VolumeServices host)
     /// <param name="order">The volume, and whether to use force.</param>
     public Task DetachAsync(DetachOrder order) => _changes.RunAsync(async () =>
     {
-        if (Find(order.Volume) is { } there)
+        if (Find(order.Volume) is { } there &&
+            (!order.IsOnlyTemporary || there.IsAs(new AttachOrder { Volume = order.Volume })))
         {
             await there.DetachAsync(order.IsForced).ConfigureAwait(false);
             Forget(there);

@@ -58,6 +58,7 @@ public sealed class JobCommandTests
         Assert.Equal(CommandStatus.Invalid, world.Try(new AcceptLoss("v", world.Version("v"), [4])).Status);
         world.Done(new AcceptLoss("v", world.Version("v"), [2]));
         Assert.Equal(2u, Assert.Single(world.State.Volume("v")!.Replicas).Id);
+        Assert.Equal([1u, 3u, 4u], world.State.Volume("v")!.GivenUp!);
     }
 
     [Fact]
