@@ -26,6 +26,7 @@ public sealed class ReplicaFiles : IDisposable
         _livePath = livePath;
         Opened = opened;
         Boot = boot;
+        Unwritten = new UnwrittenRing(metadata, opened);
     }
 
     /// <summary>Path of the image.</summary>
@@ -52,6 +53,8 @@ public sealed class ReplicaFiles : IDisposable
     internal BlockImage? Checksums { get; }
 
     internal ReplicaLiveFile Live { get; }
+
+    internal UnwrittenRing Unwritten { get; }
 
     /// <summary>Opens a replica; blocks on disk I/O.</summary>
     /// <param name="path">Path of the image.</param>
@@ -111,8 +114,12 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     public void DistrustLive() => File.Delete(_livePath);
 
-    /// <summary>Unmaps the live page; the other files are closed by their owners.</summary>
-    internal void CloseLive() => Live.Dispose();
+    /// <summary>Unmaps the live page and all memory; the other files are closed by their owners.</summary>
+    internal void CloseLive()
+    {
+        Live.Dispose();
+        Unwritten.Dispose();
+    }
 
     /// <summary>Closes all files, if no driver has taken them over.</summary>
     public void Dispose()

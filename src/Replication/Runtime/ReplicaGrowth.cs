@@ -66,7 +66,7 @@ internal static class ReplicaGrowth
     }
 
     /// <summary>
-    /// An error if a replica's metadata file is too short for the new size; otherwise null.
+    /// An error if the metadata file of a mirror's replica is too short for the new size; otherwise null.
     /// </summary>
     /// <param name="files">The replica.</param>
     /// <param name="sizeBytes">The new size of the volume.</param>

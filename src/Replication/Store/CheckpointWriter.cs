@@ -14,6 +14,9 @@ internal sealed class CheckpointWriter(MetadataState state)
     /// </summary>
     public const int MinRoomBytes = MetadataRecord.MaxPayloadBytes / 2;
 
+    /// <summary>Records that a recovery reads in some tens of milliseconds: 32 MiB.</summary>
+    private const int ShortChainRecords = 8192;
+
     private const int MinRunRegions = 4;
     private const int MapBytes = 8 + GrainMap.BlockGrains / 8;
 
@@ -23,6 +26,7 @@ internal sealed class CheckpointWriter(MetadataState state)
     private ulong _nextEpoch;
     private int _next;
     private int _filled;
+    private ulong _records;
 
     private enum Stage : byte
     {
@@ -41,11 +45,19 @@ internal sealed class CheckpointWriter(MetadataState state)
     /// <summary>Number of the first record of the latest checkpoint.</summary>
     public ulong BeginRecord { get; private set; }
 
+    /// <summary>
+    /// Whether to begin a checkpoint although the ring has room, so that a recovery has less to read. A large
+    /// state gets a longer chain: checkpoints then take less than an eighth of all records.
+    /// </summary>
+    /// <param name="chainRecords">Records since the last complete checkpoint began.</param>
+    public bool IsDue(ulong chainRecords) => chainRecords > ShortChainRecords + 8 * _records;
+
     /// <summary>Begins a checkpoint.</summary>
     /// <param name="record">Number of the record that starts with the checkpoint's first entry.</param>
     public void Begin(ulong record)
     {
         BeginRecord = record;
+        _records = 0;
         _stage = Stage.Values;
         _next = 0;
         _nextEpoch = 0;
@@ -57,6 +69,7 @@ internal sealed class CheckpointWriter(MetadataState state)
     public int Fill(Span<byte> room)
     {
         _filled = 0;
+        _records++;
         while (_stage != Stage.Idle && TryStep(room))
         {
         }
@@ -231,18 +244,14 @@ internal sealed class CheckpointWriter(MetadataState state)
     private bool TryVersions(Span<byte> room)
     {
         RegionVersions versions = state.Versions;
-        while (_next < versions.Regions && versions[_next] == 0)
-        {
-            _next++;
-        }
-
+        _next = versions.NextOther(0, _next, versions.Regions);
         if (_next >= versions.Regions)
         {
             Enter(Stage.End);
             return true;
         }
 
-        int run = RunAt(_next, versions.Regions);
+        int run = RunAt(_next, most: versions.Regions);
         bool isPut;
         if (run >= MinRunRegions)
         {
@@ -266,7 +275,7 @@ internal sealed class CheckpointWriter(MetadataState state)
         int most = Math.Min(_versions.Length, roomBytes / 8 - 1);
         most = Math.Min(most, versions.Regions - _next);
         int count = 0;
-        while (count < most && RunAt(_next + count, versions.Regions, MinRunRegions) < MinRunRegions)
+        while (count < most && RunAt(_next + count, MinRunRegions) < MinRunRegions)
         {
             _versions[count] = versions[_next + count];
             count++;
@@ -275,17 +284,8 @@ internal sealed class CheckpointWriter(MetadataState state)
         return count;
     }
 
-    private int RunAt(int region, int end, int most = int.MaxValue)
-    {
-        ulong version = state.Versions[region];
-        int at = region + 1;
-        while (at < end && at - region < most && state.Versions[at] == version)
-        {
-            at++;
-        }
-
-        return at - region;
-    }
+    private int RunAt(int region, int most) =>
+        state.Versions.NextOther(state.Versions[region], region, region + most) - region;
 
     private bool TryEnd(Span<byte> room)
     {

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using Ublk.Uring.Native;
 using Ublk.Wire;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
@@ -87,11 +88,12 @@ public static class ChecksumFile
                 path, FileMode.Create, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
             long length = LengthOf(superblock.SizeBytes);
             using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-            StoreFiles.ThrowIfNoSpace(path, length, file.Reserve(0, length));
+            int reserved = file.Reserve(0, length);
+            StoreFiles.ThrowIfNoSpace(path, length, reserved);
             byte[] header = new byte[PageBytes];
             EncodeHeader(header, superblock.Identity.Incarnation);
             int result = Write(file, header, 0);
-            result = result < 0 ? result : Fill(file, PageBytes, length, isKnown);
+            result = result < 0 ? result : Fill(file, PageBytes, length, isKnown, isAllocated: reserved == 0);
             StoreFiles.ThrowIfNoSpace(path, length, result < 0 ? result : file.Sync());
         }
         catch (Exception failure) when (failure is IOException or SystemCallException)
@@ -165,7 +167,8 @@ public static class ChecksumFile
         if (length < LengthOf(sizeBytes) || length % PageBytes != 0)
         {
             throw Wrong(ReplicaStoreError.WrongSize,
-                $"has {length} bytes, but needs {LengthOf(sizeBytes)}: it was truncated; {replace}");
+                $"has {ByteSize.Exact(length)}, but needs {ByteSize.Exact(LengthOf(sizeBytes))}: " +
+                $"it was truncated; {replace}");
         }
     }
 
@@ -194,7 +197,8 @@ public static class ChecksumFile
         }
 
         result = extended.Reserve(first, length - first);
-        result = result is 0 or -Errno.EOPNOTSUPP ? Fill(extended, first, length, isKnown: true) : result;
+        result = result is 0 or -Errno.EOPNOTSUPP
+            ? Fill(extended, first, length, isKnown: true, isAllocated: result == 0) : result;
         result = result < 0 ? result : extended.Sync();
         if (result < 0)
         {
@@ -237,13 +241,19 @@ public static class ChecksumFile
     private static int PagesOf(long sizeBytes) =>
         checked((int)((sizeBytes + VolumeBytesPerPage - 1) / VolumeBytesPerPage));
 
-    // A block of zeros has checksum 0; all bits set means unknown.
-    private static int Fill(FileHandle file, long from, long end, bool isKnown)
+    // A block of zeros has checksum 0; all bits set means unknown. Allocated space that already reads as
+    // zeros is left as it is, except at the start: a small file is cheaper to write at once.
+    private static int Fill(FileHandle file, long from, long end, bool isKnown, bool isAllocated)
     {
         byte[] bytes = new byte[Math.Min(FillBytes, end - from)];
         Array.Fill(bytes, isKnown ? (byte)0 : byte.MaxValue);
         for (long at = from; at < end; at += bytes.Length)
         {
+            if (isKnown && isAllocated && at > FillBytes && file.IsHole(at, bytes.Length))
+            {
+                continue;
+            }
+
             int result = Write(file, bytes.AsSpan(0, (int)Math.Min(bytes.Length, end - at)), at);
             if (result < 0)
             {

@@ -168,10 +168,12 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         LastRecord = lastRecord;
         Condition = state.Condition;
         BeginHistory(applied);
+        int hot = -1;
         for (int region = 0; region < state.Versions.Regions; region++)
         {
             (int first, int count) = state.Intents.OfRegion(region);
-            bool isHot = state.Intents.ContainsAny(first, count);
+            hot = hot < first ? state.Intents.NextIn(first) : hot;
+            bool isHot = hot < first + count;
             SetVersion(region, isHot ? RegionVersions.Unknown : state.Versions[region]);
         }
 

@@ -330,7 +330,7 @@ public sealed class MetadataLog
         if (!_checkpoint.IsActive)
         {
             long start = RingSpace.StartOf(State, _queue.Bytes, _layout.Records);
-            if (!_mustCheckpoint && FreeRecords > start)
+            if (!_mustCheckpoint && FreeRecords > start && !_checkpoint.IsDue(number - _checkpointBegin))
             {
                 return 0;
             }

@@ -10,8 +10,7 @@ namespace Ublk.Replication.Store;
 /// </list>
 /// A record that is damaged below the highest one is a hole; two damaged ones after it were not torn by one
 /// write; a vault or (after a process crash) a live page that names a record beyond the highest one proves
-/// that records were lost. All of that is damage, and the replica is to be quarantined. Reads every slot of
-/// the ring twice at most.
+/// that records were lost. All of that is damage, and the replica is to be quarantined.
 /// </summary>
 public sealed class MetadataRecovery
 {
@@ -21,14 +20,14 @@ public sealed class MetadataRecovery
     private readonly List<StoreFinding> _findings = [];
     private bool _hasTornTail;
 
-    private MetadataRecovery(IMetadataReader reader, RingLayout layout)
+    private MetadataRecovery(IMetadataReader reader, RingLayout layout, RingScan scan)
     {
         _reader = reader;
         _layout = layout;
-        _scan = RingScan.Of(reader, layout);
+        _scan = scan;
     }
 
-    /// <summary>Recovers.</summary>
+    /// <summary>Recovers from all slots.</summary>
     /// <param name="reader">The metadata file.</param>
     /// <param name="layout">The ring's layout.</param>
     /// <param name="sizeBytes">Size of the volume at format.</param>
@@ -36,12 +35,25 @@ public sealed class MetadataRecovery
     /// The last durable record according to the live page, if that is from this boot; otherwise 0.
     /// </param>
     public static RecoveryResult Run(
-        IMetadataReader reader, RingLayout layout, long sizeBytes, ulong liveRecord = 0)
+        IMetadataReader reader, RingLayout layout, long sizeBytes, ulong liveRecord = 0) =>
+        new MetadataRecovery(reader, layout, RingScan.Of(reader, layout)).Judge(sizeBytes, liveRecord);
+
+    /// <summary>
+    /// Recovers from the needed records alone, if the live page shows where the log ends and all of them are
+    /// intact. Otherwise it reads all slots, because any of them could hold a higher record.
+    /// </summary>
+    /// <inheritdoc cref="Run"/>
+    public static RecoveryResult Resume(
+        IMetadataReader reader, RingLayout layout, long sizeBytes, ulong liveRecord) =>
+        liveRecord > 0 && RingScan.UpTo(reader, layout, liveRecord) is { } scan &&
+        new MetadataRecovery(reader, layout, scan).Judge(sizeBytes, liveRecord) is
+            { Damage: MetadataDamage.None, Findings.Count: 0 } sound
+            ? sound : Run(reader, layout, sizeBytes, liveRecord);
+
+    private RecoveryResult Judge(long sizeBytes, ulong liveRecord)
     {
-        var recovery = new MetadataRecovery(reader, layout);
-        VaultScan vault = VaultScan.Of(reader, layout);
-        return recovery.JudgeRing(liveRecord) ?? recovery.JudgeVault(vault) ??
-            recovery.Fold(new MetadataState(sizeBytes), vault);
+        VaultScan vault = VaultScan.Of(_reader, _layout);
+        return JudgeRing(liveRecord) ?? JudgeVault(vault) ?? Fold(new MetadataState(sizeBytes), vault);
     }
 
     private RecoveryResult? JudgeRing(ulong liveRecord)
@@ -116,7 +128,8 @@ public sealed class MetadataRecovery
     {
         _hasTornTail = !IsOfEarlierRound(last + 1);
         bool isConnected = _hasTornTail;
-        for (ulong number = last + 2; number < begin + (ulong)_layout.Records; number++)
+        ulong end = Math.Min(_scan.End, begin + (ulong)_layout.Records);
+        for (ulong number = last + 2; number < end; number++)
         {
             if (IsOfEarlierRound(number))
             {

@@ -64,6 +64,11 @@ internal sealed class MissingBlock(MissingMap missing)
                 Gather(region);
                 return true;
             }
+
+            if (inBlock == 0 && !_written.AsSpan().ContainsAnyExcept(ulong.MaxValue))
+            {
+                region += MissingMap.ChunkRegions - 1;
+            }
         }
 
         _block = -1;
@@ -96,6 +101,12 @@ internal sealed class MissingBlock(MissingMap missing)
         int start = _block * MissingMap.ChunkRegions;
         int end = Math.Min(missing.Regions, start + MissingMap.ChunkRegions);
         _ = missing.TryGetClaim(region, out HistoryPoint claim);
+        if (missing.IsOneRun(_block) && !_written.AsSpan().ContainsAnyExcept(0ul))
+        {
+            (Claim, IsMap, First, Count) = (claim, false, start, MissingMap.ChunkRegions);
+            return;
+        }
+
         Array.Clear(_words);
         for (int at = missing.NextMissing(region); at < end; at = missing.NextMissing(at + 1))
         {

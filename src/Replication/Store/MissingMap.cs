@@ -40,6 +40,10 @@ public sealed class MissingMap
     /// <param name="region">The region.</param>
     public bool Contains(int region) => IdOf(region) != 0;
 
+    /// <summary>Whether all 4096 regions of a chunk are missing, with one claim.</summary>
+    /// <param name="chunk">The chunk.</param>
+    public bool IsOneRun(int chunk) => _chunks[chunk] is { NonZero: ChunkRegions, IsUniform: true };
+
     /// <summary>The older claim of a missing region; false when the region is not missing.</summary>
     /// <param name="region">The region.</param>
     /// <param name="claim">The claim.</param>
@@ -94,9 +98,18 @@ public sealed class MissingMap
             return false;
         }
 
-        for (int region = first; region < first + count; region++)
+        for (int region = first; region < first + count;)
         {
-            Store(region, id);
+            if (region % ChunkRegions == 0 && first + count - region >= ChunkRegions &&
+                _chunks[region / ChunkRegions] is null)
+            {
+                StoreChunk(region, id);
+                region += ChunkRegions;
+            }
+            else
+            {
+                Store(region++, id);
+            }
         }
 
         return true;
@@ -142,13 +155,29 @@ public sealed class MissingMap
         UsedChunks += Math.Sign(chunk.NonZero) - Math.Sign(countBefore);
         if (id != 0)
         {
-            _claims.Use(id);
+            _claims.Use(id, 1);
         }
 
         if (before != 0)
         {
             _claims.Release(before);
         }
+    }
+
+    // Fills a new chunk and counts once, because a large replacement misses millions of regions.
+    private void StoreChunk(int first, int id)
+    {
+        int last = first + ChunkRegions - 1, runsBefore = RunsFrom(last);
+        PackedNumbers chunk = _chunks[first / ChunkRegions] = new PackedNumbers(ChunkRegions);
+        for (int i = 0; i < ChunkRegions; i++)
+        {
+            chunk[i] = (ushort)id;
+        }
+
+        Runs += RunsFrom(first) + RunsFrom(last) - runsBefore;
+        Count += ChunkRegions;
+        UsedChunks++;
+        _claims.Use(id, ChunkRegions);
     }
 
     // Whether runs begin at a region and at the next one: what a change of the region can alter.
@@ -212,7 +241,11 @@ internal sealed class MissingClaims
         return true;
     }
 
-    public void Use(int id) => Count += _uses[id]++ == 0 ? 1 : 0;
+    public void Use(int id, int regions)
+    {
+        Count += _uses[id] == 0 ? 1 : 0;
+        _uses[id] += regions;
+    }
 
     public void Release(int id) => Count -= --_uses[id] == 0 ? 1 : 0;
 }

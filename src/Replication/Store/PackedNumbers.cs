@@ -16,6 +16,11 @@ internal sealed class PackedNumbers(int length)
     /// <summary>How many of them are not 0.</summary>
     public int NonZero { get; private set; }
 
+    /// <summary>Whether all of them are equal.</summary>
+    public bool IsUniform =>
+        BitOperations.RotateLeft(_words[0], _bits) == _words[0] &&
+        !_words.AsSpan().ContainsAnyExcept(_words[0]);
+
     /// <summary>An element.</summary>
     /// <param name="index">The index.</param>
     public ushort this[int index]

@@ -41,6 +41,29 @@ public sealed class RegionVersions
         }
     }
 
+    /// <summary>The next region with another version; where the search ends if there is none.</summary>
+    /// <param name="version">The version to skip.</param>
+    /// <param name="from">Where to begin.</param>
+    /// <param name="end">Where to stop, unless the volume ends earlier.</param>
+    public int NextOther(ulong version, int from, int end)
+    {
+        end = Math.Min(end, Regions);
+        while (from < end)
+        {
+            int inChunk = from % ChunkRegions, count = Math.Min(ChunkRegions - inChunk, end - from);
+            int found = _chunks[from / ChunkRegions] is { } chunk
+                ? chunk.AsSpan(inChunk, count).IndexOfAnyExcept(version) : version == 0 ? -1 : 0;
+            if (found >= 0)
+            {
+                return from + found;
+            }
+
+            from += count;
+        }
+
+        return end;
+    }
+
     /// <summary>Sets the version of many regions.</summary>
     /// <param name="first">First region.</param>
     /// <param name="count">Regions.</param>

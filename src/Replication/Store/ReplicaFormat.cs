@@ -81,8 +81,8 @@ public static class ReplicaFormat
         string path = MetadataPath(image);
         RefuseExisting(path, options.Overwrite);
         bool isImageMade = PrepareImage(image, options);
-        using FileStream file = Reserved(image, isImageMade, superblock, options);
-        Erase(file, superblock);
+        using FileStream file = Reserved(image, isImageMade, superblock, options, out bool isAllocated);
+        Erase(file, superblock, isAllocated);
         bool hasChecksums = options.Options.HasFlag(StoreOptions.Checksums);
         if (hasChecksums)
         {
@@ -223,7 +223,8 @@ public static class ReplicaFormat
 
     // All space is allocated before anything is overwritten, so an existing replica survives a full disk.
     private static FileStream Reserved(
-        string image, bool isImageMade, Superblock superblock, ReplicaFormatOptions options)
+        string image, bool isImageMade, Superblock superblock, ReplicaFormatOptions options,
+        out bool isAllocated)
     {
         long lengthBytes = superblock.FileBytes;
         string path = MetadataPath(image);
@@ -232,10 +233,10 @@ public static class ReplicaFormat
         try
         {
             file = Opened(path);
-            Reserve(path, lengthBytes);
+            isAllocated = TryReserve(path, lengthBytes);
             if (options.Options.HasFlag(StoreOptions.Checksums))
             {
-                ChecksumFile.Prepare(image, superblock, isKnown: options.Content == ImageContent.New);
+                ChecksumFile.Prepare(image, superblock, isKnown: isImageMade);
             }
 
             file.SetLength(lengthBytes);
@@ -274,19 +275,30 @@ public static class ReplicaFormat
         }
     }
 
-    private static void Reserve(string path, long lengthBytes)
+    // Returns false if the filesystem allocates space only when it is written.
+    private static bool TryReserve(string path, long lengthBytes)
     {
         using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-        StoreFiles.ThrowIfNoSpace(path, lengthBytes, file.Reserve(0, lengthBytes));
+        int result = file.Reserve(0, lengthBytes);
+        StoreFiles.ThrowIfNoSpace(path, lengthBytes, result);
+        return result >= 0;
     }
 
-    // No valid replica exists from here until the format ends. Zeros are written, so that later writes need
-    // no new space.
-    private static void Erase(FileStream file, Superblock superblock)
+    // No valid replica exists from here until the format ends. Both ends of the file are used at once, and
+    // are written. Between them, allocated space that already reads as zeros is left as it is.
+    private static void Erase(FileStream file, Superblock superblock, bool isAllocated)
     {
+        using FileHandle holes = FileHandle.Open(file.Name, FileAccess.Read);
         byte[] zeros = new byte[ZeroBytes];
         for (long at = 0; at < superblock.FileBytes; at += ZeroBytes)
         {
+            bool isBetween = at >= RingLayout.OffsetOfSlot(RingLayout.ShortRecords) &&
+                at + ZeroBytes <= superblock.FileBytes - StoreFormat.TrailerBytes;
+            if (isAllocated && isBetween && holes.IsHole(at, ZeroBytes))
+            {
+                continue;
+            }
+
             Write(file, zeros.AsSpan(0, (int)Math.Min(ZeroBytes, superblock.FileBytes - at)), at);
             if (at == 0)
             {

@@ -72,7 +72,7 @@ public static class ReplicaStore
         var findings = new List<StoreFinding>();
         Superblock superblock = StoreFiles.ReadSuperblock(image, file, findings);
         RefuseOther(image, superblock.Identity, expected);
-        OpenedReplica opened = Read(image, file, superblock, boot, findings);
+        OpenedReplica opened = Read(image, file, superblock, boot, findings, readsAll: false);
         RefuseShortImage(image, imageBytes, opened.State.SizeBytes);
         return opened;
     }
@@ -86,7 +86,7 @@ public static class ReplicaStore
         using FileHandle file = StoreFiles.OpenMetadata(image, FileAccess.Read);
         var findings = new List<StoreFinding>();
         Superblock superblock = StoreFiles.ReadSuperblock(image, file, findings);
-        OpenedReplica opened = Read(image, file, superblock, boot, findings);
+        OpenedReplica opened = Read(image, file, superblock, boot, findings, readsAll: true);
         if (File.Exists(image) && Uring.BlockImage.IsRegularFile(image))
         {
             RefuseShortImage(image, new FileInfo(image).Length, opened.State.SizeBytes);
@@ -137,7 +137,8 @@ public static class ReplicaStore
     }
 
     private static OpenedReplica Read(
-        string image, FileHandle file, Superblock superblock, BootEntry boot, List<StoreFinding> findings)
+        string image, FileHandle file, Superblock superblock, BootEntry boot, List<StoreFinding> findings,
+        bool readsAll)
     {
         using ReplicaLiveFile? live = ReplicaLiveFile.OpenExisting(image);
         Incarnation incarnation = superblock.Identity.Incarnation;
@@ -145,8 +146,12 @@ public static class ReplicaStore
         LivePageTrust trust = live?.Page.TrustOf(incarnation, boot, regions) ?? LivePageTrust.Absent;
         ulong liveRecord = trust == LivePageTrust.Trusted ? live!.Page.LastRecord : 0;
         var layout = new RingLayout(incarnation, superblock.RingRecords);
-        RecoveryResult recovery = MetadataRecovery.Run(
-            new FileMetadataReader(file), layout, superblock.SizeBytes, liveRecord);
+        using LongRingReader? pieces = layout.IsLong
+            ? new LongRingReader(ReplicaFormat.MetadataPath(image), file, layout) : null;
+        IMetadataReader reader = pieces is null ? new FileMetadataReader(file) : pieces;
+        RecoveryResult recovery = layout.IsLong && !readsAll
+            ? MetadataRecovery.Resume(reader, layout, superblock.SizeBytes, liveRecord)
+            : MetadataRecovery.Run(reader, layout, superblock.SizeBytes, liveRecord);
         if (recovery.State is not { } state)
         {
             throw StoreFiles.Failure(image, recovery);

@@ -7,6 +7,12 @@ namespace Ublk.Replication.Store;
 /// <param name="Records">Records of the ring.</param>
 public readonly record struct RingLayout(Incarnation Identity, int Records)
 {
+    /// <summary>Most records of a ring that is always written and read entirely: 4 MiB.</summary>
+    public const int ShortRecords = 1024;
+
+    /// <summary>Whether format and recovery touch only the part of the ring that they need.</summary>
+    public bool IsLong => Records > ShortRecords;
+
     /// <summary>Slot of a record of the ring.</summary>
     /// <param name="number">Its number.</param>
     public int SlotOf(ulong number) => (int)(number % (ulong)Records);

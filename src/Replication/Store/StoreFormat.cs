@@ -42,7 +42,7 @@ public static class StoreFormat
     public const int MinRingRecords = 256;
 
     /// <summary>
-    /// Most records of a ring, 4 GiB: the scan at start reads all of them. A larger one is refused.
+    /// Most records of a ring, 4 GiB: a recovery may have to read them all. A larger one is refused.
     /// </summary>
     public const int MaxRingRecords = 1 << 20;
 

@@ -53,12 +53,13 @@ public sealed class ChecksumFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData(ImageContent.New, 0)]
-    [InlineData(ImageContent.Imported, 0xFF)]
-    [InlineData(ImageContent.Replacement, 0xFF)]
-    public void WhatIsKnownOfAnImage(ImageContent content, byte expected)
+    [InlineData(ImageContent.New, false, 0)]
+    [InlineData(ImageContent.Imported, true, 0xFF)]
+    [InlineData(ImageContent.Replacement, true, 0xFF)]
+    [InlineData(ImageContent.Replacement, false, 0)]
+    public void WhatIsKnownOfAnImage(ImageContent content, bool exists, byte expected)
     {
-        if (content == ImageContent.Imported)
+        if (exists)
         {
             File.WriteAllBytes(_image, new byte[Size]);
         }
@@ -175,6 +176,7 @@ public sealed class ChecksumFileTests : IDisposable
     [Fact]
     public void ItGrowsBehindWhatItHas()
     {
+        File.WriteAllBytes(_image, new byte[Size]);
         Format(ImageContent.Replacement);
         Assert.Equal(0, ChecksumFile.Extend(_image, Size, 43L << 20));
         Assert.Equal(Length, new FileInfo(_file).Length);
