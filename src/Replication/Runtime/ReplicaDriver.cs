@@ -253,7 +253,8 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record)
     {
         _metadataInFlight++;
-        _metadata.Write(record, offsetBytes, dataSync: true, new RecordEnding(this));
+        IoBuffer bytes = _files.Unwritten.Padded(offsetBytes, record);
+        _metadata.Write(bytes, offsetBytes, dataSync: true, new RecordEnding(this));
     }
 
     void IReplicaEffects.WriteImage(ulong io, long offsetBytes, in IoBuffer bytes)

@@ -87,7 +87,7 @@ public sealed class ServedReplica : IReplicaKeeper
             throw new VolumeGrowthException(VolumeGrowthError.TooFew, $"{Image} is not open: {Problem}");
         }
 
-        if (ReplicaGrowth.ShortRingOf(driver.Files, sizeBytes) is { } shortRing)
+        if (ClusterGrowthLimit.RefusalOf(driver.Files.Opened.Superblock, sizeBytes) is { } shortRing)
         {
             throw shortRing;
         }

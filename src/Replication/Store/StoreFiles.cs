@@ -71,8 +71,8 @@ internal static class StoreFiles
         if (length != found.FileBytes)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
-                $"{path} has {length} bytes, its superblock says {found.FileBytes}: it was truncated or " +
-                $"extended; {Replace(image)}", 0);
+                $"{path} has {ByteSize.Exact(length)}, its superblock says " +
+                $"{ByteSize.Exact(found.FileBytes)}: it was truncated or extended; {Replace(image)}", 0);
         }
 
         for (int copy = 0; copy < Superblock.Copies; copy++)
