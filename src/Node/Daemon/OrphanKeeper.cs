@@ -77,7 +77,7 @@ internal sealed class OrphanKeeper(ClusterAccess cluster, RecentEvents events, T
     {
         if (NameOf(image) is not { } name)
         {
-            return "qublk has not created it";
+            return "its name is not a replica's";
         }
 
         VolumeRecord? volume = snapshot.State.Volumes.FirstOrDefault(one => one.Id == name.Volume);

@@ -31,7 +31,8 @@ internal static class StoreFiles
 
         throw result == -Errno.ENOENT
             ? new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{path} does not exist: {image} is not a replica; see 'qublk replica format --help'")
+                $"{path} does not exist: {image} is not a replica; restore the file, or format the " +
+                "image as a new replica")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
                 $"cannot open {path}: {Errno.Describe(result)}");
     }

@@ -28,8 +28,8 @@ public sealed class AdminCommandTests
         overcommit     free space may be promised to volumes once
 
 
-        """ + Nodes + "\nnode a uses 1 MiB for orphans of an unknown volume (x.img); delete them with " +
-        "'qublk node clean a'\n\n" + Volumes + "\n\n" + """
+        """ + Nodes + "\nnode b uses 1 MiB for orphans of an unknown volume (x.img); delete them with " +
+        "'qublk node clean b'\n\n" + Volumes + "\n\n" + """
         JOB WORK         STATE   STEP
         4   scrub of web running half (50 %)
         """;
@@ -107,8 +107,8 @@ public sealed class AdminCommandTests
     [InlineData("volume attach web", Attached, "attach web {'ublk':true,'takesOver':false}")]
     [InlineData("volume attach web --node b --nbd", Attached,
         "attach web {'node':'b','ublk':false,'nbd':'','takesOver':false}")]
-    [InlineData("volume attach --nbd h:1 --ublk web", Attached,
-        "attach web {'ublk':true,'nbd':'h:1','takesOver':false}")]
+    [InlineData("volume attach --nbd 127.0.0.1:1 --ublk web", Attached,
+        "attach web {'ublk':true,'nbd':'127.0.0.1:1','takesOver':false}")]
     [InlineData("volume set web --ack durable --on-quorum-loss suspend --failover auto --quorum 1", Made,
         "set web {'acknowledges':'durable','onQuorumLoss':'suspend','failover':'auto','writeQuorum':1}")]
     [InlineData("volume scrub web", "scrub of web: all is well", "scrub web")]

@@ -221,7 +221,8 @@ public sealed partial class AbiConstantTests
         bool isPart = remark is not null;
         Type type = Assert.Single(s_assemblies.SelectMany(assembly => assembly.GetTypes()),
             type => type.Name == name);
-        foreach (FieldInfo constant in AbiFacts.ConstantsOf(type))
+        foreach (FieldInfo constant in AbiFacts.ConstantsOf(type)
+            .Where(one => one.FieldType != typeof(string)))
         {
             BigInteger value = AbiFacts.ValueOf(constant);
             if (!members.Remove(constant.Name, out string? cName))
