@@ -329,9 +329,12 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
         if (_writes.IsCrowded && IsStarted && !_context.IsFailed)
         {
-            _flushes.Want();
             _intents.Clear(_promises.Committed, isIdle: true, budget: 16);
             _writes.Retry();
+            if (_writes.IsCrowded)
+            {
+                _flushes.Want(); // Only now: one sync lets many later rounds clear intents.
+            }
         }
 
         if (_start.Stage == StartStage.Draining && IsDrained)
