@@ -206,7 +206,7 @@ internal sealed class AttachOptions
         };
         option.CompletionSources.Add("raw");
         Range(option, value => value is "raw",
-            "only raw is supported; without this option, the error names the command that converts the image");
+            "only raw is supported; without this option, the error says how to convert the image");
         return option;
     }
 

@@ -31,8 +31,8 @@ internal static class StoreFiles
 
         throw result == -Errno.ENOENT
             ? new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{path} does not exist: {image} is not a replica; restore the file, or format the " +
-                "image as a new replica")
+                $"{path} does not exist: {image} is not a replica; to make it one, see " +
+                "qublk replica format --help")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
                 $"cannot open {path}: {Errno.Describe(result)}");
     }
