@@ -57,6 +57,11 @@ public sealed partial class PayloadPool : IDisposable
         FreeBytes = CapacityBytes;
     }
 
+    /// <summary>
+    /// Asked before waiters continue. If it returns true they stay, and it must call <see cref="LookAgain"/>.
+    /// </summary>
+    public Predicate<PayloadPool>? Postpones { get; set; }
+
     /// <summary>The most bytes that can be rented at once.</summary>
     public long CapacityBytes { get; }
 
@@ -174,7 +179,7 @@ public sealed partial class PayloadPool : IDisposable
     // recursion.
     private void NotifyWaiters()
     {
-        if (_isNotifying)
+        if (_isNotifying || _waiters.Count == 0 || _isDisposed || Postpones?.Invoke(this) == true)
         {
             return;
         }

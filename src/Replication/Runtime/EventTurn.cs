@@ -1,3 +1,4 @@
+using Ublk.Uring;
 using Ublk.Wire.Sessions;
 
 namespace Ublk.Replication.Runtime;
@@ -20,6 +21,7 @@ internal sealed class EventTurn
 {
     private readonly List<ITurnParty> _parties = [];
     private readonly List<Session> _unflushed = [];
+    private readonly Queue<PayloadPool> _postponed = new(4);
     private int _depth;
 
     /// <summary>Called at the start of every outermost event.</summary>
@@ -54,6 +56,24 @@ internal sealed class EventTurn
         }
 
         _depth--;
+        while (_depth == 0 && _postponed.TryDequeue(out PayloadPool? pool))
+        {
+            pool.LookAgain();
+        }
+    }
+
+    /// <summary>
+    /// Keeps a pool's waiters until the current event has ended. A waiter delivers its message at once, and
+    /// would otherwise enter the state machine that is just returning a block.
+    /// </summary>
+    public bool Postpones(PayloadPool pool)
+    {
+        if (_depth > 0 && !_postponed.Contains(pool))
+        {
+            _postponed.Enqueue(pool);
+        }
+
+        return _depth > 0;
     }
 
     /// <summary>Flushes a session at the end of the event.</summary>

@@ -39,7 +39,7 @@ public sealed class ServedReplica : IReplicaKeeper
                 ticks.Wake(this);
             },
         };
-        Memory = VolumeMemory.Of(loop, incomingBytes);
+        Memory = VolumeMemory.Of(loop, Turn, incomingBytes);
         Replica = new LocalReplica(image, settings, loop, Memory, Turn, this);
     }
 

@@ -23,8 +23,12 @@ internal sealed class VolumeMemory
     private readonly PayloadPool _answers;
     private readonly PayloadPool? _incoming;
 
-    private VolumeMemory(PayloadPool answers, PayloadPool? incoming) =>
+    private VolumeMemory(EventTurn turn, PayloadPool answers, PayloadPool? incoming)
+    {
         (_answers, _incoming) = (answers, incoming);
+        answers.Postpones = turn.Postpones;
+        incoming?.Postpones = turn.Postpones;
+    }
 
     /// <summary>
     /// The pool for host writes, shared with the frontend and not owned here; null while the volume is not
@@ -40,9 +44,10 @@ internal sealed class VolumeMemory
 
     /// <summary>Creates the pools without allocating their memory yet.</summary>
     /// <param name="loop">The loop.</param>
+    /// <param name="turn">The volume's events.</param>
     /// <param name="incomingBytes">Bytes for what writers of other nodes send; 0 for no such writers.</param>
-    public static VolumeMemory Of(Loop loop, long incomingBytes = 0) => new(
-        PayloadPool.ForReplies(AnswerBytes, loop),
+    public static VolumeMemory Of(Loop loop, EventTurn turn, long incomingBytes = 0) => new(
+        turn, PayloadPool.ForReplies(AnswerBytes, loop),
         incomingBytes == 0 ? null : PayloadPool.ForWrites(incomingBytes, loop, isLazy: true));
 
     /// <summary>Rents a block for an incoming reply; false if none is free.</summary>

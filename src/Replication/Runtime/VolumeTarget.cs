@@ -36,8 +36,9 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
         // A replica that also serves other nodes already has a turn and memory.
         Turn = shared?.Turn ?? new EventTurn();
-        Memory = shared?.Memory ?? VolumeMemory.Of(loop);
+        Memory = shared?.Memory ?? VolumeMemory.Of(loop, Turn);
         Memory.Host = pool;
+        pool.Postpones = Turn.Postpones;
     }
 
     /// <summary>Called on the loop's thread when the stage or the damage of a replica changes.</summary>

@@ -39,6 +39,20 @@ public sealed class ClusterVolumeTests
         world.Stop();
     }
 
+    // Its session continues when a piece returns its block, and must not enter the replica just then.
+    [Fact]
+    public void AResyncWaitsForMemory()
+    {
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]) { IncomingBytes = 1 << 20 };
+        world.Attach();
+        world.Nodes[2].Stop();
+        Work(world, 3000);
+        world.Nodes[2].Restart();
+        world.UntilInSync();
+        world.Stop();
+        world.AssertIdentical();
+    }
+
     [Fact]
     public void ItIsAttachedAgainAndHasEverything()
     {

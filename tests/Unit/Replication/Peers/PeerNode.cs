@@ -152,6 +152,7 @@ internal sealed class PeerNode
         {
             Session = _world.SessionOf(_node, isAsked: true),
             LiveDirectory = _liveDirectory,
+            IncomingBytes = _world.IncomingBytes,
             Tick = TimeSpan.FromMilliseconds(10),
         });
         Served = _server.Add(Image);

@@ -83,6 +83,9 @@ internal sealed class PeerVolume : IDisposable
 
     public long Completed { get; private set; }
 
+    /// <summary>Memory for incoming writes of nodes that start from now on.</summary>
+    public long IncomingBytes { get; set; } = 16 << 20;
+
     public Random Random { get; } = new(3);
 
     public SessionOptions SessionOf(uint node, bool isAsked) => new()
