@@ -56,6 +56,9 @@ public sealed class ReplicaFiles : IDisposable
 
     internal UnwrittenRing Unwritten { get; }
 
+    /// <summary>Held while lengths are read and set, or a smaller resize could undo a larger one.</summary>
+    internal Lock Resizing { get; } = new();
+
     /// <summary>Opens a replica; blocks on disk I/O.</summary>
     /// <param name="path">Path of the image.</param>
     /// <param name="direct">Whether to bypass the page cache.</param>

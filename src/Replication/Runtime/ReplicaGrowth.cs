@@ -26,6 +26,7 @@ internal static class ReplicaGrowth
     /// <param name="sizeBytes">The new size of the volume.</param>
     public static ReplicaRoom MakeRoom(ReplicaFiles files, long sizeBytes)
     {
+        using Lock.Scope held = files.Resizing.EnterScope();
         BlockImage image = files.Image;
         long former = 0, formerChecksums = 0;
         try
@@ -110,6 +111,7 @@ internal static class ReplicaGrowth
     /// <returns>0, or −errno.</returns>
     public static int Extend(ReplicaFiles files, long formerBytes, long sizeBytes)
     {
+        using Lock.Scope held = files.Resizing.EnterScope();
         BlockImage image = files.Image;
         try
         {
