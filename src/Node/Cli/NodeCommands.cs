@@ -70,7 +70,8 @@ internal sealed class NodeCommands(CompletionNames names)
         }
 
         return session.Answer(
-            node ?? throw new CommandException(ExitCode.Usage, "give --domain, --address or --data-address"),
+            node ?? throw new CommandException(
+                ExitCode.Usage, "--domain, --address or --data-address is required"),
             AdminJson.Default.NodeView,
             (view, output) => output.Say($"{view.Name} is {string.Join(", ", done)}"));
     }
@@ -183,7 +184,7 @@ internal sealed class NodeCommands(CompletionNames names)
     private static async Task<string> ThisNodeAsync(AdminSession session) =>
         (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
         throw new CommandException(ExitCode.NotFound,
-            "this node belongs to no cluster, so it has no key; see 'qublk status'");
+            "this node belongs to no cluster, so it has no key; see 'qublk node init --help'");
 
     private Argument<string> Name()
     {

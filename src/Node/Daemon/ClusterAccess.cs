@@ -199,6 +199,16 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         }
     }
 
+    /// <summary>Chooses the node for a new replica.</summary>
+    public async Task<uint> PlaceAsync(VolumeRecord volume, CancellationToken cancellationToken)
+    {
+        ClusterSnapshot snapshot = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        string? problem = Placement.Choose(
+            snapshot.State, snapshot.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
+            volume.Configuration.SizeBytes, DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
+        return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
+    }
+
     /// <summary>The request for the same frontends on another node.</summary>
     public AttachOrder OrderFor(string volume, AttachmentRecord from, NodeRecord to)
     {

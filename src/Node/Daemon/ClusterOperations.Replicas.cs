@@ -1,6 +1,7 @@
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Node.Volumes;
 using static Ublk.Node.Daemon.ClusterAccess;
 
 namespace Ublk.Node.Daemon;
@@ -154,10 +155,26 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    private Task<JobView> BeginAsync(
-        VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken) =>
-            _jobs.BeginAsync(
-        new JobRecord(volume.Name, $"{what} of volume {volume.Name}", [step]), cancellationToken);
+    // A new replica that no node can take is refused before anything is recorded.
+    private async Task<JobView> BeginAsync(
+        VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken)
+    {
+        var job = new JobRecord(volume.Name, $"{what} of volume {volume.Name}", [step]);
+        if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh) &&
+            !_jobs.All.Any(running => running.Covers(job)))
+        {
+            uint node = step.Node ?? await _cluster.PlaceAsync(volume, cancellationToken)
+                .ConfigureAwait(false);
+            (_, CommandAnswer trial) = ClusterMachine.Apply(
+                Metadata.State, new AddReplica(volume.Name, volume.Version, new(node, fresh)));
+            if (trial.Status is not (CommandStatus.Done or CommandStatus.Conflict))
+            {
+                throw AttachmentRules.Refusal(trial);
+            }
+        }
+
+        return await _jobs.BeginAsync(job, cancellationToken).ConfigureAwait(false);
+    }
 
     // Reuses a learner that no job looks after, as an older release leaves them behind.
     private JobStep NewReplica(VolumeRecord volume, ReplicaRecord? leaving, ReplicaRequest request)

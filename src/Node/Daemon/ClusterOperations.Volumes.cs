@@ -247,11 +247,8 @@ internal sealed partial class ClusterOperations
                 throw new CommandException(ExitCode.Usage, problem);
             }
 
-            await WithWriterAsync(volume, async target =>
-            {
-                await target.NeedQuorumAsync().ConfigureAwait(false);
-                await target.DecideAsync(group => group with { WriteQuorum = quorum }).ConfigureAwait(false);
-            }).ConfigureAwait(false);
+            await WithWriterAsync(volume, target => target.DecideAsync(
+                group => group with { WriteQuorum = quorum })).ConfigureAwait(false);
         }
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);

@@ -122,7 +122,7 @@ internal sealed class ReplicaChange(
         VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
         if (FreshIn(volume) is null)
         {
-            uint node = step.Node ?? await PlaceAsync(volume).ConfigureAwait(false);
+            uint node = step.Node ?? await cluster.PlaceAsync(volume, work.Ending).ConfigureAwait(false);
             await target.ExecuteAsync(new AddReplica(
                 volume.Name, volume.Version, new ReplicaSpecification(node, step.Incarnation!)))
                 .ConfigureAwait(false);
@@ -140,15 +140,6 @@ internal sealed class ReplicaChange(
         }
 
         return fresh;
-    }
-
-    private async Task<uint> PlaceAsync(VolumeRecord volume)
-    {
-        ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
-        string? problem = Placement.Choose(
-            snapshot.State, snapshot.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
-            volume.Configuration.SizeBytes, DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
-        return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
     }
 
     // Waits until the replica is in sync, or returns false if the other given one stays unavailable.

@@ -122,7 +122,8 @@ internal sealed partial class ClusterMetadata
         if (IsLed(address, view))
         {
             bool isNamed = view.Voters.Contains(_options.Address, StringComparer.Ordinal);
-            if (isNamed && _part is null && !_heard.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal))
+            if (isNamed && !_files.HasLog &&
+                !_heard.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal))
             {
                 _logger.PartIsMissing(_options.Address);
             }
