@@ -17,13 +17,15 @@ internal sealed class RaftTls(TlsOptions options, Func<NodeId, bool>? maySpeak)
     /// <summary>The handshake of an outgoing connection.</summary>
     /// <param name="stream">The connection.</param>
     /// <param name="expected">The node that must answer; null for any.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    public Task ConnectAsync(SslStream stream, NodeId? expected, CancellationToken cancellationToken) =>
-        stream.AuthenticateAsClientAsync(
+    public async Task ConnectAsync(SslStream stream, NodeId? expected)
+    {
+        using var late = new CancellationTokenSource(options.HandshakeLimit);
+        await stream.AuthenticateAsClientAsync(
             TlsSides.SetUp(
                 new SslClientAuthenticationOptions { ClientCertificateContext = options.Certificate() },
                 (_, certificate, chain, _) => IsTrusted(certificate, chain, expected)),
-            cancellationToken);
+            late.Token).ConfigureAwait(false);
+    }
 
     /// <summary>The handshake of an incoming connection.</summary>
     /// <param name="stream">The connection.</param>

@@ -26,6 +26,7 @@ internal sealed class RaftTransport(RaftLogOptions options)
 
     private readonly RaftTls? _tls = options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak) : null;
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
+    private readonly ConcurrentDictionary<VoterRoute, Task<Connection>> _unfinished = [];
     private Socket? _listener;
 
     public EndPoint EndPoint => options.ListenAt;
@@ -34,21 +35,22 @@ internal sealed class RaftTransport(RaftLogOptions options)
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {
         VoterRoute route = options.RouteTo(endpoint);
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        if (!_unfinished.TryRemove(route, out Task<Connection>? attempt) ||
+            attempt is { IsCompleted: true, IsCompletedSuccessfully: false })
+        {
+            var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            attempt = OpenAsync(socket, route, cancellationToken);
+        }
+
         try
         {
-            await socket.ConnectAsync(route.EndPoint, cancellationToken).ConfigureAwait(false);
-            Stream stream = StreamOf(socket);
-            if (stream is SslStream secure)
-            {
-                await _tls!.ConnectAsync(secure, route.Node, cancellationToken).ConfigureAwait(false);
-            }
-
-            return new Connection(stream, Task.CompletedTask, options.RequestTimeout);
+            return await attempt.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
-        catch
+        catch (OperationCanceledException)
         {
-            socket.Dispose();
+            // On a busy host a handshake outlasts the connect timeout. If each call began anew, the voters
+            // would never reach each other.
+            _ = _unfinished.TryAdd(route, attempt) ? attempt : CloseAsync(attempt);
             throw;
         }
     }
@@ -97,8 +99,32 @@ internal sealed class RaftTransport(RaftLogOptions options)
     public async ValueTask DisposeAsync()
     {
         _listener?.Dispose();
+        _ = Task.WhenAll(_unfinished.Values.Select(CloseAsync));
         await Task.WhenAll(_accepted.Values).WaitAsync(options.RequestTimeout, options.Time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private static async Task CloseAsync(Task<Connection> attempt) =>
+        await (await attempt.ConfigureAwait(false)).DisposeAsync().ConfigureAwait(false);
+
+    private async Task<Connection> OpenAsync(Socket socket, VoterRoute route, CancellationToken connecting)
+    {
+        try
+        {
+            await socket.ConnectAsync(route.EndPoint, connecting).ConfigureAwait(false);
+            Stream stream = StreamOf(socket);
+            if (stream is SslStream secure)
+            {
+                await _tls!.ConnectAsync(secure, route.Node).ConfigureAwait(false);
+            }
+
+            return new Connection(stream, Task.CompletedTask, options.RequestTimeout);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
     }
 
     private Stream StreamOf(Socket socket)
