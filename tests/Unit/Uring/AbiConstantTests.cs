@@ -92,9 +92,11 @@ public sealed partial class AbiConstantTests
           KeepSize FALLOC_FL_KEEP_SIZE
           PunchHole FALLOC_FL_PUNCH_HOLE
           ZeroRange FALLOC_FL_ZERO_RANGE
+        FileLocks
+          Shared LOCK_SH
+          Exclusive LOCK_EX
+          NonBlocking LOCK_NB
         BlockImage
-          LockExclusive LOCK_EX
-          LockNonBlocking LOCK_NB
           SectorBytes own the unit of the block layer, fixed for ever
           BlkGetSize64 BLKGETSIZE64
           BlkSectorSize BLKSSZGET
