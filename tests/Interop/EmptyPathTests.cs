@@ -6,11 +6,11 @@ namespace Ublk.Tests.Interop;
 public sealed class EmptyPathTests
 {
     [Theory]
-    [InlineData("wire decode", "FILE")]
-    [InlineData("serve --listen 127.0.0.1 --data /dev/null --run", "--run")]
-    public async Task TheEmptyValueIsNamed(string line, string name)
+    [InlineData("wire decode", "FILE is empty; give a path")]
+    [InlineData("serve --listen 127.0.0.1 --data /dev/null --run", "run: '' is not a path")]
+    public async Task TheEmptyValueIsNamed(string line, string message)
     {
         (int code, string output) = await Tool.Try("dotnet", [Tool.Qublk, .. line.Split(' '), ""]);
-        Assert.Equal((2, $"qublk: {name} is empty; give a path"), (code, output.Trim()));
+        Assert.Equal((2, $"qublk: {message}"), (code, output.Trim()));
     }
 }
