@@ -70,6 +70,12 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Answers the cluster's requests to this node.</summary>
     public required LocalAgent Agent { get; init; }
 
+    /// <summary>Puts questions to the cluster's nodes.</summary>
+    public required PeerQuestions Questions { get; init; }
+
+    /// <summary>What the volumes of this node share.</summary>
+    public VolumeServices Services => _host;
+
     /// <summary>The cluster's metadata.</summary>
     public ClusterMetadata Metadata { get; }
 
@@ -182,13 +188,13 @@ internal sealed class RunningNode : IAsyncDisposable
             Log = log,
             Time = time,
         };
-        return await OpenAsync(directory, settings, metadata, credentials, peers, host, surroundings.Logs)
+        return await OpenAsync(directory, settings, metadata, credentials, peers, host, surroundings)
             .ConfigureAwait(false);
     }
 
     private static async Task<RunningNode> OpenAsync(
         NodeDirectory directory, NodeSettings settings, ClusterMetadata metadata, NodeCredentials credentials,
-        PeerClients peers, VolumeServices host, ILoggerFactory logs)
+        PeerClients peers, VolumeServices host, NodeSurroundings surroundings)
     {
         (NodeIdentity identity, AddressBook book) = (directory.Identity!, peers.Addresses);
         (TimeProvider time, ILogger log) = (host.Time, host.Log);
@@ -209,7 +215,8 @@ internal sealed class RunningNode : IAsyncDisposable
                 Agent = agent,
                 Control = control,
                 Join = admission,
-                Logs = logs,
+                Questions = surroundings.Questions,
+                Logs = surroundings.Logs,
                 Log = log,
             }).ConfigureAwait(false);
         var certifier = new Certifier(admission, metadata, peers);
@@ -221,6 +228,7 @@ internal sealed class RunningNode : IAsyncDisposable
             levels, server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers)
         {
             Agent = agent,
+            Questions = new PeerQuestions(surroundings.Questions, identity.Node, peers),
         };
     }
 
@@ -350,11 +358,3 @@ internal sealed class RunningNode : IAsyncDisposable
         }
     }
 }
-
-/// <summary>What a node shares with the rest of its daemon.</summary>
-/// <param name="Logs">Where records of the log go.</param>
-/// <param name="Events">The event log.</param>
-/// <param name="Time">Clock.</param>
-/// <param name="OnFault">Called on a fatal error, after which the process must exit.</param>
-internal sealed record NodeSurroundings(
-    ILoggerFactory Logs, RecentEvents Events, TimeProvider Time, Action<Exception> OnFault);

@@ -218,18 +218,31 @@ internal sealed class PeerServer : IAsyncDisposable
                 context, PeerJson.Default.DetachOrder, order => agent.DetachAsync(order, aborted)),
             PeerRoutes.Scrub => ToldAsync(
                 context, PeerJson.Default.ScrubOrder, order => agent.ScrubAsync(order, aborted)),
-            _ => throw new CommandException(ExitCode.NotFound,
-                $"this node does not know {path}; it runs version {ProgramVersion.Text}"),
+            _ => QuestionedAsync(path, context),
         };
+    }
+
+    private async Task QuestionedAsync(string path, HttpContext context)
+    {
+        byte[] answer = await _services.Questions.AnswerAsync(
+            path, await BodyOfAsync(context).ConfigureAwait(false), context.RequestAborted)
+            .ConfigureAwait(false);
+        await WriteAsync(context, HttpStatusCode.OK, answer).ConfigureAwait(false);
+    }
+
+    private static async Task<byte[]> BodyOfAsync(HttpContext context)
+    {
+        using var body = new MemoryStream();
+        await context.Request.Body.CopyToAsync(body, context.RequestAborted).ConfigureAwait(false);
+        return body.ToArray();
     }
 
     private async Task ProposedAsync(HttpContext context)
     {
-        using var body = new MemoryStream();
-        await context.Request.Body.CopyToAsync(body, context.RequestAborted).ConfigureAwait(false);
+        byte[] body = await BodyOfAsync(context).ConfigureAwait(false);
         await AnsweredAsync(
             context, PeerJson.Default.CommandAnswer,
-            () => _services.Metadata.ProposeHereAsync(body.ToArray(), context.RequestAborted))
+            () => _services.Metadata.ProposeHereAsync(body, context.RequestAborted))
             .ConfigureAwait(false);
     }
 
@@ -252,20 +265,8 @@ internal sealed class PeerServer : IAsyncDisposable
         HttpContext context, JsonTypeInfo<TOrder> type, JsonTypeInfo<TAnswer> answerType,
         Func<TOrder, Task<TAnswer>> work)
     {
-        TOrder? order;
-        try
-        {
-            order = await JsonSerializer.DeserializeAsync(
-                context.Request.Body, type, context.RequestAborted).ConfigureAwait(false);
-        }
-        catch (JsonException damaged)
-        {
-            throw new CommandException(ExitCode.Usage, $"the request cannot be read: {damaged.Message}");
-        }
-
-        await AnsweredAsync(context, answerType, () => work(
-            order ?? throw new CommandException(ExitCode.Usage, "the request is empty")))
-            .ConfigureAwait(false);
+        TOrder order = QuestionRoutes.Read(await BodyOfAsync(context).ConfigureAwait(false), type);
+        await AnsweredAsync(context, answerType, () => work(order)).ConfigureAwait(false);
     }
 
     private static async Task AnsweredAsync<T>(
@@ -297,10 +298,12 @@ internal sealed class PeerServer : IAsyncDisposable
             PeerJson.Default.Problem).ConfigureAwait(false);
     }
 
-    private static async Task WriteAsync<T>(
-        HttpContext context, HttpStatusCode status, T answer, JsonTypeInfo<T> type)
+    private static Task WriteAsync<T>(
+        HttpContext context, HttpStatusCode status, T answer, JsonTypeInfo<T> type) =>
+        WriteAsync(context, status, JsonSerializer.SerializeToUtf8Bytes(answer, type));
+
+    private static async Task WriteAsync(HttpContext context, HttpStatusCode status, byte[] bytes)
     {
-        byte[] bytes = JsonSerializer.SerializeToUtf8Bytes(answer, type);
         context.Response.StatusCode = (int)status;
         context.Response.ContentType = "application/json";
         context.Response.ContentLength = bytes.Length;
@@ -322,6 +325,9 @@ internal sealed record PeerServices
     public required SynchronizedController Control { get; init; }
 
     public required Admission Join { get; init; }
+
+    /// <summary>Handles the requests of parts that lie above this server.</summary>
+    public QuestionRoutes Questions { get; init; } = new();
 
     public required ILoggerFactory Logs { get; init; }
 

@@ -55,7 +55,8 @@ internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
             path, JsonSerializer.SerializeToUtf8Bytes(order, type), PeerJson.Default.VoterList, s_longLimit,
             cancellationToken);
 
-    private async Task<T> AskAsync<T>(
+    /// <summary>Sends a request, and reads its answer.</summary>
+    public async Task<T> AskAsync<T>(
         string path, byte[]? body, JsonTypeInfo<T> type, TimeSpan limit, CancellationToken cancellationToken)
     {
         using var late = new CancellationTokenSource(limit, TimeProvider.System);

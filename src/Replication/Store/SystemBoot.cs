@@ -1,16 +1,15 @@
 using Ublk.Uring;
+using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Store;
 
 /// <summary>Identifies the boot and the disk. Unsynced state is trusted only if both are unchanged.</summary>
 public static class SystemBoot
 {
-    private const string BootIdPath = "/proc/sys/kernel/random/boot_id";
-
     /// <summary>Boot id and backing device of an image, as of now.</summary>
     /// <param name="image">Path of the image; if it does not exist, the device is 0.</param>
     /// <exception cref="IOException">The boot id cannot be read.</exception>
     public static BootEntry Of(string image) => new(
-        Guid.Parse(File.ReadAllText(BootIdPath).Trim()),
+        Guid.Parse(BootClock.BootId),
         File.Exists(image) ? BlockImage.BackingInstanceOf(image) : 0);
 }

@@ -123,6 +123,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "geteuid")]
     public static partial uint EffectiveUser();
 
+    [LibraryImport("libc", EntryPoint = "clock_gettime")]
+    public static partial int GetTime(int clock, Span<long> time);
+
     /// <summary>O_DIRECT, the one constant here that depends on the processor.</summary>
     public static int Direct =>
         RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? DirectOnArm64 : DirectOnX64;

@@ -20,13 +20,19 @@ public sealed partial class NodeRoomTests
         ["Explain"] = ["Common", "Metadata", "Contracts"],
         ["Volumes"] = ["Common", "Metadata", "Identity", "Contracts"],
         ["Peers"] = ["Common", "Metadata", "Identity", "Contracts", "Control", "Volumes"],
+        ["Audit"] = ["Common", "Contracts"],
+        ["Drills"] =
+            ["Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Audit"],
         ["Daemon"] =
-            ["Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers"],
+        [
+            "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Audit",
+            "Drills",
+        ],
         ["Local"] = ["Common"],
         ["Cli"] =
         [
             "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Daemon",
-            "Local",
+            "Audit", "Drills", "Local",
         ],
     };
 

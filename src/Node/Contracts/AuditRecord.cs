@@ -1,0 +1,51 @@
+namespace Ublk.Node.Contracts;
+
+/// <summary>One record of a node's audit log.</summary>
+internal sealed record AuditRecord
+{
+    /// <summary>Its number in the node's log, from 1.</summary>
+    public required ulong Seq { get; init; }
+
+    /// <summary>SHA-256 of the line before it.</summary>
+    public required string PreviousSha256 { get; init; }
+
+    public required DateTimeOffset At { get; init; }
+
+    /// <summary>The node's CLOCK_BOOTTIME.</summary>
+    public required long BoottimeNs { get; init; }
+
+    public required string BootId { get; init; }
+
+    /// <summary>Name of the node; empty before it has joined a cluster.</summary>
+    public required string Node { get; init; }
+
+    /// <summary>Identifies the run of the daemon.</summary>
+    public required ulong DaemonNonce { get; init; }
+
+    /// <summary>Identifies the kind, in kebab-case.</summary>
+    public required string Kind { get; init; }
+
+    /// <summary>The volume or node it is about.</summary>
+    public required string Subject { get; init; }
+
+    public required string Text { get; init; }
+
+    /// <summary>The drill that it belongs to; null for none.</summary>
+    public string? Drill { get; init; }
+
+    /// <summary>The user ID of the process that asked; null if the cluster acted by itself.</summary>
+    public uint? Uid { get; init; }
+
+    /// <summary>The name under which that user logged in; null if unknown.</summary>
+    public string? Login { get; init; }
+}
+
+/// <summary>The last record of a node's audit log.</summary>
+/// <param name="Seq">Its number; 0 for an empty log.</param>
+/// <param name="Sha256">SHA-256 of its line.</param>
+internal sealed record AuditHead(ulong Seq, string Sha256);
+
+/// <summary>Who sent an admin request.</summary>
+/// <param name="Uid">The user ID of the process.</param>
+/// <param name="Login">The name under which the user logged in, which sudo keeps; null if unknown.</param>
+internal sealed record Caller(uint Uid, string? Login);

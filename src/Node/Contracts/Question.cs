@@ -1,0 +1,59 @@
+using System.Collections.Concurrent;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Common;
+
+namespace Ublk.Node.Contracts;
+
+/// <summary>A kind of request to another node or process, with the types of its order and answer.</summary>
+/// <param name="Path">Names the kind.</param>
+/// <param name="Order">Type of the order.</param>
+/// <param name="Answer">Type of the answer.</param>
+internal sealed record Question<TOrder, TAnswer>(
+    string Path, JsonTypeInfo<TOrder> Order, JsonTypeInfo<TAnswer> Answer)
+{
+    /// <summary>How long the asker waits.</summary>
+    public TimeSpan Limit { get; init; } = TimeSpan.FromSeconds(5);
+}
+
+/// <summary>An order or an answer without content.</summary>
+internal sealed record Nothing
+{
+    public static Nothing Value { get; } = new();
+}
+
+/// <summary>The handlers of questions, by path. Thread-safe.</summary>
+internal sealed class QuestionRoutes
+{
+    private readonly ConcurrentDictionary<string, Func<byte[], CancellationToken, Task<byte[]>>> _routes =
+        new(StringComparer.Ordinal);
+
+    /// <summary>Sets the handler of a question.</summary>
+    public void Map<TOrder, TAnswer>(
+        Question<TOrder, TAnswer> question, Func<TOrder, CancellationToken, Task<TAnswer>> handle) =>
+        _routes[question.Path] = async (body, cancellationToken) => JsonSerializer.SerializeToUtf8Bytes(
+            await handle(Read(body, question.Order), cancellationToken).ConfigureAwait(false),
+            question.Answer);
+
+    /// <summary>Answers an order in JSON.</summary>
+    /// <exception cref="CommandException">The path is unknown, or the order is refused.</exception>
+    public Task<byte[]> AnswerAsync(string path, byte[] order, CancellationToken cancellationToken) =>
+        _routes.TryGetValue(path, out var handle) ? handle(order, cancellationToken)
+            : throw new CommandException(ExitCode.NotFound,
+                $"this node does not know {path}; it runs version {ProgramVersion.Text}");
+
+    /// <summary>Reads an order or an answer.</summary>
+    /// <exception cref="CommandException">It is not valid.</exception>
+    public static T Read<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(json, type) ??
+                throw new CommandException(ExitCode.Usage, "the request is empty");
+        }
+        catch (JsonException damaged)
+        {
+            throw new CommandException(ExitCode.Usage, $"the request cannot be read: {damaged.Message}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills.History;
+
+namespace Ublk.Node.Drills.Reports;
+
+/// <summary>The content of report.json. A time named "second" counts from <see cref="BeganAt"/>.</summary>
+internal sealed record DrillReport
+{
+    /// <summary>Names the drill, and sorts by time: 20261225-170102-3fa9.</summary>
+    public required string Id { get; init; }
+
+    /// <summary>Version of this format.</summary>
+    public int Schema { get; set; } = 1;
+
+    public required string Cluster { get; init; }
+
+    /// <summary>The node that ran the drill and signed the report.</summary>
+    public required string Coordinator { get; init; }
+
+    public required DateTimeOffset BeganAt { get; init; }
+
+    public DateTimeOffset EndedAt { get; init; }
+
+    public required string Scenario { get; init; }
+
+    /// <summary>What the scenario does, in a sentence.</summary>
+    public required string Summary { get; init; }
+
+    public required int Level { get; init; }
+
+    public required Caller StartedBy { get; init; }
+
+    public required DrillRequest Parameters { get; init; }
+
+    public required IReadOnlyList<AffectedVolume> Affected { get; init; }
+
+    public required IReadOnlyList<Precheck> Prechecks { get; init; }
+
+    public required Verdict Verdict { get; init; }
+
+    /// <summary>Why the verdict is not PASS.</summary>
+    public IReadOnlyList<string> Reasons { get; set; } = [];
+
+    /// <summary>What this run has proven.</summary>
+    public IReadOnlyList<string> Shown { get; set; } = [];
+
+    /// <summary>What this drill does not prove.</summary>
+    public IReadOnlyList<string> NotShown { get; set; } = [];
+
+    /// <summary>What was seen of the operator's own volumes and probe; not part of the verdict.</summary>
+    public IReadOnlyList<string> Observations { get; set; } = [];
+
+    public IReadOnlyList<PlantedError> SelfTest { get; set; } = [];
+
+    /// <summary>Why the drill was aborted; null if it was not.</summary>
+    public string? Abort { get; init; }
+
+    /// <summary>Null if no fault began.</summary>
+    public FaultReport? Fault { get; init; }
+
+    /// <summary>Null if no fault began.</summary>
+    public SteadyState? SteadyState { get; init; }
+
+    /// <summary>The longest pause of writes that counts against the objective; null if unknown.</summary>
+    public double? RecoverySeconds { get; init; }
+
+    /// <summary>The longest time without an acknowledged write; null if unknown.</summary>
+    public double? LongestStallSeconds { get; init; }
+
+    /// <summary>From the end of the fault until all replicas were in sync; null if unknown.</summary>
+    public double? ResyncSeconds { get; init; }
+
+    /// <summary>The most that the drill volume's replicas were seen to miss; null if none was seen.</summary>
+    public long? ResyncBytes { get; init; }
+
+    public IReadOnlyList<LatencySlice> Latency { get; set; } = [];
+
+    public IReadOnlyList<ReportNode> Nodes { get; set; } = [];
+
+    public IReadOnlyList<TimelineEntry> Timeline { get; set; } = [];
+}
+
+/// <summary>A drill's fault as it happened.</summary>
+/// <param name="Node">The node that it hit.</param>
+/// <param name="Means">How it was made.</param>
+/// <param name="BeginSecond">When it began.</param>
+/// <param name="DeadlineSecond">When it had to end.</param>
+/// <param name="EndSecond">When it ended; null if unknown.</param>
+/// <param name="Proof">What shows that it took effect.</param>
+/// <param name="UndoConfirmedBy">What shows that it is gone; null if nothing does.</param>
+internal sealed record FaultReport(
+    string Node, string Means, double BeginSecond, double DeadlineSecond, double? EndSecond,
+    IReadOnlyList<string> Proof, string? UndoConfirmedBy);
+
+/// <summary>The load before, during and after the fault.</summary>
+internal sealed record SteadyState(LoadFigures Before, LoadFigures During, LoadFigures After);
+
+/// <summary>A node that took part.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Version">Version of its program.</param>
+/// <param name="ClockUncertaintyMs">How far its times may be from the coordinator's.</param>
+/// <param name="Audit">The head of its audit log at the end; null if it did not answer.</param>
+internal sealed record ReportNode(string Name, string Version, double ClockUncertaintyMs, AuditHead? Audit);
+
+/// <summary>An event of a node, on the coordinator's clock.</summary>
+internal sealed record TimelineEntry(
+    double Second, string Node, string Kind, string Subject, string Text, double ClockUncertaintyMs);
