@@ -40,6 +40,27 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public async Task AVolumeWithTheNameOfADeletedOneFailsOverToo()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            // Both survivors have served the deleted volume, in higher epochs than the new one reaches.
+            await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "16M");
+            foreach (TestNode node in (TestNode[])[cluster.Gamma, cluster.Alpha, cluster.Beta])
+            {
+                await node.DoAsync("volume", "attach", "db", "--nbd");
+                await node.DoAsync("volume", "detach", "db");
+            }
+
+            await cluster.Alpha.DoAsync("volume", "delete", "db", "--yes");
+            await using BlockLoad load = await BeginAsync(cluster.Gamma, "db");
+            _ = await FailOverAsync(cluster, cluster.Gamma, load, cluster.Gamma.KillAsync);
+            await load.FinishAsync();
+        });
+    }
+
+    [Fact]
     public async Task ADaemonThatIsStartedAnewKeepsItsVolume()
     {
         // On a busy host, or with JIT compilation, a restart exceeds the default silence timeout.

@@ -20,7 +20,7 @@ internal sealed class NodeVolumes(VolumeServices host)
 
     // Attachments that are requested but not served yet, and the last epochs of ended attachments.
     private readonly Dictionary<string, ServedVolume?> _begun = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, ulong> _ended = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (string Id, ulong Epoch)> _ended = new(StringComparer.Ordinal);
 
     // Why each lost volume was lost, by volume id; its device may still be in use here.
     private readonly SortedDictionary<string, string> _lost = new(StringComparer.Ordinal);
@@ -302,7 +302,7 @@ internal sealed class NodeVolumes(VolumeServices host)
             ulong epoch = volume.Attachment!.Epoch;
             if (Find(volume.Name) is { } there)
             {
-                return there.LastEpoch >= epoch;
+                return there.Id == volume.Id && there.LastEpoch >= epoch;
             }
 
             if (_begun.ContainsKey(volume.Name) || !LeftOf(volume.Name).IsCompleted)
@@ -310,7 +310,8 @@ internal sealed class NodeVolumes(VolumeServices host)
                 return false;
             }
 
-            if (_ended.GetValueOrDefault(volume.Name) < epoch)
+            (string? id, ulong ended) = _ended.GetValueOrDefault(volume.Name);
+            if (id != volume.Id || ended < epoch)
             {
                 Keep(ServedVolume.Resume(host, volume));
             }
@@ -319,13 +320,11 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    private string IdOf(string volume) => host.Metadata.State.Volume(volume)?.Id ?? "";
-
     private void Lose(string volume, string why)
     {
         lock (_lock)
         {
-            _lost[IdOf(volume)] = why;
+            _lost[host.Metadata.State.Volume(volume)?.Id ?? ""] = why;
         }
     }
 
@@ -334,7 +333,7 @@ internal sealed class NodeVolumes(VolumeServices host)
         lock (_lock)
         {
             _attached[attachment.Name] = attachment;
-            _ = _lost.Remove(IdOf(attachment.Name));
+            _ = _lost.Remove(attachment.Id);
         }
 
         _ = ForgetWhenGoneAsync(attachment);
@@ -361,10 +360,10 @@ internal sealed class NodeVolumes(VolumeServices host)
             if (_attached.GetValueOrDefault(attachment.Name) == attachment)
             {
                 _ = _attached.Remove(attachment.Name);
-                _ended[attachment.Name] = attachment.LastEpoch;
+                _ended[attachment.Name] = (attachment.Id, attachment.LastEpoch);
                 if (attachment.Loss is { } why)
                 {
-                    Lose(attachment.Name, why);
+                    _lost[attachment.Id] = why;
                 }
             }
         }

@@ -235,6 +235,11 @@ internal sealed partial class ServedVolume
             return state.Revision > 0 ? AttachmentRules.LossOf(Name, state) : null;
         }
 
+        if (volume.Id != Id)
+        {
+            return $"volume {Name} was deleted, and another volume has its name now";
+        }
+
         return volume.Epoch < _known ||
             AttachmentRules.IsOf(volume.Attachment, _host.Node, _host.Nonce, _isRecorded)
             ? null : AttachmentRules.LossOf(Name, state);

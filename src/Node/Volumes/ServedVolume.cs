@@ -36,8 +36,9 @@ internal sealed partial class ServedVolume : IDisposable
     private volatile string? _loss;
     private ScrubState? _scrub;
 
-    private ServedVolume(VolumeServices host, AttachOrder order)
+    private ServedVolume(VolumeServices host, AttachOrder order, string id)
     {
+        Id = id;
         _host = host;
         _order = order;
         _frontends = new VolumeFrontends(host, order);
@@ -45,6 +46,9 @@ internal sealed partial class ServedVolume : IDisposable
 
     /// <summary>Name of the volume.</summary>
     public string Name => _order.Volume;
+
+    /// <summary>Its ID. Epochs count for each ID: a later volume may have the same name.</summary>
+    public string Id { get; }
 
     /// <summary>Completes when the volume has been lost and cleanup is done.</summary>
     public Task Gone => _following;
@@ -77,7 +81,7 @@ internal sealed partial class ServedVolume : IDisposable
     {
         ClusterState state = await host.Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
         VolumeRecord volume = AttachmentRules.Check(state, order, host.Node, host.Nonce);
-        var attachment = new ServedVolume(host, order);
+        var attachment = new ServedVolume(host, order, volume.Id);
         attachment._frontends.Check();
         onBegun(attachment);
         await attachment.TakeAsync(volume, order.TakesOver, cancellationToken).ConfigureAwait(false);
@@ -105,7 +109,7 @@ internal sealed partial class ServedVolume : IDisposable
     {
         AttachmentRecord before = volume.Attachment!;
         AttachOrder order = AttachOrder.As(volume.Name, before) with { TakesOver = true };
-        var attachment = new ServedVolume(host, order);
+        var attachment = new ServedVolume(host, order, volume.Id);
         ServedLife former = AttachmentRules.FormerOf(
             before, host.Run.ServerOf(volume.Name), host.Lives.IsDead);
         attachment._isRecorded = before.Nonce == host.Nonce;
