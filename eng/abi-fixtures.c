@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
@@ -17,6 +18,7 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
+#include <time.h>
 
 #include <linux/falloc.h>
 #include <linux/fs.h>
@@ -126,11 +128,18 @@ int main(void)
     CONSTANT(PROT_WRITE)
     CONSTANT(PR_GET_IO_FLUSHER)
     CONSTANT(PR_SET_IO_FLUSHER)
+    CONSTANT(SIGCONT)
+    CONSTANT(SIGKILL)
+    CONSTANT(SIGSTOP)
     CONSTANT(SOCK_CLOEXEC)
     CONSTANT(SOCK_STREAM)
     CONSTANT(SYS_io_uring_enter)
     CONSTANT(SYS_io_uring_register)
     CONSTANT(SYS_io_uring_setup)
+    CONSTANT(SYS_pidfd_open)
+    CONSTANT(SYS_pidfd_send_signal)
     CONSTANT(SYS_statx)
+    CONSTANT(TIMER_ABSTIME)
+    CONSTANT(CLOCK_BOOTTIME)
     return 0;
 }

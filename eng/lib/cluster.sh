@@ -72,6 +72,22 @@ cluster_start() {
     done
 }
 
+# cluster_agent I: starts the drill agent of a node. Export QUBLK_DRILLS before the daemons start.
+cluster_agent() {
+    # The file's name tells this cluster's agents from others.
+    [[ -e $cluster/agents.json ]] || echo '{}' >"$cluster/agents.json"
+    (
+        trap - ERR
+        in_node "$1" env QUBLK_RUN_DIR="$cluster/$1/run" setsid "$qublk" drill agent \
+            --config "$cluster/agents.json" >>"$cluster/$1/log" 2>&1 &
+    )
+    local limit=$((SECONDS + ${cluster_limit:-30}))
+    until [[ -S $cluster/$1/run/drill.sock ]]; do
+        ((SECONDS <= limit)) || { echo "the drill agent of node $1 does not start" >&2; return 1; }
+        sleep 0.02
+    done
+}
+
 # cluster_pid I: prints the PID of a node's daemon, or nothing if it is not running.
 cluster_pid() { { pgrep -f "serve --data $cluster/$1/data" || true; } | head -n 1; }
 
@@ -105,6 +121,7 @@ cluster_heal() {
 # cluster_end: removes everything except the directory.
 cluster_end() {
     local i pid
+    pkill -9 -f "drill agent --config $cluster/" || true
     for ((i = 1; i <= nodes; i++)); do
         pid=$(cluster_pid "$i")
         [[ -z $pid ]] || kill -9 "$pid" 2>/dev/null || true

@@ -84,5 +84,6 @@ need_native_toolchain() {
 need_scenario_tools() {
     need_packages fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs mkfs.btrfs:btrfs-progs \
         dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
-        nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3
+        nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3 \
+        nft:nftables
 }

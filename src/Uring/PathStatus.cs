@@ -14,6 +14,13 @@ public static class PathStatus
         Read(path, out FileStatus status) >= 0 &&
         (status.Mode & FileStatus.TypeMask) == FileStatus.TypeSocket;
 
+    /// <summary>
+    /// The device of the filesystem that a path lies on, as MAJOR:MINOR; null if it is missing.
+    /// </summary>
+    /// <param name="path">The path.</param>
+    public static string? DeviceOf(string path) =>
+        Read(path, out FileStatus status) >= 0 ? $"{status.DeviceMajor}:{status.DeviceMinor}" : null;
+
     /// <summary>statx(2); 0 or −errno.</summary>
     internal static unsafe int Read(string path, out FileStatus status)
     {

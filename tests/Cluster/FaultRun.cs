@@ -105,8 +105,8 @@ internal sealed class FaultRun : IAsyncDisposable
             await _load.GoOnAsync(Requests);
             await CatchUpAsync();
             await fault.EndAsync(_cluster, left);
-            await NbdClient.FailsAsync(write);
-            await NbdClient.FailsAsync(read);
+            await NbdRequests.FailsAsync(write);
+            await NbdRequests.FailsAsync(read);
             await TestCluster.UntilServedAsync(from, Volume, to);
             await WellAsync();
         });

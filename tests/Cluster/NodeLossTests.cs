@@ -68,8 +68,8 @@ public sealed class NodeLossTests
             load.Redirect(cluster.Beta.SocketOf("db"));
             await load.GoOnAsync(300);
             cluster.Alpha.Thaw();
-            await NbdClient.FailsAsync(write);
-            await NbdClient.FailsAsync(old.ReadAsync(0, new byte[4096]));
+            await NbdRequests.FailsAsync(write);
+            await NbdRequests.FailsAsync(old.ReadAsync(0, new byte[4096]));
             await Wait.UntilAsync(
                 () => Task.FromResult(cluster.Alpha.ReadLog().Contains(
                     "volume db is attached to node beta now", StringComparison.Ordinal)),
@@ -129,7 +129,7 @@ public sealed class NodeLossTests
             await load.GoOnAsync(300);
             Assert.False(write.IsCompletedSuccessfully && await write == 0, "two writers");
             cluster.Network.Plug(0, isIn: true);
-            await NbdClient.FailsAsync(write);
+            await NbdRequests.FailsAsync(write);
             await TestCluster.UntilServedAsync(cluster.Alpha, "db", cluster.Beta);
             await TestCluster.UntilInSyncAsync(cluster.Beta, "db");
             await load.FinishAsync();

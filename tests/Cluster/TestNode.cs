@@ -66,16 +66,16 @@ internal sealed class TestNode(string name, string address, string directory, st
     public string[] Program { get; set; } = Qublk.Command;
 
     /// <summary>Starts the daemon, and does not wait for it.</summary>
-    public void Launch()
+    public void Launch() => _process = Spawn(
+        "serve", "--data", Data, "--log", "text", "--listen", Settings.GetValueOrDefault("listen", Address));
+
+    /// <summary>Starts a verb on the node's host, with its settings and its log.</summary>
+    public Process Spawn(params string[] verb)
     {
         Directory.CreateDirectory(Run);
         // Not ip(8): its mount namespace would keep the disks of other nodes mounted.
         string[] enter = space is null ? [] : ["nsenter", $"--net=/run/netns/{space}"];
-        string[] command =
-        [
-            .. enter, .. Program, "serve", "--data", Data, "--log", "text",
-            "--listen", Settings.GetValueOrDefault("listen", Address),
-        ];
+        string[] command = [.. enter, .. Program, .. verb];
         var start = new ProcessStartInfo(
             "/bin/sh", ["-c", "exec \"$@\" >>\"$LOG\" 2>&1 </dev/null", "sh", .. command])
         {
@@ -90,7 +90,7 @@ internal sealed class TestNode(string name, string address, string directory, st
             start.Environment[$"QUBLK_{setting.ToUpperInvariant()}"] = value;
         }
 
-        _process = Process.Start(start)!;
+        return Process.Start(start)!;
     }
 
     /// <summary>Starts the daemon, and waits until it answers and its node, if any, is running.</summary>

@@ -9,7 +9,7 @@ namespace Ublk.Node.Cli;
 /// Calls the local daemon's operations over its socket, and throws the errors that it returns. Requests that
 /// fail local validation are not sent.
 /// </summary>
-internal sealed class AdminClient : IClusterOperations, IDisposable
+internal sealed partial class AdminClient : IClusterOperations, IDisposable
 {
     private static readonly AdminJson s_json = AdminJson.Line;
 

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
@@ -25,19 +24,8 @@ internal sealed record AdminSession(
     /// <param name="answer">The answer.</param>
     /// <param name="type">Its type.</param>
     /// <param name="show">Prints it as text.</param>
-    public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show)
-    {
-        if (Output.IsJson)
-        {
-            Output.Text(JsonSerializer.Serialize(answer, AdminJson.ToShow(type)));
-        }
-        else
-        {
-            show(answer, Output);
-        }
-
-        return (int)ExitCode.Success;
-    }
+    public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show) =>
+        Output.Answer(answer, AdminJson.ToShow(type), show);
 
     /// <summary>Confirms an irreversible action: the operator types a name, unless --yes was given.</summary>
     /// <param name="what">What is going to happen.</param>
@@ -58,6 +46,13 @@ internal sealed record AdminSession(
         }
 
         Output.Remark($"{what}.");
+        AskForName(kind, name);
+    }
+
+    /// <summary>Has the operator type the name of a volume or node.</summary>
+    /// <exception cref="CommandException">The operator typed something else.</exception>
+    public void AskForName(string kind, string name)
+    {
         Output.Ask($"type the name of the {kind} to continue: ");
         if (Around.Input.ReadLine()?.Trim() != name)
         {

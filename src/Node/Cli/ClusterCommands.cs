@@ -1,14 +1,12 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
-using System.Text.Json;
-using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
 
-/// <summary>Cluster-wide commands: status, settings, events and jobs.</summary>
+/// <summary>Cluster-wide commands: status, settings and jobs.</summary>
 internal static class ClusterCommands
 {
     /// <summary>Shows the cluster's status.</summary>
@@ -38,42 +36,6 @@ internal static class ClusterCommands
                     AdminJson.Default.ClusterView, (cluster, output) => output.Say(
                         $"free space may be promised to volumes {AdminTables.Times(cluster.Overcommit)}"))),
         }.AsksDaemon();
-    }
-
-    /// <summary>Prints events.</summary>
-    public static Command Events()
-    {
-        var after = new Option<ulong?>("--after")
-        {
-            Description = "Start after this event (default: new events only)", HelpName = "ID",
-        };
-        Command command = new Command("events",
-            "Print events as they happen, until Ctrl-C; with --json, one object per line") { after };
-        return command.AsksDaemon().Runs(async session =>
-        {
-            try
-            {
-                await foreach (EventView happened in session.Cluster.EventsAsync(
-                    session.Value(after), session.Ended).ConfigureAwait(false))
-                {
-                    if (session.Output.IsJson)
-                    {
-                        session.Output.Text(
-                            JsonSerializer.Serialize(happened, AdminJson.Line.EventView));
-                    }
-                    else
-                    {
-                        session.Output.Say(AdminTables.Line(happened));
-                    }
-                }
-            }
-            catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
-            {
-                // Cancellation is the normal way to end this command.
-            }
-
-            return (int)ExitCode.Success;
-        });
     }
 
     /// <summary>Watches a job.</summary>

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using Ublk.Node.Cli.Drilling;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
 
@@ -26,7 +27,8 @@ internal sealed class QublkCommand
             new NodeCommands(_names).Build(),
             TokenCommands.Build(),
             new VolumeCommands(_names).Build(),
-            ClusterCommands.Events(),
+            new EventsCommand(_names).Build(),
+            DrillCommands.Build(_names),
             ClusterCommands.Job(),
             ServeCommand.Build(),
             MetadataCommands.Build(),

@@ -1,9 +1,12 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
+using Ublk.Node.Audit;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
+using Ublk.Node.Daemon.Drilling;
+using Ublk.Node.Drills.Faults;
 using Ublk.Node.Identity;
 using Ublk.Uring;
 
@@ -24,7 +27,8 @@ internal static class ServeCommand
     [
         Setting("data", "The node's data directory, for this daemon only (default: /var/lib/qublk)"),
         Setting("run", "Directory for sockets and files that last until reboot (default: /run/qublk)"),
-        Setting("listen", "IP address to listen on (default: 0.0.0.0)"),
+        Setting("listen",
+            "IP address to listen on (default: 0.0.0.0, or :: for a node with an IPv6 address)"),
         Setting("address", "New address of this node, HOST[:PORT]; it tells the other nodes"),
         Setting("data-address", "New host address of this node on a network for replication; '' for none"),
         Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
@@ -46,6 +50,7 @@ internal static class ServeCommand
             "'never' (default: 7d)"),
         Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
             "its certificate after two thirds of it (default: 90d)"),
+        Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),
     ];
 
     /// <summary>Builds the command.</summary>
@@ -91,21 +96,27 @@ internal static class ServeCommand
         using var report = new ServiceReport(
             manager, "recovers: opens the node's metadata and replicas", time);
 
+        await new HoldFile(settings.Run).WaitAsync(time).ConfigureAwait(false);
+
         // A killed daemon holds the lock until the kernel has finished its I/O.
         using NodeDirectory directory = await Polling.TryAsync(
             () => NodeDirectory.Open(settings.Data),
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
             .ConfigureAwait(false);
-        var events = new RecentEvents(time);
-        var host = new NodeLifecycle(directory, settings, new NodeSurroundings(
-            logs, events, time, failure => fault.TrySetResult(failure)));
+        var audit = new AuditLog(directory.Root, new AuditLimits(), time);
+        var events = new RecentEvents(time, audit.Add);
+        var around = new NodeSurroundings(logs, events, audit, time, failure => fault.TrySetResult(failure));
+        var host = new NodeLifecycle(directory, settings, around);
         var operations = new ClusterOperations(host, events, time);
-        AdminServer admin = await AdminServer.StartAsync(
-            settings.AdminSocket, operations, logs, time, CancellationToken.None).ConfigureAwait(false);
+        using var ending = new CancellationTokenSource();
+        var drills = new DrillDesk(new DrillServices(operations, settings, around), ending.Token);
+        AdminServer admin = await AdminServer.StartAsync(settings.AdminSocket,
+            new AdminServices(operations, drills, audit), logs, time, CancellationToken.None)
+                .ConfigureAwait(false);
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
-        using var ending = new CancellationTokenSource();
         Task upkeep = operations.RunAsync(settings.OrphanLife, ending.Token);
+        _ = drills.ResumeAsync(host.Started);
         report.Serve(() => host.Runtime?.Doing ?? "waits for 'qublk node init' or 'qublk node join'");
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
         string? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time)
@@ -118,8 +129,21 @@ internal static class ServeCommand
             return output.Fail(ExitCode.Failure, failed);
         }
 
-        Task<PosixSignal> again = signals.NextAsync();
-        Task stopped = StopAsync();
+        return await EndAsync(signals.NextAsync(), StopAsync(), output, log).ConfigureAwait(false);
+
+        async Task StopAsync()
+        {
+            await ending.CancelAsync().ConfigureAwait(false);
+            await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await control.DisposeAsync().ConfigureAwait(false);
+            await host.StopAsync().ConfigureAwait(false);
+            await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
+            await audit.CloseAsync().ConfigureAwait(false);
+        }
+    }
+
+    private static async Task<int> EndAsync(Task<PosixSignal> again, Task stopped, Output output, ILogger log)
+    {
         if (await Task.WhenAny(stopped, again).ConfigureAwait(false) == again)
         {
             return output.Fail(ExitCode.Failure,
@@ -130,15 +154,6 @@ internal static class ServeCommand
         await stopped.ConfigureAwait(false);
         HostLog.Stopped(log);
         return (int)ExitCode.Success;
-
-        async Task StopAsync()
-        {
-            await ending.CancelAsync().ConfigureAwait(false);
-            await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await control.DisposeAsync().ConfigureAwait(false);
-            await host.StopAsync().ConfigureAwait(false);
-            await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
-        }
     }
 
     // Returns null on a signal, or a description of the failure.

@@ -33,6 +33,10 @@ internal enum ExitCode
     /// been carried out.
     /// </summary>
     TimedOut = 8,
+    /// <summary>A drill's verdict is FAIL, or a volume would not survive the loss of a node.</summary>
+    DrillFailed = 10,
+    /// <summary>A drill's verdict is INCONCLUSIVE.</summary>
+    DrillInconclusive = 11,
     /// <summary>A signal interrupted the wait; the request may still be carried out.</summary>
     Interrupted = 130,
 }

@@ -63,7 +63,8 @@ internal static class NodePorts
     public static string? WithPortOf(string? host, string address) => Normalize(host ?? "") is { } whole
         ? whole[..whole.LastIndexOf(':')] + address[address.LastIndexOf(':')..] : null;
 
-    private static int PortOf(EndPoint endPoint) => endPoint is IPEndPoint ip ? ip.Port
+    /// <summary>The port of an endpoint of a node.</summary>
+    public static int PortOf(EndPoint endPoint) => endPoint is IPEndPoint ip ? ip.Port
         : ((DnsEndPoint)endPoint).Port;
 
     private static EndPoint At(string address, int step)

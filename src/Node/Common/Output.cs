@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
 using Spectre.Console;
 
 namespace Ublk.Node.Common;
@@ -30,6 +31,21 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
         {
             standard.WriteLine(text);
         }
+    }
+
+    /// <summary>Prints a result as JSON or as text, and returns the exit code of success.</summary>
+    public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show)
+    {
+        if (IsJson)
+        {
+            Text(JsonSerializer.Serialize(answer, type));
+        }
+        else
+        {
+            show(answer, this);
+        }
+
+        return (int)ExitCode.Success;
     }
 
     /// <summary>A line of a list of properties, for people.</summary>

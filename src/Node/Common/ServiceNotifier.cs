@@ -18,6 +18,9 @@ internal sealed class ServiceNotifier(string? address)
     {
     }
 
+    /// <summary>Whether a service manager has started this process.</summary>
+    public bool HasManager => !string.IsNullOrEmpty(address);
+
     /// <summary>How often the manager expects a watchdog ping; null for never.</summary>
     public TimeSpan? WatchdogPeriod { get; } = ReadPeriod();
 

@@ -24,6 +24,8 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<Acknowledgement>), typeof(WordConverter<QuorumLossPolicy>),
         typeof(WordConverter<NodeStanding>), typeof(WordConverter<VolumeStanding>),
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
+        typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
+        typeof(WordConverter<WhatIfOutcome>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -48,6 +50,14 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(Explanation))]
 [JsonSerializable(typeof(EventView))]
 [JsonSerializable(typeof(Problem))]
+[JsonSerializable(typeof(AuditRequest))]
+[JsonSerializable(typeof(AuditPage))]
+[JsonSerializable(typeof(WhatIfView))]
+[JsonSerializable(typeof(DrillRequest))]
+[JsonSerializable(typeof(DrillStop))]
+[JsonSerializable(typeof(ProbeResult))]
+[JsonSerializable(typeof(DrillsView))]
+[JsonSerializable(typeof(FilePart))]
 [JsonSerializable(typeof(IReadOnlyList<ReplicaMoveView>))]
 [JsonSerializable(typeof(IReadOnlyList<TokenView>))]
 [JsonSerializable(typeof(IReadOnlyList<NodeView>))]

@@ -6,7 +6,7 @@ internal sealed record AuditRecord
     /// <summary>Its number in the node's log, from 1.</summary>
     public required ulong Seq { get; init; }
 
-    /// <summary>SHA-256 of the line before it.</summary>
+    /// <summary>SHA-256 of the line of the record before it.</summary>
     public required string PreviousSha256 { get; init; }
 
     public required DateTimeOffset At { get; init; }
@@ -16,7 +16,7 @@ internal sealed record AuditRecord
 
     public required string BootId { get; init; }
 
-    /// <summary>Name of the node; empty before it has joined a cluster.</summary>
+    /// <summary>Name of the node.</summary>
     public required string Node { get; init; }
 
     /// <summary>Identifies the run of the daemon.</summary>
@@ -48,4 +48,18 @@ internal sealed record AuditHead(ulong Seq, string Sha256);
 /// <summary>Who sent an admin request.</summary>
 /// <param name="Uid">The user ID of the process.</param>
 /// <param name="Login">The name under which the user logged in, which sudo keeps; null if unknown.</param>
-internal sealed record Caller(uint Uid, string? Login);
+internal sealed record Caller(uint Uid, string? Login)
+{
+    public override string ToString() => Login is null ? $"uid {Uid}" : $"{Login} as uid {Uid}";
+}
+
+/// <summary>A request for records of a node's audit log.</summary>
+/// <param name="AfterSeq">The last record that the caller knows; 0 for none.</param>
+/// <param name="Since">Leaves out earlier records; null for all.</param>
+internal sealed record AuditRequest(ulong AfterSeq = 0, DateTimeOffset? Since = null);
+
+/// <summary>Records of a node's audit log.</summary>
+/// <param name="Records">Up to 1,000, oldest first.</param>
+/// <param name="HasMore">Whether more follow.</param>
+/// <param name="Head">The log's last record.</param>
+internal sealed record AuditPage(IReadOnlyList<AuditRecord> Records, bool HasMore, AuditHead Head);

@@ -34,7 +34,7 @@ internal sealed record DrillRequest
     public int MaxStallSeconds { get; set; } = 30;
 
     /// <summary>The drill fails if writes pause for longer.</summary>
-    public int MaxRecoverySeconds { get; set; } = 15;
+    public int MaxRecoverySeconds { get; set; } = 8;
 
     /// <summary>The drill fails if replicas need longer after the fault to be in sync.</summary>
     public int MaxResyncSeconds { get; set; } = 300;

@@ -174,6 +174,9 @@ internal sealed record ScrubState
 
     /// <summary>Whether it was interrupted.</summary>
     public bool IsBrokenOff { get; init; }
+
+    /// <summary>Offset of the first block that differed; null for none.</summary>
+    public long? FirstDifferenceBytes { get; init; }
 }
 
 /// <summary>An attachment as its node sees it.</summary>

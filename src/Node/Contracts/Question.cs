@@ -35,6 +35,14 @@ internal sealed class QuestionRoutes
             await handle(Read(body, question.Order), cancellationToken).ConfigureAwait(false),
             question.Answer);
 
+    /// <summary>Sets the handler of a question without an answer, which runs to its end once begun.</summary>
+    public void MapOrder<TOrder>(Question<TOrder, Nothing> question, Func<TOrder, Task> handle) =>
+        Map(question, async (order, _) =>
+        {
+            await handle(order).ConfigureAwait(false);
+            return Nothing.Value;
+        });
+
     /// <summary>Answers an order in JSON.</summary>
     /// <exception cref="CommandException">The path is unknown, or the order is refused.</exception>
     public Task<byte[]> AnswerAsync(string path, byte[] order, CancellationToken cancellationToken) =>

@@ -4,7 +4,8 @@ namespace Ublk.Node.Contracts;
 
 /// <summary>Keeps this daemon's most recent events and streams new ones. Thread-safe.</summary>
 /// <param name="time">Clock.</param>
-internal sealed class RecentEvents(TimeProvider time)
+/// <param name="keep">Gets each event's kind, subject and text, for the audit log; must not block.</param>
+internal sealed class RecentEvents(TimeProvider time, Action<string, string, string>? keep = null)
 {
     private const int Kept = 4096;
 
@@ -21,6 +22,7 @@ internal sealed class RecentEvents(TimeProvider time)
     {
         lock (_lock)
         {
+            keep?.Invoke(kind, subject, text);
             _events.Enqueue(new EventView(++_last, time.GetUtcNow(), kind, subject, text));
             if (_events.Count > Kept)
             {

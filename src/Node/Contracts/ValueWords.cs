@@ -36,6 +36,8 @@ internal static class ValueWords
             : plain == typeof(bool) ? "true or false"
             : plain == typeof(int) ? $"a whole number up to {int.MaxValue}"
             : plain == typeof(long) ? $"a whole number up to {long.MaxValue}"
+            : plain == typeof(ulong) ? "a whole number from 0"
+            : plain == typeof(DateTimeOffset) ? "a time such as 2026-01-31T12:00:00Z"
             : plain == typeof(double) ? "a number"
             : plain == typeof(IReadOnlyList<string>) ? "a list of strings"
             : plain == typeof(Acknowledgement) ? Choice(Of<Acknowledgement>())

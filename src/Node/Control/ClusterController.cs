@@ -33,6 +33,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <param name="nowMs">The current time.</param>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) => _watch.HeardAt(nowMs);
 
+    /// <inheritdoc cref="NodeWatch.LiveAt"/>
+    public IReadOnlyList<LiveNode> LiveAt(long nowMs) => _watch.LiveAt(nowMs);
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     /// <param name="nowMs">The current time.</param>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);

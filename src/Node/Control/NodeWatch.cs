@@ -113,6 +113,14 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         node == self ? nowMs - _beganMs
         : _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
 
+    /// <summary>The nodes that are heard directly.</summary>
+    /// <param name="nowMs">The current time.</param>
+    public IReadOnlyList<LiveNode> LiveAt(long nowMs) =>
+    [
+        .. _nodes.Where(pair => pair.Value.Beat is not null && IsThere(pair.Key, nowMs))
+            .Select(pair => new LiveNode(pair.Value.Beat!, AliveMs(pair.Key, nowMs))),
+    ];
+
     /// <summary>Whether a node is heard directly and accepts requests.</summary>
     /// <param name="node">Its number.</param>
     /// <param name="nowMs">The current time.</param>

@@ -72,6 +72,24 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>What would be decided if a node died now; this node must be the leader.</summary>
+    /// <param name="state">The cluster state.</param>
+    /// <param name="voters">The metadata voters.</param>
+    /// <param name="lost">The node.</param>
+    public FailoverForecast Forecast(ClusterState state, IReadOnlyList<uint> voters, uint lost)
+    {
+        IReadOnlyList<LiveNode> live;
+        lock (_lock)
+        {
+            live = _controller.LiveAt(NowMs);
+        }
+
+        long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        return FailoverForecast.Of(
+            new ControlMoment(state, voters, Leads: true, NowMs, unixMs) { Leader = self }, live,
+            options, lost);
+    }
+
     /// <summary>Records the end of an action.</summary>
     /// <param name="action">The action.</param>
     /// <param name="problem">Why it failed; null on success.</param>

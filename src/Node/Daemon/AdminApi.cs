@@ -32,6 +32,7 @@ internal static class AdminApi
         .. Volumes(),
         .. VolumeOrders(),
         .. Replicas(),
+        .. DrillApi.Routes(),
         AdminRoute.Get("/v1/jobs/{id}", s_json.JobView,
             call => call.Operations.JobAsync(call.Job, call.After ?? 0, call.Stopping)) with
         {

@@ -2,16 +2,19 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
 using Ublk.Node.Contracts;
+using Ublk.Node.Drills;
 
 namespace Ublk.Node.Daemon;
 
 /// <summary>One API request in flight.</summary>
 /// <param name="context">The request and its answer.</param>
-/// <param name="operations">Executes the request.</param>
+/// <param name="services">Executes the request.</param>
+/// <param name="audit">Records it; null if it changes nothing.</param>
 /// <param name="ended">Cancelled when the client disconnects.</param>
 /// <param name="stopping">Cancelled when the client disconnects or the daemon stops.</param>
 internal sealed class AdminCall(
-    HttpContext context, IClusterOperations operations, CancellationToken ended, CancellationToken stopping)
+    HttpContext context, AdminServices services, RequestAudit? audit, CancellationToken ended,
+    CancellationToken stopping)
 {
     /// <summary>The media type of errors. Source: RFC 9457, 3.</summary>
     public const string ProblemType = "application/problem+json";
@@ -21,7 +24,12 @@ internal sealed class AdminCall(
 
     private const string JsonType = "application/json";
 
-    public IClusterOperations Operations { get; } = operations;
+    public IClusterOperations Operations => services.Operations;
+
+    public IDrillOperations Drills => services.Drills;
+
+    /// <summary>Who sent the request.</summary>
+    public Caller Caller => RequestAudit.CallerOf(context);
 
     /// <summary>Cancelled when the client disconnects.</summary>
     public CancellationToken Ended { get; } = ended;
@@ -43,6 +51,12 @@ internal sealed class AdminCall(
 
     /// <summary>The job that the path names.</summary>
     public ulong Job => RequestRules.Job(PathValue("id"));
+
+    /// <summary>The drill that the path names.</summary>
+    public string Drill => DrillRules.Id(PathValue("drill"));
+
+    /// <summary>The file of a report that the path names.</summary>
+    public string ReportFile => DrillRules.FileName(PathValue("file"));
 
     /// <summary>The value of "after"; null if it is absent.</summary>
     public ulong? After => context.Request.Query.TryGetValue("after", out var after)
@@ -114,6 +128,12 @@ internal sealed class AdminCall(
     /// <param name="type">Its type.</param>
     public Task<T> ReadAsync<T>(JsonTypeInfo<T> type) =>
         RequestReader.ReadAsync(context.Request, type, Ended);
+
+    /// <summary>Puts the request into the audit log, without a join token.</summary>
+    /// <param name="body">Its valid body.</param>
+    public Task RecordAsync<T>(T body) => audit?.BeginAsync(JsonSerializer.Serialize(
+        body is NodeRequest { Token: not null } join ? join with { Token = "TOKEN" } : body,
+        AdminJson.Line.GetTypeInfo(typeof(T))!)) ?? Task.CompletedTask;
 
     private static Task AnswerAsync(HttpResponse response, int status, string type, byte[] json)
     {

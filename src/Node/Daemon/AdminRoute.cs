@@ -19,6 +19,9 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
     /// <summary>Whether it accepts "after", the API's only query parameter.</summary>
     public bool HasAfter { get; init; }
 
+    /// <summary>Whether it changes something, and so goes into the audit log.</summary>
+    public bool IsAudited { get; init; } = !HttpMethods.IsGet(Method);
+
     /// <summary>A GET route.</summary>
     public static AdminRoute Get<TAnswer>(
         string path, JsonTypeInfo<TAnswer> answer, Func<AdminCall, Task<TAnswer>> ask) =>
@@ -43,8 +46,9 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
         Func<AdminCall, TRequest, Task<TAnswer>> ask) =>
         new(method, path, status, async call =>
         {
-            TRequest read = await call.ReadAsync(request).ConfigureAwait(false);
-            TAnswer value = await ask(call, rules(read)).ConfigureAwait(false);
+            TRequest read = rules(await call.ReadAsync(request).ConfigureAwait(false));
+            await call.RecordAsync(read).ConfigureAwait(false);
+            TAnswer value = await ask(call, read).ConfigureAwait(false);
             await call.AnswerAsync(status, value, answer).ConfigureAwait(false);
         })
         {

@@ -19,25 +19,27 @@ internal sealed class AdminServer
     private const long MaxReadBytes = 16L << 20;
 
     private readonly WebApplication _host;
-    private readonly IClusterOperations _operations;
+    private readonly AdminServices _services;
+    private readonly TimeProvider _time;
     private readonly ILogger _logger;
 
-    private AdminServer(WebApplication host, IClusterOperations operations, ILogger logger)
+    private AdminServer(WebApplication host, AdminServices services, TimeProvider time, ILogger logger)
     {
         _host = host;
-        _operations = operations;
+        _services = services;
+        _time = time;
         _logger = logger;
     }
 
     /// <summary>Starts the server.</summary>
     /// <param name="socketPath">Path of the socket; a stale socket is replaced.</param>
-    /// <param name="operations">Executes requests.</param>
+    /// <param name="services">Executes requests.</param>
     /// <param name="logs">Where warnings and errors go.</param>
     /// <param name="time">Clock.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="CommandException">The path is in use, or is not valid for a socket.</exception>
     public static async Task<AdminServer> StartAsync(
-        string socketPath, IClusterOperations operations, ILoggerFactory logs, TimeProvider time,
+        string socketPath, AdminServices services, ILoggerFactory logs, TimeProvider time,
         CancellationToken cancellationToken)
     {
         string path = Path.GetFullPath(socketPath);
@@ -46,7 +48,8 @@ internal sealed class AdminServer
         try
         {
             // Operators filter their logs by this category, so it does not follow the namespace.
-            var server = new AdminServer(host, operations, logs.CreateLogger("Ublk.Node.Admin.AdminServer"));
+            var server = new AdminServer(
+                host, services, time, logs.CreateLogger("Ublk.Node.Admin.AdminServer"));
             server.Map();
             await host.StartAsync(cancellationToken).ConfigureAwait(false);
             return server;
@@ -103,15 +106,26 @@ internal sealed class AdminServer
                 (route.HasAfter ? "; use 'after'" : ""));
         }
 
+        RequestAudit? audit = route.IsAudited ? new RequestAudit(_services.Audit, context, _time) : null;
         if (route.Request is null)
         {
             RequestReader.ExpectNone(context.Request);
+            await (audit?.BeginAsync("") ?? Task.CompletedTask).ConfigureAwait(false);
         }
 
         using var stopping = CancellationTokenSource.CreateLinkedTokenSource(
             context.RequestAborted, _host.Lifetime.ApplicationStopping);
-        var call = new AdminCall(context, _operations, context.RequestAborted, stopping.Token);
-        await route.Handle(call).ConfigureAwait(false);
+        try
+        {
+            await route.Handle(
+                new AdminCall(context, _services, audit, context.RequestAborted, stopping.Token))
+                .ConfigureAwait(false);
+        }
+        catch (Exception failure) when (audit is not null)
+        {
+            await audit.FailAsync(failure).ConfigureAwait(false);
+            throw;
+        }
     }
 
     // However a request fails, the client gets a reply with a message.

@@ -1,5 +1,4 @@
 using System.Net.Sockets;
-using System.Runtime.InteropServices;
 using Ublk.Node.Common;
 using Ublk.Uring;
 
@@ -9,8 +8,6 @@ namespace Ublk.Node.Daemon;
 internal static class AdminSocket
 {
     private const UnixFileMode Mine = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-    private const int SolSocket = 1;
-    private const int SoPeerCred = 17;
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(5);
 
     /// <summary>The default path of the socket.</summary>
@@ -59,7 +56,7 @@ internal static class AdminSocket
         }
 
         throw new CommandException(ExitCode.Busy,
-            $"{path} is in use by process {PeerOf(socket)}; stop that daemon first");
+            $"{path} is in use by process {PeerCredentials.Of(socket).Process}; stop that daemon first");
     }
 
     /// <summary>
@@ -80,13 +77,5 @@ internal static class AdminSocket
             socket.Dispose();
             throw;
         }
-    }
-
-    // Source: unix(7), SO_PEERCRED: struct ucred begins with the process ID.
-    private static int PeerOf(Socket socket)
-    {
-        Span<byte> credentials = stackalloc byte[3 * sizeof(int)];
-        socket.GetRawSocketOption(SolSocket, SoPeerCred, credentials);
-        return MemoryMarshal.Read<int>(credentials);
     }
 }

@@ -169,8 +169,10 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task MoveAsync(
         string volume, AttachmentRecord from, NodeRecord to, CancellationToken cancellationToken)
     {
+        // A drill's own clients do not leave for a move: their failed requests are part of its proof.
+        bool isForced = DrillVolume.Is(Metadata.State.Volume(volume));
         var order = AttachOrder.As(volume, from);
-        await DetachAsync(volume, from, isForced: false, cancellationToken).ConfigureAwait(false);
+        await DetachAsync(volume, from, isForced, cancellationToken).ConfigureAwait(false);
         try
         {
             _ = await Node.Agents.Of(to).AttachAsync(OrderFor(volume, from, to), cancellationToken)

@@ -36,7 +36,8 @@ internal sealed partial class ClusterOperations
         {
             try
             {
-                return await PlaceVolumeAsync(request, cancellationToken).ConfigureAwait(false);
+                return await PlaceVolumeAsync(request, HexIds.NextText(), cancellationToken)
+                    .ConfigureAwait(false);
             }
             catch (CommandException failure) when (
                 failure.Code == ExitCode.Failure && request.Nodes.Count == 0 && attempt < MaxPlacings)
@@ -46,8 +47,9 @@ internal sealed partial class ClusterOperations
         }
     }
 
-    private async Task<VolumeView> PlaceVolumeAsync(
-        VolumeRequest request, CancellationToken cancellationToken)
+    /// <summary>Creates a volume with the given ID, in one attempt.</summary>
+    public async Task<VolumeView> PlaceVolumeAsync(
+        VolumeRequest request, string id, CancellationToken cancellationToken)
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         IReadOnlyList<uint> nodes = NodesFor(request, snapshot);
@@ -61,7 +63,7 @@ internal sealed partial class ClusterOperations
             : QuorumRule.Majority(nodes.Count).WriteQuorum;
         _ = await _cluster.ExecuteAsync(
             new CreateVolume(
-                request.Name, HexIds.NextText(), request.SizeBytes, request.BlockBytes, quorum,
+                request.Name, id, request.SizeBytes, request.BlockBytes, quorum,
                 [.. nodes.Select(node => new ReplicaSpecification(node, HexIds.NextText()))])
             {
                 HasChecksums = request.HasChecksums,

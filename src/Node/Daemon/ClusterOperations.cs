@@ -31,6 +31,9 @@ internal sealed partial class ClusterOperations : IClusterOperations
         _orphans = new OrphanKeeper(_cluster, events, time);
     }
 
+    /// <summary>Reads the cluster, and sends it commands.</summary>
+    public ClusterAccess Cluster => _cluster;
+
     private RunningNode Node => _host.Required;
 
     private ClusterMetadata Metadata => Node.Metadata;
@@ -51,7 +54,7 @@ internal sealed partial class ClusterOperations : IClusterOperations
     /// <inheritdoc/>
     public async Task<ClusterView> StatusAsync(CancellationToken cancellationToken)
     {
-        if (_host.Runtime is not { } runtime)
+        if (_host.Runtime is null)
         {
             return new ClusterView
             {
@@ -59,20 +62,22 @@ internal sealed partial class ClusterOperations : IClusterOperations
             };
         }
 
-        ClusterSnapshot snapshot = await _cluster.LookAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterView
-        {
-            Cluster = snapshot.State.Cluster,
-            Node = runtime.Identity.Name,
-            Version = ProgramVersion.Text,
-            Revision = snapshot.State.Revision,
-            Leader = snapshot.Leader,
-            Overcommit = snapshot.State.Overcommit,
-            Nodes = snapshot.Nodes,
-            Volumes = [.. snapshot.State.Volumes.Select(snapshot.ViewOf)],
-            Jobs = [.. _jobs.All.Select(job => _jobs.ViewOf(job, snapshot.Jobs))],
-        };
+        return ViewOf(await _cluster.LookAsync(cancellationToken).ConfigureAwait(false));
     }
+
+    /// <summary>The cluster's status at one moment.</summary>
+    public ClusterView ViewOf(ClusterSnapshot snapshot) => new()
+    {
+        Cluster = snapshot.State.Cluster,
+        Node = Node.Identity.Name,
+        Version = ProgramVersion.Text,
+        Revision = snapshot.State.Revision,
+        Leader = snapshot.Leader,
+        Overcommit = snapshot.State.Overcommit,
+        Nodes = snapshot.Nodes,
+        Volumes = [.. snapshot.State.Volumes.Select(snapshot.ViewOf)],
+        Jobs = [.. _jobs.All.Select(job => _jobs.ViewOf(job, snapshot.Jobs))],
+    };
 
     /// <inheritdoc/>
     public async Task<ClusterView> ChangeClusterAsync(

@@ -159,7 +159,35 @@ internal sealed class ClusterSnapshot
         };
     }
 
+    /// <summary>The cluster as it would be seen after the loss of a node.</summary>
+    /// <param name="lost">The node.</param>
+    /// <param name="leader">The metadata leader then; null for none.</param>
+    public ClusterSnapshot Without(uint lost, uint? leader)
+    {
+        AttachmentReport Cut(AttachmentReport report) => report with
+        {
+            Places =
+            [
+                .. report.Places.Select(place => State.Volume(report.Volume)?.Replicas
+                    .Any(replica => replica.Node == lost && replica.Place == place.Place) == true
+                    ? new PlaceReport(place.Place, ReplicaStage.Closed, null, null) : place),
+            ],
+        };
+        NodeRecord? next = leader is { } id ? State.Node(id) : null;
+        return new ClusterSnapshot(
+            _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self },
+            _answers with
+            {
+                Reports = _answers.Reports.Where(pair => pair.Key != lost).ToDictionary(
+                    pair => pair.Key,
+                    pair => pair.Value with { Attachments = [.. pair.Value.Attachments.Select(Cut)] }),
+            });
+    }
+
     /// <summary>All that is known of a volume.</summary>
+    public VolumeFacts FactsOf(VolumeRecord volume) => FactsOf(volume, ViewOf(volume));
+
+    /// <summary>The same, for a caller that has the volume's view.</summary>
     public VolumeFacts FactsOf(VolumeRecord volume, VolumeView view) => new()
     {
         Record = volume,

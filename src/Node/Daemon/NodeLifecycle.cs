@@ -42,6 +42,7 @@ internal sealed class NodeLifecycle(
         if (directory.Identity is not null)
         {
             _runtime = await RunningNode.StartAsync(directory, settings, surroundings).ConfigureAwait(false);
+            surroundings.Audit.Open(directory.Identity.Name, _runtime.Services.Nonce);
             _ = _started.TrySetResult();
         }
     }

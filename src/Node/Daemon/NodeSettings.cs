@@ -3,6 +3,7 @@ using System.Net;
 using Microsoft.Extensions.Configuration;
 using Ublk.Node.Common;
 using Ublk.Node.Control;
+using Ublk.Node.Drills;
 using Ublk.Node.Identity;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
@@ -75,6 +76,9 @@ internal sealed record NodeSettings
     /// <summary>Delays before volumes fail over and replicas are rebuilt.</summary>
     public required ControlOptions Control { get; init; }
 
+    /// <summary>The drills in which this node takes part.</summary>
+    public DrillConsent Drills { get; init; }
+
     /// <summary>Path of the admin API's socket.</summary>
     public string AdminSocket => Path.Combine(Run, "admin.sock");
 
@@ -134,6 +138,7 @@ internal sealed record NodeSettings
             CertificateLife = Parse(
                 configuration, "certificates", ClusterAuthority.NodeLife, TryLife, "1m to 365d"),
             Control = ControlOf(configuration),
+            Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
         };
     }
 
@@ -157,7 +162,7 @@ internal sealed record NodeSettings
     private static readonly string[] s_names =
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
-            "rebuild", "certificates", "address", "data-address", "peers", "orphans",
+            "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -224,7 +229,7 @@ internal sealed record NodeSettings
         Sizes.TryParse(text, out bytes) && bytes is >= MinWindowBytes and <= MaxWindowBytes;
 
     private static bool TryEnum<T>(string text, out T value) where T : struct, Enum =>
-        Enum.TryParse(text, ignoreCase: true, out value) && !char.IsAsciiDigit(text[0]);
+        Enum.TryParse(text, ignoreCase: true, out value) && text.Trim().All(char.IsAsciiLetter);
 
     private static bool TryProgram(string text, out string? program)
     {

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Ublk.Node.Audit;
 using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Daemon;
@@ -6,10 +7,11 @@ namespace Ublk.Node.Daemon;
 /// <summary>What a node shares with the rest of its daemon.</summary>
 /// <param name="Logs">Where records of the log go.</param>
 /// <param name="Events">The event log.</param>
+/// <param name="Audit">The audit log.</param>
 /// <param name="Time">Clock.</param>
 /// <param name="OnFault">Called on a fatal error, after which the process must exit.</param>
 internal sealed record NodeSurroundings(
-    ILoggerFactory Logs, RecentEvents Events, TimeProvider Time, Action<Exception> OnFault)
+    ILoggerFactory Logs, RecentEvents Events, AuditLog Audit, TimeProvider Time, Action<Exception> OnFault)
 {
     /// <summary>Handles the questions of other nodes.</summary>
     public QuestionRoutes Questions { get; init; } = new();

@@ -51,9 +51,12 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         };
     }
 
+    /// <summary>What happens to I/O without a replica whose disk stays whole.</summary>
+    public static LossOutcome OfService(VolumeSituation s, ReplicaStanding lost) =>
+        s.Groups.Max(group => Of(group, lost));
+
     private static LossOutcome Of(VolumeSituation s, ReplicaStanding lost) =>
-        s.Groups.All(group => LosesData(group, lost)) ? LossOutcome.LosesData
-        : s.Groups.Max(group => Of(group, lost));
+        s.Groups.All(group => LosesData(group, lost)) ? LossOutcome.LosesData : OfService(s, lost);
 
     private static LossOutcome Of(GroupStanding group, ReplicaStanding lost)
     {

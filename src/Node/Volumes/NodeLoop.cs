@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Connections;
+using Ublk.Node.Metadata;
 using Ublk.Replication.Runtime;
 using Ublk.Uring;
-using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
 using Ublk.Wire.Transport;
@@ -46,6 +46,9 @@ internal sealed class NodeLoop
     /// <summary>The connections that belong to it.</summary>
     public RingTransport Transport { get; }
 
+    /// <summary>A drill's fault on the drill volume's links; null for none. Any thread.</summary>
+    public LinkImpairment? Impairment { get; set; }
+
     /// <summary>Starts the thread.</summary>
     /// <param name="number">Its number, from 0.</param>
     /// <param name="options">The loop's settings.</param>
@@ -83,10 +86,12 @@ internal sealed class NodeLoop
         }
     }
 
-    /// <summary>Creates connections from this loop to the volume's loop on other nodes.</summary>
+    /// <summary>Creates connections from this loop to the volume's loop on another node.</summary>
     /// <param name="volume">The volume.</param>
-    public IConnectionFactory FactoryFor(VolumeId volume) => new TlsConnectionFactory(
-        _factory, _options.Tls with { ServerName = NodeLoops.NameOf(volume) }, _time);
+    /// <param name="peer">The other node.</param>
+    public IConnectionFactory FactoryFor(VolumeRecord volume, uint peer) => new TlsConnectionFactory(
+        DrillVolume.Is(volume) ? new GatedFactory(_factory, this, peer) : _factory,
+        _options.Tls with { ServerName = NodeLoops.NameOf(VolumePlaces.IdOf(volume)) }, _time);
 
     /// <summary>Ends the thread of a loop that has served nothing yet.</summary>
     public Task EndThreadAsync() => _thread.StopAsync();

@@ -80,6 +80,10 @@ internal sealed partial class ServedVolume
         _ = ScrubAsync(volume, begun);
     }
 
+    // The operator's hook knows nothing of the drill volume.
+    private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ? null
+        : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
+
     private async Task<string> ProblemAsync()
     {
         IReadOnlyList<VolumePlaceStatus> places = await Loop.InvokeAsync(_volume!.Status)
@@ -97,11 +101,14 @@ internal sealed partial class ServedVolume
     private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
     {
         ScrubState ended = begun with { IsRunning = false };
+        long? first = null;
         try
         {
-            ScrubReport report = await volume.ScrubAsync(
-                new ScrubOptions(), difference => Tell("scrub-difference", Describe(difference)))
-                .ConfigureAwait(false);
+            ScrubReport report = await volume.ScrubAsync(new ScrubOptions(), difference =>
+            {
+                first ??= difference.OffsetBytes;
+                Tell("scrub-difference", Describe(difference));
+            }).ConfigureAwait(false);
             ended = ended with
             {
                 IsClean = report is { IsBrokenOff: false, BlocksNotRepaired: 0, RegionsNotCompared: 0 },
@@ -110,6 +117,7 @@ internal sealed partial class ServedVolume
                 BlocksRepaired = report.BlocksRepaired,
                 BlocksNotRepaired = report.BlocksNotRepaired,
                 IsBrokenOff = report.IsBrokenOff,
+                FirstDifferenceBytes = first,
             };
         }
         catch (InvalidOperationException refused)

@@ -136,7 +136,7 @@ internal sealed partial class ServedVolume : IDisposable
         }
         catch
         {
-            _ = _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
+            StartHook();
             throw;
         }
 
@@ -263,7 +263,7 @@ internal sealed partial class ServedVolume : IDisposable
         _host.Run.KeepServer(Name, new ServedLife(_host.Nonce, volume.Epoch.Value));
         await _frontends.StartAsync(Loop, volume, _pool!).ConfigureAwait(false);
         IsServed = true;
-        _ = _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
+        StartHook();
     }
 
     // A device's users cache what they read. If another node has written since, resuming the device would

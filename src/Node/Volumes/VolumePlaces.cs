@@ -65,7 +65,7 @@ internal static class VolumePlaces
         VolumeRecord volume, NodeRecord node, AddressBook book, NodeLoop loop) => new()
     {
         Session = loop.Session with { Peer = new NodeId(node.Id) },
-        Factory = loop.FactoryFor(IdOf(volume)),
+        Factory = loop.FactoryFor(volume, node.Id),
         EndPoint = new NodeEndPoint(book, node),
     };
 

@@ -3,6 +3,9 @@ namespace Ublk.Replication.Runtime;
 /// <summary>Callbacks from a replica's driver; called within the turn.</summary>
 internal interface IReplicaHome
 {
+    /// <inheritdoc cref="IReplicaImageOwner.Impairment"/>
+    DiskImpairment? Impairment { get; }
+
     /// <summary>A read of the host has ended.</summary>
     /// <param name="driver">The replica's driver.</param>
     /// <param name="read">The read.</param>

@@ -97,6 +97,9 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Known corruption: what a writer has set, or else what reads found; null for none.</summary>
     public string? Damage { get => field ?? _corrupt.Describe(); set; }
 
+    /// <inheritdoc/>
+    public DiskImpairment? Impairment { get; set; }
+
     /// <summary>Whether automatic reopening is suspended.</summary>
     public bool IsHeld { get; set; }
 

@@ -20,6 +20,8 @@ internal sealed partial class ReplicaDriver
     /// <summary>The first error that the kernel returned, −errno; 0 for none.</summary>
     public int FirstError { get; private set; }
 
+    DiskImpairment? IReplicaImageOwner.Impairment => _home.Impairment;
+
     /// <summary>The machine's state, for diagnosing a failure.</summary>
     public string Describe() =>
         $"{OperationCount} operations, A {Machine.Applied}, D {Machine.Durable}, C {Machine.Committed}, " +

@@ -6,6 +6,9 @@ namespace Ublk.Replication.Runtime;
 /// <summary>Receives completions of operations on a replica's image.</summary>
 internal interface IReplicaImageOwner
 {
+    /// <summary>A drill's fault; null for none.</summary>
+    DiskImpairment? Impairment { get; }
+
     /// <summary>An operation ended.</summary>
     /// <param name="operation">The operation; for zeros written in pieces, the remaining range.</param>
     /// <param name="result">Bytes of a read or write, 0 of another operation, or −errno.</param>
@@ -50,6 +53,7 @@ internal sealed class ReplicaImage : IDisposable
     private const int FillBytes = 256 << 10;
 
     private readonly BlockFile<Ending> _file;
+    private readonly Loop _loop;
     private readonly IReplicaImageOwner _owner;
     private readonly Queue<ImageOperation> _waiting = new(MaxInFlight);
     private readonly MemoryMapping _zeros = MemoryMapping.Allocate(FillBytes);
@@ -63,6 +67,7 @@ internal sealed class ReplicaImage : IDisposable
     /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaImage(BlockImage image, Loop loop, IReplicaImageOwner owner)
     {
+        _loop = loop;
         _owner = owner;
         _canPunch = image.CanPunchHole;
         _file = new BlockFile<Ending>(image, loop, MaxInFlight, isInTable: false);
@@ -101,7 +106,37 @@ internal sealed class ReplicaImage : IDisposable
         _zeros.Dispose();
     }
 
-    private void Issue(in ImageOperation wanted)
+    private void Issue(in ImageOperation operation)
+    {
+        if (_owner.Impairment is { IsInForce: true } harm)
+        {
+            Impair(operation, harm);
+        }
+        else
+        {
+            Submit(operation);
+        }
+    }
+
+    private void Impair(ImageOperation operation, DiskImpairment harm)
+    {
+        harm.BeginHit();
+        _loop.Schedule(new LoopTimer(Finish), harm.Delay);
+
+        void Finish()
+        {
+            if (harm.FinishHit() is > 0 and int error)
+            {
+                OnEnded(operation, -error);
+            }
+            else
+            {
+                Submit(operation);
+            }
+        }
+    }
+
+    private void Submit(in ImageOperation wanted)
     {
         ImageOperation operation = wanted;
         if (operation.Action == ImageAction.Punch && !_canPunch)

@@ -107,6 +107,10 @@ public sealed class ServedReplica : IReplicaKeeper
         return made.Task;
     }
 
+    /// <summary>Subjects its image I/O to a drill's fault, until that ends. Any thread.</summary>
+    /// <param name="impairment">The fault.</param>
+    public void Impair(DiskImpairment impairment) => Replica.Impairment = impairment;
+
     /// <summary>Its state, for diagnosing a failure.</summary>
     public string Describe() => Replica.Driver?.Describe() ?? $"closed: {Problem}";
 

@@ -92,6 +92,14 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
     public int Reserve(long offsetBytes, long lengthBytes) =>
         Libc.Fallocate(Fd, 0, offsetBytes, lengthBytes);
 
+    /// <summary>
+    /// Allocates space for a range without changing the file's length. Returns 0 or −errno.
+    /// </summary>
+    /// <param name="offsetBytes">Start.</param>
+    /// <param name="lengthBytes">Length.</param>
+    public int ReserveAhead(long offsetBytes, long lengthBytes) =>
+        Libc.Fallocate(Fd, (int)FallocateModes.KeepSize, offsetBytes, lengthBytes);
+
     /// <summary>Truncates or extends the file. Returns 0 or −errno.</summary>
     /// <param name="lengthBytes">New length.</param>
     public int Truncate(long lengthBytes) => Libc.Result(Libc.Truncate(Fd, lengthBytes));

@@ -8,9 +8,11 @@ namespace Ublk.Uring.Native;
 /// </summary>
 internal static unsafe partial class Libc
 {
+    private const long SysPidfdSendSignal = 424;
     private const long SysIoUringSetup = 425;
     private const long SysIoUringEnter = 426;
     private const long SysIoUringRegister = 427;
+    private const long SysPidfdOpen = 434;
 
     public const int ReadOnly = 0;
     public const int ReadWrite = 2;
@@ -126,6 +128,15 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     public static partial int GetTime(int clock, Span<long> time);
 
+    [LibraryImport("libc", EntryPoint = "timer_create", SetLastError = true)]
+    public static partial int CreateTimer(int clock, ReadOnlySpan<int> notice, out nint timer);
+
+    [LibraryImport("libc", EntryPoint = "timer_settime", SetLastError = true)]
+    public static partial int SetTimer(nint timer, int flags, ReadOnlySpan<long> times, nint former);
+
+    [LibraryImport("libc", EntryPoint = "timer_delete")]
+    public static partial int DeleteTimer(nint timer);
+
     /// <summary>O_DIRECT, the one constant here that depends on the processor.</summary>
     public static int Direct =>
         RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? DirectOnArm64 : DirectOnX64;
@@ -148,6 +159,12 @@ internal static unsafe partial class Libc
 
     public static int RingRegister(int fd, uint opcode, void* argument, uint count) =>
         (int)Checked(SystemCall(SysIoUringRegister, fd, opcode, (long)argument, count, 0, 0));
+
+    public static int OpenProcess(int process) =>
+        (int)Checked(SystemCall(SysPidfdOpen, process, 0, 0, 0, 0, 0));
+
+    public static int SendSignal(int fd, int signal) =>
+        (int)Checked(SystemCall(SysPidfdSendSignal, fd, signal, 0, 0, 0, 0));
 
     /// <summary>fallocate(2), retried if a signal interrupts it; 0 or −errno.</summary>
     public static int Fallocate(int fd, int mode, long offset, long length)

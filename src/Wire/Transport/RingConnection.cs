@@ -15,6 +15,9 @@ namespace Ublk.Wire.Transport;
 /// </summary>
 public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportMember
 {
+    /// <summary>How often a <see cref="Gate"/> that holds bytes is asked again.</summary>
+    internal static readonly TimeSpan GatePause = TimeSpan.FromMilliseconds(5);
+
     private static long s_lastNumber;
 
     private readonly RingTransport _transport;
@@ -57,6 +60,11 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
 
     /// <summary>The same output, for sending payload without a copy.</summary>
     public IPayloadOutput Payloads => _writer;
+
+    /// <summary>
+    /// Holds back bytes for a drill; null for other connections. Set it before the first use.
+    /// </summary>
+    public ILinkGate? Gate { get; set; }
 
     /// <summary>Why the connection failed; null while it is open and after an orderly close.</summary>
     public Exception? CloseReason { get; private set; }

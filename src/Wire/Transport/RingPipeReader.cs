@@ -26,6 +26,7 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
     private readonly LoopWait<bool> _payloadWait;
 
     private Exception? _error;
+    private LoopTimer? _gateTimer;
     private long _examinedIndex;
     private long _handedOutEnd;
     private bool _isHandedOut;
@@ -57,7 +58,8 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
 
     private bool IsEnding => _isEndOfStream || _isCompleted || _error is not null;
 
-    private bool IsReady => _isCanceled || _isEndOfStream || _queue.EndIndex > _examinedIndex;
+    private bool IsReady =>
+        _isCanceled || ((_isEndOfStream || _queue.EndIndex > _examinedIndex) && !IsHeld());
 
     /// <inheritdoc/>
     public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
@@ -319,6 +321,17 @@ internal sealed partial class RingPipeReader : PipeReader, IRingCompletion
         _isHandedOut = true;
         _handedOutEnd = _queue.EndIndex;
         return result;
+    }
+
+    private bool IsHeld()
+    {
+        if (_connection.Gate?.HoldsInput(_queue.EndIndex - _examinedIndex) != true)
+        {
+            return false;
+        }
+
+        _loop.Schedule(_gateTimer ??= new LoopTimer(Wake), RingConnection.GatePause);
+        return true;
     }
 
     private void Wake()

@@ -224,6 +224,12 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
 
     private void Send()
     {
+        if (_connection.Gate?.HoldsOutput(_queue.UnsentBytes) == true)
+        {
+            _loop.Schedule(_endOfRound, RingConnection.GatePause);
+            return;
+        }
+
         _list = _transport.RentList();
         _queue.Gather(_list);
         _send = _loop.Submit(

@@ -32,6 +32,14 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/accept-loss"] = """{"keep":["a"],"off":["b"],"isPlan":true}""",
         ["POST /v1/nodes/a/address"] = """{"address":"a","dataAddress":"b"}""",
         ["POST /v1/nodes/a/clean"] = """{"isForced":true}""",
+        ["POST /v1/nodes/a/audit"] = """{"afterSeq":1,"since":"2026-01-01T00:00:00Z"}""",
+        ["POST /v1/drills"] = """
+            {"scenario":"fence","volume":"web","node":"a","confirm":"web","acceptIoErrors":["web"],
+             "reason":"x","seconds":5,"steadySeconds":5,"rate":100,"maxStallSeconds":5,
+             "maxRecoverySeconds":5,"maxResyncSeconds":5,"resets":false,"isDryRun":true}
+            """,
+        ["POST /v1/drills/stop"] = """{"forbids":true}""",
+        ["POST /v1/drills/20260101-000000-abcd/probes"] = """{"isHealthCheck":true,"problem":"x"}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
         ["PATCH /v1/nodes/a"] = """{"domain":"rack1"}""",
         ["PATCH /v1/volumes/web"] = """
@@ -43,7 +51,7 @@ public sealed class AdminErrorTests
     [
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/drain",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
-        "POST /v1/balance",
+        "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean",
     ];
 
     public static TheoryData<string> Orders => [.. s_orders.Keys];
@@ -56,6 +64,7 @@ public sealed class AdminErrorTests
         IEnumerable<string> all = AdminApi.Routes(_ => throw new InvalidOperationException())
             .Where(route => route.Method is "POST" or "PATCH")
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
+                .Replace("{drill}", "20260101-000000-abcd")
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),

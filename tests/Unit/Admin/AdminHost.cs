@@ -67,7 +67,7 @@ internal sealed class AdminHost : IAsyncDisposable
     public static AdminHost Alone() => new();
 
     public async Task StartServerAsync() => _server = await AdminServer.StartAsync(
-        SocketPath, Operations, _logs, TimeProvider.System, CancellationToken.None);
+        SocketPath, Operations.Services, _logs, TimeProvider.System, CancellationToken.None);
 
     public async Task StopServerAsync()
     {

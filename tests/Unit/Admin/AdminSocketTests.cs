@@ -136,5 +136,5 @@ public sealed class AdminSocketTests : IDisposable
     }
 
     private static Task<AdminServer> StartAsync(string path) => AdminServer.StartAsync(
-        path, new FakeOperations(), NullLoggerFactory.Instance, TimeProvider.System, s_none);
+        path, new FakeOperations().Services, NullLoggerFactory.Instance, TimeProvider.System, s_none);
 }

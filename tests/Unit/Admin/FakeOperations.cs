@@ -11,7 +11,7 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Tests.Unit.Admin;
 
 /// <summary>Records its calls, and returns what the test has set.</summary>
-internal sealed class FakeOperations : IClusterOperations
+internal sealed partial class FakeOperations : IClusterOperations
 {
     private static readonly AdminJson s_json = AdminJson.Line;
 

@@ -86,7 +86,9 @@ public sealed class OpenApiTests
                 .Where(type => type.Kind == JsonTypeInfoKind.Object),
             AdminJson.Default.EventView, AdminJson.Default.Problem, AdminJson.Default.Finding,
             AdminJson.Default.ReplicaView, AdminJson.Default.AttachmentView,
-            AdminJson.Default.ReplicaMoveView,
+            AdminJson.Default.ReplicaMoveView, AdminJson.Default.AuditRecord, AdminJson.Default.AuditHead,
+            AdminJson.Default.NodeLossView, AdminJson.Default.VolumeFateView, AdminJson.Default.Precheck,
+            AdminJson.Default.AffectedVolume,
         ];
         var described = new SortedSet<string>(StringComparer.Ordinal);
         foreach (JsonTypeInfo record in records.DistinctBy(type => type.Type))
@@ -128,6 +130,9 @@ public sealed class OpenApiTests
         Same<NodeStanding>();
         Same<VolumeStanding>();
         Same<JobStage>();
+        Same<DrillStage>();
+        Same<Verdict>();
+        Same<WhatIfOutcome>();
 
         Stages<PrimaryStage>("AttachmentView");
         Stages<ReplicaStage>("ReplicaView");

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging.Abstractions;
+using Ublk.Node.Audit;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
@@ -156,7 +157,8 @@ internal sealed class CalendarNode(string name, string ip, string root, TurnedCl
         _directory = NodeDirectory.Open(Data);
         var events = new RecentEvents(clock);
         _host = new NodeLifecycle(_directory, Settings(), new NodeSurroundings(
-            NullLoggerFactory.Instance, events, clock, _ => { }));
+            NullLoggerFactory.Instance, events, new AuditLog(Data, new AuditLimits(), clock),
+            clock, _ => { }));
         _operations = new ClusterOperations(_host, events, clock);
         await _host.StartAsync();
     }

@@ -112,6 +112,8 @@ public sealed partial class AbiConstantTests
           SysIoUringSetup SYS_io_uring_setup
           SysIoUringEnter SYS_io_uring_enter
           SysIoUringRegister SYS_io_uring_register
+          SysPidfdOpen SYS_pidfd_open
+          SysPidfdSendSignal SYS_pidfd_send_signal
           ReadOnly O_RDONLY
           ReadWrite O_RDWR
           Exclusive O_EXCL
@@ -130,6 +132,14 @@ public sealed partial class AbiConstantTests
           CurrentDirectory AT_FDCWD
           SeekData SEEK_DATA
           SeekHole SEEK_HOLE
+        ProcessSignal
+          Kill SIGKILL
+          Continue SIGCONT
+          Stop SIGSTOP
+        BootClock
+          Id CLOCK_BOOTTIME
+        SignalTimer part
+          AbsoluteTime TIMER_ABSTIME
         FileStatus
           MaskBasic STATX_BASIC_STATS
           MaskDirectAlign STATX_DIOALIGN

@@ -10,7 +10,7 @@ internal interface IFault
     string UndoByHand { get; }
 
     /// <summary>Sets up whatever ends the fault if this process dies. Harms nothing yet.</summary>
-    Task ArmAsync();
+    Task ArmAsync() => Task.CompletedTask;
 
     /// <summary>Starts the fault.</summary>
     Task BeginAsync();

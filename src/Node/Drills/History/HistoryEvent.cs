@@ -7,7 +7,7 @@ internal enum EventType
     Invoke,
     /// <summary>It succeeded.</summary>
     Ok,
-    /// <summary>It had no effect: a failed read, or a write that was never sent.</summary>
+    /// <summary>A read failed.</summary>
     Fail,
     /// <summary>A write that may take effect, now or later.</summary>
     Info,

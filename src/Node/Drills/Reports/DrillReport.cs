@@ -78,7 +78,22 @@ internal sealed record DrillReport
     public IReadOnlyList<ReportNode> Nodes { get; set; } = [];
 
     public IReadOnlyList<TimelineEntry> Timeline { get; set; } = [];
+
+    /// <summary>The other files of the report, but for its signature.</summary>
+    public IReadOnlyList<ReportFile> Files { get; set; } = [];
+
+    /// <summary>SHA-256 of the coordinator's report.json before this one; null for its first.</summary>
+    public string? PreviousReportSha256 { get; init; }
+
+    /// <summary>The coordinator's certificate, PEM; null until the report is signed.</summary>
+    public string? Certificate { get; init; }
+
+    /// <summary>The cluster's authorities, PEM; null until the report is signed.</summary>
+    public string? Authority { get; init; }
 }
+
+/// <summary>A file that the signature covers.</summary>
+internal sealed record ReportFile(string Name, string Sha256);
 
 /// <summary>A drill's fault as it happened.</summary>
 /// <param name="Node">The node that it hit.</param>

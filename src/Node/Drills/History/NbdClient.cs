@@ -2,9 +2,9 @@ using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Text;
-using Xunit;
+using Ublk.Node.Common;
 
-namespace Ublk.Tests.Cluster;
+namespace Ublk.Node.Drills.History;
 
 /// <summary>
 /// One NBD client connection (fixed newstyle, simple replies) with many requests in flight. If the connection
@@ -51,7 +51,7 @@ internal sealed class NbdClient : IDisposable
         var connection = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await connection.ConnectAsync(new UnixDomainSocketEndPoint(socket), cancellationToken);
+            await connection.ConnectAsync(SocketPath.EndPointOf(socket), cancellationToken);
             var client = new NbdClient(new NetworkStream(connection, ownsSocket: true));
             await client.NegotiateAsync(export, cancellationToken);
             _ = client.ReceiveAsync();
@@ -78,20 +78,6 @@ internal sealed class NbdClient : IDisposable
 
     /// <summary>Has the server make durable what it has acknowledged.</summary>
     public Task<uint> FlushAsync() => SendAsync(Command.Flush, 0, 0, 0, default, default);
-
-    /// <summary>Asserts that a request fails, with an error or a lost connection.</summary>
-    /// <param name="request">The request.</param>
-    public static async Task FailsAsync(Task<uint> request)
-    {
-        try
-        {
-            Assert.NotEqual(0u, await request.WaitAsync(TimeSpan.FromSeconds(60)));
-        }
-        catch (IOException)
-        {
-            // Expected.
-        }
-    }
 
     public void Dispose()
     {
@@ -194,7 +180,7 @@ internal sealed class NbdClient : IDisposable
                 uint error = BinaryPrimitives.ReadUInt32BigEndian(head.AsSpan(4));
                 ulong cookie = BinaryPrimitives.ReadUInt64BigEndian(head.AsSpan(8));
                 if (BinaryPrimitives.ReadUInt32BigEndian(head) != ReplyMagic ||
-                    !_waiting.TryRemove(cookie, out Request? request))
+                    !_waiting.TryGetValue(cookie, out Request? request))
                 {
                     throw new IOException("an answer that nobody has asked for");
                 }
@@ -204,6 +190,8 @@ internal sealed class NbdClient : IDisposable
                     await _stream.ReadExactlyAsync(request.Into);
                 }
 
+                // Only now: if the connection ends within the data, the request must fail with the others.
+                _ = _waiting.TryRemove(cookie, out _);
                 request.Answer.TrySetResult(error);
             }
         }

@@ -1,0 +1,157 @@
+using System.Threading.Channels;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Audit;
+
+/// <summary>
+/// A node's durable record of who did what and when. Records wait in a bounded queue, so no caller blocks on
+/// the disk; they are written once the daemon has a node. Thread-safe.
+/// </summary>
+/// <param name="data">The node's data directory.</param>
+/// <param name="limits">How much room the log takes.</param>
+/// <param name="time">Clock.</param>
+internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider time)
+{
+    private const int MostWaiting = 4096;
+    private const int MostCharacters = 2000;
+
+    private static readonly TimeSpan s_syncLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(2);
+
+    private readonly AuditSegments _segments = new(Path.Combine(Path.GetFullPath(data), "audit"));
+    private readonly Channel<Waiting> _waiting = Channel.CreateBounded<Waiting>(MostWaiting);
+    private volatile AuditHead _head = AuditChain.Start;
+    private volatile string? _problem;
+    private volatile Task? _writing;
+    private (string Name, ulong Nonce) _node;
+    private int _dropped;
+
+    /// <summary>Reads a page of a node's log.</summary>
+    public static Question<AuditRequest, AuditPage> Question { get; } =
+        new("v1/audit/read", AuditJson.Default.AuditRequest, AuditJson.Default.AuditPage);
+
+    /// <summary>The last durable record.</summary>
+    public AuditHead Head => _head;
+
+    /// <summary>Why the last write failed; null if it succeeded.</summary>
+    public string? Problem => _problem;
+
+    /// <summary>Begins to write.</summary>
+    /// <param name="node">Name of the node.</param>
+    /// <param name="nonce">Identifies this run of the daemon.</param>
+    public void Open(string node, ulong nonce)
+    {
+        _node = (node, nonce);
+        Add("daemon-started", node, $"the daemon has started, version {ProgramVersion.Text}");
+        _writing = Task.Run(WriteAsync);
+    }
+
+    /// <summary>Writes what waits, as far as the disk lets it.</summary>
+    public async Task CloseAsync()
+    {
+        Add("daemon-stopped", _node.Name ?? "", "the daemon has stopped");
+        _ = _waiting.Writer.TryComplete();
+        await (_writing ?? Task.CompletedTask).WaitAsync(s_syncLimit, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Queues a record.</summary>
+    public void Add(string kind, string subject, string text) => _ = Enqueue(RecordOf(kind, subject, text));
+
+    /// <summary>
+    /// Adds a record, and waits until it is durable. Before there is a node, it only queues.
+    /// </summary>
+    /// <exception cref="IOException">The record is not durable.</exception>
+    public async Task AppendAsync(string kind, string subject, string text, string? drill, Caller? caller)
+    {
+        Task<string?> written = Enqueue(
+            RecordOf(kind, subject, text) with { Drill = drill, Uid = caller?.Uid, Login = caller?.Login });
+        if (_writing is null)
+        {
+            return;
+        }
+
+        await ((Task)written.WaitAsync(s_syncLimit, time))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        string? problem = written.IsCompleted ? await written.ConfigureAwait(false) : "its disk is too slow";
+        if (problem is not null)
+        {
+            throw new IOException(problem);
+        }
+    }
+
+    /// <summary>Reads durable records. Blocks.</summary>
+    public AuditPage Read(AuditRequest request) => _segments.Read(request, _head);
+
+    private AuditRecord RecordOf(string kind, string subject, string text) => new()
+    {
+        Seq = 0, PreviousSha256 = "", Node = "", DaemonNonce = 0, At = time.GetUtcNow(),
+        BoottimeNs = BootClock.NowNs, BootId = BootClock.BootId, Kind = kind, Subject = subject,
+        Text = text.Length <= MostCharacters ? text : text[..MostCharacters] + "...",
+    };
+
+    private Task<string?> Enqueue(AuditRecord record)
+    {
+        var waiting = new Waiting(record, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        if (!_waiting.Writer.TryWrite(waiting))
+        {
+            _ = Interlocked.Increment(ref _dropped);
+            waiting.Written.SetResult("too many records wait for its disk");
+        }
+
+        return waiting.Written.Task;
+    }
+
+    private async Task WriteAsync()
+    {
+        AuditWriter? writer = null;
+
+        // After a failure it retries without a new record, so that the problem ends with its cause.
+        while (_problem is not null ? !_waiting.Reader.Completion.IsCompleted
+            : await _waiting.Reader.WaitToReadAsync().ConfigureAwait(false))
+        {
+            List<Waiting> batch = [];
+            while (batch.Count < MostWaiting && _waiting.Reader.TryRead(out Waiting? next))
+            {
+                batch.Add(next);
+            }
+
+            try
+            {
+                Write(writer ??= new AuditWriter(_segments, limits), batch);
+                _problem = null;
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                writer?.Dispose();
+                (writer, _problem) = (null, failure.Message);
+                _ = Interlocked.Add(ref _dropped, batch.Count);
+            }
+
+            batch.ForEach(one => one.Written.SetResult(_problem));
+            await (_problem is null ? Task.CompletedTask : Task.Delay(s_retry, time)).ConfigureAwait(false);
+        }
+
+        writer?.Dispose();
+    }
+
+    private void Write(AuditWriter writer, List<Waiting> batch)
+    {
+        _head = writer.Head;
+        int dropped = Volatile.Read(ref _dropped);
+        string?[] losses =
+        [
+            dropped == 0 ? null : $"up to {dropped} records could not be written",
+            writer.Rotate() is { } last ? $"the records up to {last} were removed, as the oldest" : null,
+        ];
+        writer.Append(losses.OfType<string>().Select(loss => RecordOf("audit-dropped", _node.Name, loss))
+            .Concat(batch.Select(one => one.Record))
+            .Select(record => record with { Node = _node.Name, DaemonNonce = _node.Nonce }));
+        _head = writer.Head;
+        _ = Interlocked.Add(ref _dropped, -dropped);
+    }
+
+    private sealed record Waiting(AuditRecord Record, TaskCompletionSource<string?> Written);
+}

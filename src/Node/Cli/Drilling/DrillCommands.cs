@@ -1,0 +1,146 @@
+using System.CommandLine;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills;
+using Ublk.Node.Drills.Agent;
+using Ublk.Node.Drills.Reports;
+
+namespace Ublk.Node.Cli.Drilling;
+
+/// <summary>The verb <c>drill</c>.</summary>
+internal static class DrillCommands
+{
+    public static Command Build(CompletionNames names) =>
+        new Command("drill", "Prove that the cluster survives a fault, and keep the proof")
+        {
+            Plan(names), ScenarioCommands.List(), ScenarioCommands.Show(), new DrillRunCommand(names).Build(),
+            Status(), Stop(), Allow(), Clean(), ReportCommands.Report(), ReportCommands.Verify(),
+            ReportCommands.Compare(), AgentCommand.Build(),
+        }.AsksDaemon();
+
+    private static Command Plan(CompletionNames names)
+    {
+        var without = new Option<string?>("--without")
+        {
+            Description = "Ask about this node only", HelpName = "NODE",
+        };
+        without.CompletionSources.Add(_ => names.Nodes);
+        return new Command("plan",
+            "Show what would happen to each volume if a node died now; changes nothing. Exit code 10 " +
+            "unless every volume stays writable or fails over by itself") { without }.Runs(async session =>
+        {
+            WhatIfView view = await session.Cluster.WhatIfAsync(session.Value(without), session.Ended)
+                .ConfigureAwait(false);
+            _ = session.Answer(view, AdminJson.Default.WhatIfView, WhatIfText.Show);
+            return (int)(view.IsSafe ? ExitCode.Success : ExitCode.DrillFailed);
+        });
+    }
+
+    private static Command Status() =>
+        new Command("status", "Show the running drill and the last reports").Runs(async session =>
+            Answer(session, await session.Cluster.DrillsAsync(session.Ended).ConfigureAwait(false), Show));
+
+    private static Command Stop()
+    {
+        var all = new Option<bool>("--all") { Description = "Also forbid new drills, until 'drill allow'" };
+        return new Command("stop",
+            "End the fault and abort the drill. On the node that the fault hits, this works without its " +
+            "daemon and without the network") { all }.Runs(async session =>
+        {
+            var stop = new DrillStop(session.Value(all));
+            bool hasAgent = await StopAgentAsync(session, stop).ConfigureAwait(false);
+            for (int attempt = 1; ; attempt++)
+            {
+                try
+                {
+                    return Answer(session, await session.Cluster.StopDrillAsync(stop, session.Ended)
+                        .ConfigureAwait(false), Stopped);
+                }
+                catch (CommandException failure) when (hasAgent)
+                {
+                    // A daemon that the fault kept down is starting now.
+                    if (attempt == 30)
+                    {
+                        throw new CommandException(failure.Code,
+                            $"the agent has ended its fault, but no other node was told: {failure.Message}");
+                    }
+
+                    await Task.Delay(TimeSpan.FromMilliseconds(500), session.Around.Time, session.Ended)
+                        .ConfigureAwait(false);
+                }
+            }
+        });
+    }
+
+    private static async Task<bool> StopAgentAsync(AdminSession session, DrillStop stop)
+    {
+        var agent = new AgentSocket(
+            Path.GetDirectoryName(AdminVerb.PathOf(session.Parse))!, session.Around.Time);
+        try
+        {
+            _ = await agent.AskAsync(DrillQuestions.Stop, stop).ConfigureAwait(false);
+            return true;
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+    }
+
+    private static Command Allow() =>
+        new Command("allow", "Allow drills again after 'drill stop --all'").Runs(async session => Answer(
+            session, await session.Cluster.AllowDrillsAsync(session.Ended).ConfigureAwait(false),
+            (_, output) => output.Say("drills are allowed as far as each node's settings allow them")));
+
+    private static Command Clean() =>
+        new Command("clean", "Delete the drill volume that a failed drill has left; reports stay").Runs(
+            async session => Answer(session, await session.Cluster.CleanDrillsAsync(session.Ended)
+                .ConfigureAwait(false),
+                (_, output) => output.Say("no drill volume is left")));
+
+    private static int Answer(AdminSession session, DrillsView view, Action<DrillsView, Output> show) =>
+        session.Answer(view, AdminJson.Default.DrillsView, (_, output) =>
+        {
+            show(view, output);
+            if (view.ForbiddenOn.Count > 0)
+            {
+                output.Say($"drills are forbidden on {string.Join(", ", view.ForbiddenOn)}; to lift that: " +
+                    "qublk drill allow");
+            }
+
+            foreach (string node in view.Unreached)
+            {
+                output.Remark($"node {node} did not answer, or knows no drills");
+            }
+        });
+
+    private static void Stopped(DrillsView view, Output output)
+    {
+        output.Say(view.Drills.FirstOrDefault(drill => drill.Stage != DrillStage.Done) is { } running
+            ? $"drill {running.Id} is aborted; see 'qublk drill status'" : "no drill is running");
+        if (view.Unreached.Count > 0)
+        {
+            output.Say("a fault on a silent node ends at its deadline, or when this command is given there");
+        }
+    }
+
+    private static void Show(DrillsView view, Output output)
+    {
+        if (view.Drills.Count == 0)
+        {
+            output.Say("no drill has run yet; see 'qublk drill list'");
+            return;
+        }
+
+        output.Table(["DRILL", "SCENARIO", "LEVEL", "NODE", "COORDINATOR", "RESULT"], view.Drills.Select(
+            drill => (string[])
+            [
+                drill.Id, drill.Scenario, $"{drill.Level}", drill.Node ?? "-", drill.Coordinator,
+                drill.Verdict is { } verdict ? ReportText.WordOf(verdict) : ValueWords.Of(drill.Stage),
+            ]));
+        foreach (string step in view.Drills.SelectMany(drill => drill.Steps))
+        {
+            output.Say(step);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+using System.Diagnostics;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Cli.Drilling;
+
+/// <summary>
+/// An operator's shell command that runs every 2 s during a drill. The command line runs it, as the
+/// operator's user, so no request can make a daemon run a program.
+/// </summary>
+internal sealed class OperatorProbe(AdminSession session, string command, bool isHealthCheck)
+{
+    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
+
+    /// <summary>Refuses a command that fails without any fault.</summary>
+    public async Task TryAsync()
+    {
+        if (await RunAsync().ConfigureAwait(false) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"no drill was started: '{command}' {problem}");
+        }
+    }
+
+    /// <summary>Runs the command and reports each result, until it is cancelled.</summary>
+    public async Task RepeatAsync(string drill, CancellationToken ending)
+    {
+        using var timer = new PeriodicTimer(s_period, session.Around.Time);
+        do
+        {
+            var result = new ProbeResult(isHealthCheck, await RunAsync()
+                .ConfigureAwait(false) is { } how ? $"it {how}" : null);
+            _ = await session.Cluster.ProbeAsync(drill, result, ending).ConfigureAwait(false);
+        }
+        while (await timer.WaitForNextTickAsync(ending).ConfigureAwait(false));
+    }
+
+    private async Task<string?> RunAsync()
+    {
+        using Process process = Process.Start("/bin/sh", ["-c", $"exec </dev/null >/dev/null\n{command}"]);
+        using var limit = new CancellationTokenSource(s_limit, session.Around.Time);
+        await process.WaitForExitAsync(limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (process.HasExited)
+        {
+            return process.ExitCode == 0 ? null : $"ended with exit code {process.ExitCode}";
+        }
+
+        process.Kill(entireProcessTree: true);
+        return $"took more than {s_limit.TotalSeconds} s";
+    }
+}

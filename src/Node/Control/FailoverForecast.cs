@@ -1,0 +1,64 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Control;
+
+/// <summary>A node that sends heartbeats.</summary>
+/// <param name="Beat">Its last one.</param>
+/// <param name="AliveMs">For how long it has been heard without a break.</param>
+internal sealed record LiveNode(Heartbeat Beat, long AliveMs);
+
+/// <summary>What the controller would do about the volumes of a lost node.</summary>
+/// <param name="Leader">The node that would decide; null if the metadata would have no majority.</param>
+/// <param name="TakeOvers">For each volume that would fail over: to which node, and after how long.</param>
+/// <param name="Notes">What the controller would say in the end, such as why a volume waits.</param>
+internal sealed record FailoverForecast(
+    uint? Leader, IReadOnlyDictionary<string, (uint Node, long AfterMs)> TakeOvers,
+    IReadOnlyList<ControlNote> Notes)
+{
+    /// <summary>
+    /// Gives a new production controller the present heartbeats, stops those of one node, and lets its clock
+    /// run. No rule of the controller is repeated here.
+    /// </summary>
+    /// <param name="now">The cluster as its leader sees it.</param>
+    /// <param name="live">The nodes that the leader hears.</param>
+    /// <param name="options">The leader's settings.</param>
+    /// <param name="lost">The node that dies.</param>
+    public static FailoverForecast Of(
+        ControlMoment now, IReadOnlyList<LiveNode> live, ControlOptions options, uint lost)
+    {
+        uint[] voters = [.. now.Voters.Where(one => one != lost && live.Any(node => node.Beat.Node == one))];
+        Dictionary<string, (uint, long)> takeOvers = new(StringComparer.Ordinal);
+        if (voters.Length <= now.Voters.Count / 2)
+        {
+            return new FailoverForecast(null, takeOvers, []);
+        }
+
+        uint leader = voters.OrderBy(voter => voter != now.Leader).First();
+        var controller = new ClusterController(leader, options);
+        VolumeRecord[] served = [.. now.State.Volumes.Where(volume => volume.Attachment?.Node == lost)];
+
+        // The past counts, because the controller prefers nodes that have been steady. The node dies at 0.
+        const long Period = ControlOptions.PeriodMs;
+        long pastMs = Math.Min(live.Max(node => node.AliveMs), options.UnheardMs) / Period * Period;
+        long endMs = options.SilenceMs + options.UnheardMs +
+            (served.Any(volume => volume.Failovers is not null) ? FailoverRules.LongestPauseMs : 0);
+        for (long ms = -pastMs; ms <= endMs && takeOvers.Count < served.Length; ms += Period)
+        {
+            foreach (LiveNode node in live.Where(one => ms > 0 ? one.Beat.Node != lost : -ms <= one.AliveMs))
+            {
+                controller.Hear(node.Beat with { Heard = [] }, pastMs + ms);
+            }
+
+            ControlPlan plan = controller.Decide(
+                new ControlMoment(now.State, now.Voters, Leads: ms > 0, pastMs + ms, now.UnixMs + ms));
+            foreach (TakeOverAction action in plan.Actions.OfType<TakeOverAction>()
+                .Where(action => served.Any(volume => volume.Name == action.Volume)))
+            {
+                takeOvers[action.Volume] = (action.Command.Node, ms);
+            }
+        }
+
+        return new FailoverForecast(leader, takeOvers, controller.Notes);
+    }
+}

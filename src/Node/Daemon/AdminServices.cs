@@ -1,0 +1,10 @@
+using Ublk.Node.Audit;
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>What answers the admin API.</summary>
+/// <param name="Operations">Executes requests about nodes and volumes.</param>
+/// <param name="Drills">Executes requests about drills and audit logs.</param>
+/// <param name="Audit">Records the requests that change something.</param>
+internal sealed record AdminServices(IClusterOperations Operations, IDrillOperations Drills, AuditLog Audit);

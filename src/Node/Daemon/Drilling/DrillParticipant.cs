@@ -1,0 +1,209 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills;
+using Ublk.Node.Drills.Agent;
+using Ublk.Node.Drills.Faults;
+using Ublk.Node.Metadata;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Runtime;
+using Ublk.Uring.Native;
+using Ublk.Wire.Ids;
+
+namespace Ublk.Node.Daemon.Drilling;
+
+/// <summary>
+/// A node's part in any drill. It checks each order against this node's own settings, holds the faults that
+/// live in the daemon, passes the rest to the agent, and records what was done to the node.
+/// </summary>
+internal sealed class DrillParticipant(DrillServices services)
+{
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
+
+    // How long after its arming a fault's end is waited for: the longest fault, and a daemon's start.
+    private static readonly TimeSpan s_followLimit = TimeSpan.FromMinutes(3);
+
+    private readonly AgentSocket _agent = new(services.Settings.Run, services.Time);
+    private readonly FaultSlot _slot = new(services.Time);
+
+    private RunningNode Node => services.Cluster.Node;
+
+    public void Map(QuestionRoutes routes)
+    {
+        routes.Map(DrillQuestions.Clock, (_, _) => Task.FromResult(BootClock.NowNs));
+        routes.Map(DrillQuestions.Ready, (order, _) => ReadyAsync(order));
+        routes.Map(DrillQuestions.Look, (look, _) => LookAsync(look));
+        routes.Map(DrillQuestions.Digest, (order, _) => Task.FromResult(ImageDigest.Of(
+            ImageOf(order) ?? throw new CommandException(ExitCode.NotFound, "this node has no such image"))));
+        routes.MapOrder(DrillQuestions.StartLoad, async order =>
+        {
+            _ = await AdmitAsync(order, order.Roles.Target == services.Self).ConfigureAwait(false);
+            _ = await _agent.AskAsync(DrillQuestions.StartLoad, WithLocal(order)).ConfigureAwait(false);
+        });
+        routes.MapOrder(DrillQuestions.Arm, ArmAsync);
+        routes.MapOrder(DrillQuestions.Begin, order => order.Scenario.IsHeldByAgent
+            ? _agent.AskAsync(DrillQuestions.Begin, order) : Task.Run(() => _slot.Begin(order.Drill)));
+        Question<DrillOrder, Nothing>[] passed =
+            [DrillQuestions.StopLoad, DrillQuestions.Sweep, DrillQuestions.Close];
+        foreach (Question<DrillOrder, Nothing> question in passed)
+        {
+            routes.MapOrder(question, order => _agent.AskAsync(question, order));
+        }
+
+        routes.MapOrder(DrillQuestions.Release, none => _agent.AskAsync(DrillQuestions.Release, none));
+        routes.MapOrder(DrillQuestions.Note, note => services.RecordAsync(note.Drill, "verdict", note.Text));
+    }
+
+    /// <summary>Records the end of a fault that was armed before this daemon started.</summary>
+    public Task ResumeAsync() => services.Files.Armed.Read() is { } order
+        ? FollowAsync(order, wake: null, isResumed: true) : Task.CompletedTask;
+
+    /// <summary>Ends any fault on this node.</summary>
+    public Task StopAsync(DrillStop stop)
+    {
+        _ = _slot.EndAsync(DrillAgent.Stopped);
+        return DrillServices.ProblemOfAsync(_agent.AskAsync(DrillQuestions.Stop, stop));
+    }
+
+    private string? RefusalOf(DrillOrder order, bool isTarget) =>
+        order.Scenario.RefusalOf(services.Settings.Drills, isTarget) ??
+        (services.Files.IsForbidden ? "an operator has forbidden drills; to lift that: qublk drill allow"
+            : isTarget && order.Scenario.Harm == Harm.Kill && !new ServiceNotifier().HasManager
+                ? "no service manager would start its daemon again; run it as qublk.service"
+            : AuditProblem);
+
+    private string? AuditProblem =>
+        services.Audit.Problem is { } problem ? $"its audit log cannot be written: {problem}" : null;
+
+    private async Task<Readiness> ReadyAsync(DrillOrder order)
+    {
+        string? problem = RefusalOf(order, order.Roles.Target == services.Self);
+        if (problem is null && order.Scenario.Harm != Harm.MetadataRestore)
+        {
+            problem = (await _agent.AskAsync(DrillQuestions.Ready, WithLocal(order))
+                .ConfigureAwait(false)).Problem;
+        }
+
+        return new Readiness(problem, services.Audit.Head.Seq);
+    }
+
+    // Returns the drill volume. A coordinator's prechecks are not trusted.
+    private async Task<VolumeRecord> AdmitAsync(DrillOrder order, bool isTarget)
+    {
+        _ = DrillRules.Checked(order.Request);
+        if (RefusalOf(order, isTarget) is { } refusal)
+        {
+            throw new CommandException(ExitCode.NoPermission, $"node {Node.Identity.Name}: {refusal}");
+        }
+
+        VolumeRecord volume = await services.Cluster.ReadVolumeAsync(DrillVolume.Name).ConfigureAwait(false);
+        return DrillVolume.Is(volume) && volume.Id == order.VolumeId ? volume : throw new CommandException(
+            ExitCode.Busy, $"volume {volume.Name} does not belong to drill {order.Drill}");
+    }
+
+    private async Task ArmAsync(DrillOrder order)
+    {
+        VolumeRecord volume = await AdmitAsync(order, isTarget: true).ConfigureAwait(false);
+        services.Files.Armed.Keep(order);
+        await services.RecordAsync(order.Drill, "armed", $"this node holds {order.Scenario.Name} for at " +
+            $"most {order.FaultNs / DrillRules.Second} s: {order.Scenario.Means}").ConfigureAwait(false);
+        long deadlineNs = BootClock.NowNs + order.FaultNs;
+
+        // The second holder of a freeze: this daemon wakes at the deadline even if its agent has died.
+        _ = FollowAsync(order,
+            order.Scenario.Harm == Harm.Freeze ? new SignalTimer(ProcessSignal.Continue, deadlineNs) : null,
+            isResumed: false);
+        await (order.Scenario.IsHeldByAgent
+            ? _agent.AskAsync(DrillQuestions.Arm, WithLocal(order, deadlineNs))
+            : _slot.Take(order, FaultOf(order, volume, deadlineNs), deadlineNs).ArmAsync())
+            .ConfigureAwait(false);
+    }
+
+    private IFault FaultOf(DrillOrder order, VolumeRecord volume, long deadlineNs)
+    {
+        VolumeRecord[] volumes = order.Request.Volume is { } named
+            ? [volume, ClusterAccess.VolumeIn(Node.Metadata.State, named)] : [volume];
+        LinkFault Link(LinkHarm harm) => new(Node.Services.Loops, volume,
+            new LinkImpairment(order.Roles.Others, harm, order.Request.Resets, deadlineNs));
+        return order.Scenario.Harm switch
+        {
+            Harm.Move or Harm.Fence => new MoveFault(services.Cluster, order),
+            Harm.LinkCut or Harm.QuorumLost => Link(LinkHarm.Cut),
+            Harm.LinkDeaf => Link(LinkHarm.Deaf),
+            Harm.LinkMute => Link(LinkHarm.Mute),
+            Harm.LinkSlow => Link(LinkHarm.Slow),
+            Harm.DiskSlow or Harm.DiskError or Harm.DiskFull => new DiskFault(
+                [.. volumes.SelectMany(OwnOf).Select(Node.Services.Replicas.Find).OfType<ServedReplica>()],
+                order.Scenario.Harm, deadlineNs),
+            _ => throw new CommandException(ExitCode.Usage, $"{order.Scenario.Name} has no fault"),
+        };
+    }
+
+    private async Task<NodeSight> LookAsync(LookOrder look)
+    {
+        FaultState? own = _slot.Look(look);
+        Task<NodeSight> asked = _agent.AskAsync(DrillQuestions.Look, look);
+        NodeSight sight = await DrillServices.ProblemOfAsync(asked).ConfigureAwait(false) is { } problem
+            ? new NodeSight { Problem = problem } : await asked.ConfigureAwait(false);
+        return sight with
+        {
+            BootId = BootClock.BootId, Nonce = Node.Services.Nonce, Problem = sight.Problem ?? AuditProblem,
+            Fault = look.Order.Roles.Holder != services.Self ? null
+                : look.Order.Scenario.IsHeldByAgent ? sight.Fault : own,
+        };
+    }
+
+    private async Task FollowAsync(DrillOrder order, IDisposable? wake, bool isResumed)
+    {
+        using IDisposable? owned = wake;
+        long began = services.Time.GetTimestamp();
+        FaultState? fault = null;
+        for (bool ends = false; fault?.Undone is null && services.Time.GetElapsedTime(began) < s_followLimit;)
+        {
+            await Task.Delay(s_look, services.Time).ConfigureAwait(false);
+            fault = (await LookAsync(new LookOrder(order, From: null, ends)).ConfigureAwait(false)).Fault;
+
+            // If nobody holds the fault by now, nobody may take it any more.
+            ends = fault is null &&
+                (isResumed || services.Time.GetElapsedTime(began) > DrillQuestions.Arm.Limit);
+        }
+
+        string? problem = await DrillServices.ProblemOfAsync(fault?.Undone is { } seen
+            ? services.RecordAsync(order.Drill, "undone", $"this node's fault is gone: {seen}")
+            : services.RecordAsync(order.Drill, "stuck", "the end of this node's fault is not confirmed; " +
+                $"to end it: {fault?.UndoByHand ?? "systemctl restart qublk-drill.service"}"))
+                .ConfigureAwait(false);
+        if (problem is null && services.Files.Armed.Read()?.Drill == order.Drill)
+        {
+            services.Files.Armed.Forget();
+        }
+    }
+
+    private IEnumerable<ReplicaName> OwnOf(VolumeRecord volume) => volume.Replicas
+        .Where(replica => replica.Node == services.Self).Select(one => new ReplicaName(volume.Id, one.Id));
+
+    private string? ImageOf(DrillOrder order) =>
+        Node.Metadata.State.Volume(DrillVolume.Name) is { } volume && DrillVolume.Is(volume) &&
+        volume.Id == order.VolumeId
+            ? OwnOf(volume).Select(own => Path.GetFullPath(
+                Node.Directory.ImagePath(VolumePlaces.IdOf(volume), new ReplicaId(own.Replica))))
+                    .FirstOrDefault()
+            : null;
+
+    private DrillOrder WithLocal(DrillOrder order, long deadlineNs = 0)
+    {
+        string[] AddressesOf(bool isOwn) =>
+        [
+            .. services.Nodes.Where(node => node.Id == services.Self == isOwn).Select(Node.Addresses.Of)
+                .SelectMany(contact => (string?[])[contact.Address, contact.DataAddress]).OfType<string>(),
+        ];
+        return order with
+        {
+            Local = new LocalFacts
+            {
+                Node = services.Self, Name = Node.Identity.Name, Daemon = DaemonProcess.Current,
+                Data = Path.GetFullPath(Node.Directory.Root), Image = ImageOf(order), DeadlineNs = deadlineNs,
+                Addresses = AddressesOf(isOwn: true), PeerAddresses = AddressesOf(isOwn: false),
+            },
+        };
+    }
+}

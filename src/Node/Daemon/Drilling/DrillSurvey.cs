@@ -1,0 +1,49 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills;
+
+namespace Ublk.Node.Daemon.Drilling;
+
+/// <summary>The prechecks of a drill, with the nodes' answers that they rest on.</summary>
+internal sealed record DrillSurvey(
+    IReadOnlyList<Precheck> Checks, IReadOnlyList<AffectedVolume> Affected, IReadOnlyList<DrillNode> Nodes)
+{
+    /// <summary>What forbids the drill; null if nothing does.</summary>
+    public string? Refusal => Checks.All(check => check.Holds) ? null
+        : string.Join("; ", Checks.Where(check => !check.Holds).Select(check => check.Text));
+
+    /// <summary>Asks all nodes. Changes nothing.</summary>
+    public static async Task<DrillSurvey> TakeAsync(DrillServices services, DrillOrder order)
+    {
+        ClusterSnapshot snapshot = await services.Cluster.ReadAsync(CancellationToken.None)
+            .ConfigureAwait(false);
+        ClusterView view = services.Operations.ViewOf(snapshot);
+        var answers = await Task.WhenAll(view.Nodes
+            .Where(node => order.Scenario.Harm == Harm.MetadataRestore ? node.Id == services.Self
+                : node.IsReachable)
+            .Select(async node => (Node: node, Ready: await ReadyAsync(services, order, node)
+                .ConfigureAwait(false),
+                Clock: await services.ClockOfAsync(node.Id).ConfigureAwait(false)))).ConfigureAwait(false);
+        var checks = new Prechecks(order, new PrecheckFacts(
+            snapshot.State, view,
+            [
+                .. answers.Where(one => one.Ready.Problem is not null)
+                    .GroupBy(one => one.Ready.Problem, one => one.Node.Name, StringComparer.Ordinal)
+                    .Select(same => $"node {string.Join(", node ", same)}: {same.Key}"),
+            ],
+            answers.Where(one => one.Clock is not null)
+                .ToDictionary(one => one.Node.Name, one => one.Clock!.Value, StringComparer.Ordinal),
+            services.Time.GetUtcNow()));
+        return new DrillSurvey(checks.All, checks.Affected,
+        [
+            .. answers.Select(
+                one => new DrillNode(one.Node.Id, one.Node.Name, one.Node.Version ?? "", one.Ready.AuditSeq)),
+        ]);
+    }
+
+    private static async Task<Readiness> ReadyAsync(DrillServices services, DrillOrder order, NodeView node)
+    {
+        Task<Readiness> answer = services.AskAsync(node.Id, DrillQuestions.Ready, order);
+        return await DrillServices.ProblemOfAsync(answer).ConfigureAwait(false) is { } problem
+            ? new Readiness(problem) : await answer.ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,197 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills.Faults;
+using Ublk.Node.Drills.History;
+using Ublk.Node.Metadata;
+using Ublk.Node.Volumes;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Drills.Agent;
+
+/// <summary>
+/// The part of a drill that must not depend on the node's daemon: it runs the load, and holds the faults that
+/// hit the daemon. It has no network port. Thread-safe.
+/// </summary>
+/// <param name="run">The node's run directory.</param>
+/// <param name="consent">The drills that the node's settings allow.</param>
+/// <param name="time">Clock.</param>
+internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider time)
+{
+    public const string Stopped = "an operator stopped the drill";
+
+    private const int MostEvents = 4000;
+
+    // Longer than any fault that hides the agent, with the daemon's return.
+    private const long AbandonedNs = 120 * DrillRules.Second;
+
+    private readonly SerialQueue _changes = new();
+    private readonly FaultSlot _slot = new(time);
+
+    // In the run directory, because a reboot ends every fault.
+    private readonly KeptValue<DrillOrder> _armed =
+        new(Path.Combine(run, "drill", "armed.json"), DrillJson.Default.DrillOrder);
+
+    private volatile Work? _work;
+    private volatile string? _stopped;
+    private long _heardNs;
+
+    /// <summary>Undoes the fault of an agent that died, and sets the handlers.</summary>
+    public void Start(QuestionRoutes routes)
+    {
+        if (_armed.Read() is { Local: not null } left)
+        {
+            FaultHolder holder = Take(left);
+            holder.CleanUp("the agent died while it held the fault");
+            _ = ForgetAsync(left, holder);
+        }
+
+        _ = _changes.RunAsync(CloseAsync);
+        routes.Map(DrillQuestions.Ready, async (order, _) => new Readiness(await ProblemOfAsync(order)
+            .ConfigureAwait(false)));
+        routes.Map(DrillQuestions.Look, (look, _) => Task.FromResult(Look(look)));
+        routes.MapOrder(DrillQuestions.StartLoad, order => _changes.RunAsync(() => StartLoadAsync(order)));
+        routes.MapOrder(DrillQuestions.Arm, order => _changes.RunAsync(() => ArmAsync(order)));
+        routes.MapOrder(DrillQuestions.Begin, order => Task.Run(() => _slot.Begin(order.Drill)));
+        routes.MapOrder(DrillQuestions.StopLoad, order => LoadOf(order).StopAsync());
+        routes.MapOrder(DrillQuestions.Sweep, SweepAsync);
+        routes.MapOrder(DrillQuestions.Close, order => _changes.RunAsync(
+            () => _work?.Drill == order.Drill ? CloseAsync() : Task.CompletedTask));
+        routes.MapOrder(DrillQuestions.Release, _ => _changes.RunAsync(CloseAsync));
+        routes.MapOrder(DrillQuestions.Stop, _ =>
+        {
+            _stopped = _work?.Drill;
+            return _slot.EndAsync(Stopped);
+        });
+    }
+
+    /// <summary>Ends the fault and the load.</summary>
+    public async Task StopAsync()
+    {
+        await _slot.EndAsync("the agent was stopped").ConfigureAwait(false);
+        await _changes.RunAsync(CloseAsync).ConfigureAwait(false);
+    }
+
+    private static LocalFacts LocalOf(DrillOrder order) => order.Local ??
+        throw new CommandException(ExitCode.Usage, "the order does not come from this node's daemon");
+
+    private string? RefusalOf(DrillOrder order) =>
+        order.Scenario.RefusalOf(consent, order.Roles.Target == LocalOf(order).Node);
+
+    private async Task<string?> ProblemOfAsync(DrillOrder order) => RefusalOf(order) ??
+        (order.Roles.Target == LocalOf(order).Node
+            ? await AgentFaults.ProblemOfAsync(order.Scenario, LocalOf(order), run)
+                .ConfigureAwait(false) : null);
+
+    private DrillLoad LoadOf(DrillOrder order) => _work is { } work && work.Drill == order.Drill ? work.Load
+        : throw new CommandException(ExitCode.NotFound, $"the agent runs no load of drill {order.Drill}");
+
+    private async Task StartLoadAsync(DrillOrder order)
+    {
+        if (RefusalOf(order) is { } refusal)
+        {
+            throw new CommandException(ExitCode.NoPermission, refusal);
+        }
+
+        await CloseAsync().ConfigureAwait(false);
+        LocalFacts local = LocalOf(order);
+        var volumes = new VolumeRunDirectory(run);
+        DrillMount? mount = order.Roles.IsMounted && order.Roles.Host == local.Node
+            ? await DrillMount.CreateAsync(volumes.LinkOf(DrillVolume.Name), run).ConfigureAwait(false)
+            : null;
+        var options = new LoadOptions(local.Name, local.Node, order.Request.Rate, limit => mount is null
+            ? NbdPort.TryOpenAsync(volumes.SocketOf(DrillVolume.Name), limit)
+            : Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath)));
+        Volatile.Write(ref _heardNs, BootClock.NowNs);
+        _work = new Work(order.Drill, new DrillLoad(options, time), mount);
+        _ = CloseIfAbandonedAsync(_work);
+    }
+
+    private async Task ArmAsync(DrillOrder order)
+    {
+        _ = LoadOf(order);
+        string? refusal =
+            _stopped == order.Drill ? Stopped : order.Scenario.RefusalOf(consent, isTarget: true);
+        if (refusal is not null)
+        {
+            throw new CommandException(ExitCode.NoPermission, refusal);
+        }
+
+        FaultHolder holder = Take(order);
+        try
+        {
+            _armed.Keep(order);
+        }
+        catch
+        {
+            holder.CleanUp("the agent could not record the fault");
+            throw;
+        }
+
+        Task armed = holder.ArmAsync();
+        _ = ForgetAsync(order, holder);
+        await armed.ConfigureAwait(false);
+    }
+
+    private FaultHolder Take(DrillOrder order) =>
+        _slot.Take(order, AgentFaults.Of(order.Scenario, LocalOf(order), run), LocalOf(order).DeadlineNs);
+
+    private async Task ForgetAsync(DrillOrder order, FaultHolder holder)
+    {
+        await holder.Over.ConfigureAwait(false);
+        Output.Note($"drill {order.Drill}: " +
+            (holder.State.Undone is { } seen ? $"the fault has ended: {seen}"
+            : $"the end of the fault is not confirmed; to end it: {holder.State.UndoByHand}"));
+        if (_armed.Read()?.Drill == order.Drill)
+        {
+            _armed.Forget();
+        }
+    }
+
+    private NodeSight Look(LookOrder look)
+    {
+        var sight = new NodeSight { Fault = _slot.Look(look) };
+        if (_work is not { } work || work.Drill != look.Order.Drill)
+        {
+            return sight with { Problem = "its drill agent has lost the history" };
+        }
+
+        if (look.From is not { } from)
+        {
+            return sight;
+        }
+
+        Volatile.Write(ref _heardNs, BootClock.NowNs);
+        return sight with
+        {
+            Events = work.Load.Read(from, MostEvents), Count = work.Load.Count, Mount = work.Mount?.Proof,
+            Problem = _stopped == work.Drill ? Stopped : null,
+        };
+    }
+
+    private async Task SweepAsync(DrillOrder order)
+    {
+        using var limit = new CancellationTokenSource(DrillQuestions.Sweep.Limit * 0.7, time);
+        await LoadOf(order).SweepAsync(limit.Token).ConfigureAwait(false);
+    }
+
+    private async Task CloseIfAbandonedAsync(Work work)
+    {
+        while (_work == work && BootClock.NowNs - Volatile.Read(ref _heardNs) < AbandonedNs)
+        {
+            await Task.Delay(TimeSpan.FromSeconds(5), time).ConfigureAwait(false);
+        }
+
+        await _changes.RunAsync(() => _work == work ? CloseAsync() : Task.CompletedTask)
+            .ConfigureAwait(false);
+    }
+
+    private async Task CloseAsync()
+    {
+        (Work? work, _work) = (_work, null);
+        await (work?.Load.StopAsync() ?? Task.CompletedTask)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await DrillMount.RemoveAsync(run).ConfigureAwait(false);
+    }
+
+    private sealed record Work(string Drill, DrillLoad Load, DrillMount? Mount);
+}

@@ -1,0 +1,86 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Common;
+using Ublk.Node.Drills.Reports;
+
+namespace Ublk.Node.Drills;
+
+/// <summary>A drill that has begun and has no report yet.</summary>
+/// <param name="Order">The drill.</param>
+/// <param name="Report">What is known of its report at the start.</param>
+/// <param name="Nodes">The nodes that take part.</param>
+internal sealed record OpenDrill(DrillOrder Order, DrillReport Report, IReadOnlyList<DrillNode> Nodes);
+
+/// <summary>A node as it was when a drill began.</summary>
+internal sealed record DrillNode(uint Id, string Name, string Version, ulong AuditSeq);
+
+/// <summary>What a node keeps of drills in its data directory.</summary>
+internal sealed class DrillFiles(string data)
+{
+    public string Root { get; } = Path.Combine(Path.GetFullPath(data), "drills");
+
+    public ReportStore Reports => new(Root);
+
+    /// <summary>The drill that this node coordinates.</summary>
+    public KeptValue<OpenDrill> Open => new(Path.Combine(Root, "open.json"), DrillJson.Default.OpenDrill);
+
+    /// <summary>The fault on this node whose end is not in the audit log yet.</summary>
+    public KeptValue<DrillOrder> Armed => new(Path.Combine(Root, "armed.json"), DrillJson.Default.DrillOrder);
+
+    /// <summary>
+    /// Whether an operator has forbidden drills. The file is empty, so a full disk has room for it.
+    /// </summary>
+    public bool IsForbidden
+    {
+        get => File.Exists(Path.Combine(Root, "forbidden"));
+        set
+        {
+            string path = Path.Combine(Directory.CreateDirectory(Root).FullName, "forbidden");
+            if (value)
+            {
+                File.WriteAllBytes(path, []);
+            }
+            else
+            {
+                File.Delete(path);
+            }
+
+            DurableFile.SyncDirectory(Root);
+        }
+    }
+}
+
+/// <summary>A value that outlives its process, in a file.</summary>
+internal sealed class KeptValue<T>(string path, JsonTypeInfo<T> type) where T : class
+{
+    /// <summary>
+    /// The value; null if there is none. A damaged file must not keep a daemon from serving.
+    /// </summary>
+    public T? Read()
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(File.ReadAllBytes(path), type);
+        }
+        catch (Exception failure) when (failure is IOException or JsonException)
+        {
+            return null;
+        }
+    }
+
+    public void Keep(T value)
+    {
+        _ = Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        DurableFile.Replace(
+            path, JsonSerializer.SerializeToUtf8Bytes(value, type),
+            UnixFileMode.UserRead | UnixFileMode.UserWrite);
+    }
+
+    public void Forget()
+    {
+        if (File.Exists(path))
+        {
+            File.Delete(path);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.State;
+
+namespace Ublk.Node.Drills;
+
+/// <summary>The parts that nodes play in a drill, by their numbers.</summary>
+internal sealed record DrillRoles
+{
+    private const int UsualReplicas = 3;
+
+    /// <summary>The node that the fault hits.</summary>
+    public required uint Target { get; init; }
+
+    /// <summary>The node to which the drill volume is attached first.</summary>
+    public required uint Host { get; init; }
+
+    /// <summary>The node that makes the fault and ends it.</summary>
+    public required uint Holder { get; init; }
+
+    /// <summary>The nodes with a replica of the drill volume.</summary>
+    public required IReadOnlyList<uint> Replicas { get; init; }
+
+    public required int WriteQuorum { get; init; }
+
+    /// <summary>The node that a move gives the volume to, or the nodes whose links are hit.</summary>
+    public required IReadOnlyList<uint> Others { get; init; }
+
+    /// <summary>Whether the drill volume is a device with a filesystem, instead of an NBD export.</summary>
+    public bool IsMounted { get; init; }
+
+    /// <summary>
+    /// Chooses the nodes. The same cluster gives the same answer, so a dry run shows the real drill.
+    /// </summary>
+    /// <exception cref="CommandException">The request names something that does not fit.</exception>
+    public static DrillRoles Choose(DrillRequest request, ClusterState state, uint coordinator, uint? named)
+    {
+        Scenario scenario = Scenarios.Named(request.Scenario);
+        uint[] active =
+        [
+            .. state.Nodes.Where(node => node.Standing == NodeStanding.Active).Select(node => node.Id)
+                .OrderBy(node => node < coordinator).ThenBy(node => node),
+        ];
+        bool hitsHost = scenario.Moves || scenario.HitsNode;
+        VolumeRecord? volume = request.Volume is { } name ? state.Volume(name) : null;
+        uint[] replicas = volume is null
+            ? [.. active.OrderBy(node => node != named).Take(UsualReplicas)]
+            : [.. volume.Replicas.Select(replica => replica.Node)];
+        uint host = volume?.Attachment?.Node ??
+            (hitsHost ? named : null) ?? replicas.FirstOrDefault(node => node != named, coordinator);
+        uint target = scenario.Harm == Harm.MetadataRestore ? coordinator
+            : hitsHost ? host : named ?? replicas.LastOrDefault(node => node != host, host);
+        if (named is not null &&
+            (named != target || (volume is not null && !hitsHost && !replicas.Contains(target))))
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{scenario.Name} cannot hit node {request.Node}, but only " + (volume is null
+                    ? "the node where the command is given"
+                    : $"a node that {(hitsHost ? "serves" : "stores")} volume {volume.Name}"));
+        }
+
+        int quorum = volume?.Configuration.Group.WriteQuorum ??
+            QuorumRule.Majority(Math.Max(replicas.Length, 1)).WriteQuorum;
+        IEnumerable<uint> away = replicas.Concat(active).Intersect(active).Where(node => node != host);
+        return new DrillRoles
+        {
+            Target = target, Host = host, Replicas = replicas, WriteQuorum = quorum,
+            Holder = scenario.Moves ? coordinator : scenario.HitsLink ? host : target,
+            Others = scenario.Moves ? [.. away.Take(1)]
+                : scenario.Harm == Harm.QuorumLost ? [.. away.Take(replicas.Length - quorum + 1)] : [target],
+        };
+    }
+}

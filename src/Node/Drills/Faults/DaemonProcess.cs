@@ -1,0 +1,70 @@
+using System.Globalization;
+using System.Net.Sockets;
+using Ublk.Node.Common;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Drills.Faults;
+
+/// <summary>One run of a node's daemon. Source: proc_pid_stat(5).</summary>
+/// <param name="Id">Its process ID.</param>
+/// <param name="StartTicks">When it started, which tells it from a later process with that ID.</param>
+internal sealed record DaemonProcess(int Id, long StartTicks)
+{
+    // Counted from the state, the first field after the program's name.
+    private const int UserTime = 11;
+    private const int SystemTime = 12;
+    private const int StartTime = 19;
+
+    public static DaemonProcess Current => Of(Environment.ProcessId)!;
+
+    /// <summary>A process; null if there is none with this ID.</summary>
+    public static DaemonProcess? Of(int id) =>
+        StatOf($"/proc/{id}") is { } stat ? new DaemonProcess(id, Number(stat[StartTime])) : null;
+
+    /// <summary>The daemon that listens in a run directory; null if none does.</summary>
+    public static async Task<DaemonProcess?> ListeningAsync(string run)
+    {
+        using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            await socket.ConnectAsync(SocketPath.EndPointOf(Path.Combine(run, "admin.sock")))
+                .ConfigureAwait(false);
+            return Of(PeerCredentials.Of(socket).Process) is { } daemon && daemon.Runs() ? daemon : null;
+        }
+        catch (SocketException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Whether it has not ended; it may be stopped.</summary>
+    public bool Runs() => OwnStat() is [not ("Z" or "X"), ..];
+
+    /// <summary>Whether a signal has stopped it.</summary>
+    public bool IsStopped() => OwnStat() is ["T", ..];
+
+    /// <summary>The processor time of all its threads; null if it has ended.</summary>
+    public long? UsedTicks() =>
+        OwnStat() is { } stat ? Number(stat[UserTime]) + Number(stat[SystemTime]) : null;
+
+    /// <summary>Sends it a signal; false if it has ended.</summary>
+    public bool Signal(ProcessSignal signal) => ProcessSignals.Send(Id, signal, Runs);
+
+    private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);
+
+    private static string[]? StatOf(string directory)
+    {
+        try
+        {
+            string stat = File.ReadAllText(Path.Combine(directory, "stat"));
+            return stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    private string[]? OwnStat() =>
+        StatOf($"/proc/{Id}") is { } stat && Number(stat[StartTime]) == StartTicks ? stat : null;
+}

@@ -1,0 +1,47 @@
+using Ublk.Node.Drills.History;
+using Ublk.Node.Metadata;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Drills.Faults;
+
+/// <summary>Changes a block that the load never uses in an image of the drill volume.</summary>
+internal sealed class RotFault(string image) : IFault
+{
+    public const long Offset = DrillLoad.VolumeBytes / 2;
+
+    private const byte Rotten = 0xa5;
+
+    public string UndoByHand => $"qublk volume scrub {DrillVolume.Name}";
+
+    public Task BeginAsync()
+    {
+        using FileHandle file = FileHandle.Open(image, FileAccess.ReadWrite);
+        byte[] block = new byte[BlockStamp.Bytes];
+        Array.Fill(block, Rotten);
+        if (Math.Min(file.WriteAt(block, Offset), file.Sync()) is < 0 and int result)
+        {
+            throw new SystemCallException($"write {image}", result);
+        }
+
+        return Task.CompletedTask;
+    }
+
+    public Task<string?> ProveAsync() =>
+        Task.FromResult(Holds(Rotten) ? $"the image has other bytes at offset {Offset}" : null);
+
+    // Only a scrub undoes it.
+    public Task EndAsync() => Task.CompletedTask;
+
+    public Task<string?> ConfirmEndAsync() => Task.FromResult(
+        !File.Exists(image) ? "the image is gone" : Holds(0) ? "the block has its former bytes again" : null);
+
+    private bool Holds(byte value)
+    {
+        // Past the page cache, where the filesystem can.
+        _ = FileHandle.TryOpen(image, FileAccess.Read, OpenOptions.Direct, out FileHandle? direct);
+        using FileHandle file = direct ?? FileHandle.Open(image, FileAccess.Read);
+        using var memory = MemoryMapping.Allocate(BlockStamp.Bytes);
+        Span<byte> block = memory.Bytes[..BlockStamp.Bytes];
+        return file.ReadAt(block, Offset) == block.Length && !block.ContainsAnyExcept(value);
+    }
+}

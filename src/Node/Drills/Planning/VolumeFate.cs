@@ -1,0 +1,101 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Control;
+using Ublk.Node.Explain;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Drills.Planning;
+
+/// <summary>
+/// Says what a volume comes to, from the controller's forecast and the explainer's findings.
+/// </summary>
+internal static class VolumeFate
+{
+    // From the controller's decision to the first write on the new host.
+    private const int AttachMs = 1000;
+
+    /// <summary>The fate of a volume; null if the node means nothing to it.</summary>
+    /// <param name="before">The volume now.</param>
+    /// <param name="after">The volume with the node unreachable.</param>
+    /// <param name="lost">The node.</param>
+    /// <param name="forecast">What the controller would do.</param>
+    public static VolumeFateView? Of(
+        VolumeFacts before, VolumeFacts after, uint lost, FailoverForecast forecast)
+    {
+        (VolumeRecord volume, VolumeSituation then) = (before.Record, new VolumeSituation(after));
+        bool isStored = volume.Replicas.Any(replica => replica.Node == lost);
+        if (volume.Standing != VolumeStanding.Ready || volume.Attachment is not { } attachment)
+        {
+            return !isStored ? null : new VolumeFateView(volume.Name, WhatIfOutcome.Detached,
+                then.CanRecover ? "is detached, and could be attached"
+                    : "is detached, and could not be attached");
+        }
+
+        var now = new VolumeSituation(before);
+        if (now is not { Phase: VolumePhase.Serving, CanServe: true })
+        {
+            return Stops(before, "stands still already");
+        }
+
+        if (attachment.Node != lost)
+        {
+            return !isStored ? null : !then.CanServe ? Stops(after, "stops")
+                : new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable, then.Spare < 0
+                    ? "stays writable, more slowly until a resync ends" : "stays writable");
+        }
+
+        if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint Node, long AfterMs) next))
+        {
+            return WithoutFailover(after, then, forecast);
+        }
+
+        // The controller counts replicas whose node is there; a writer needs them to have the data too.
+        if (!then.CanRecover || now.Replicas.Any(replica =>
+            replica.NodeView?.Id == lost && NextLoss.OfService(now, replica) == LossOutcome.StandsStill))
+        {
+            return new VolumeFateView(volume.Name, WhatIfOutcome.Stops,
+                "stops: the other replicas are not in sync, so the node that takes over could not write")
+            {
+                Command = OperatorCommand.Show(volume.Name).Line,
+            };
+        }
+
+        string host = before.Nodes.First(node => node.Id == next.Node).Name;
+        int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs) / 1000.0);
+        return new VolumeFateView(
+            volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then node {host} serves it")
+        {
+            NextNode = host, PauseSeconds = seconds,
+        };
+    }
+
+    private static VolumeFateView WithoutFailover(
+        VolumeFacts after, VolumeSituation then, FailoverForecast forecast)
+    {
+        string volume = after.Record.Name;
+        VolumeFateView found = Stops(after, "stops");
+        return forecast.Leader is null
+            ? found with
+            {
+                Text = "stops: the metadata would have no majority, so no node could take it over; that " +
+                    "needs three voters",
+                Command = OperatorCommand.ListNodes.Line,
+            }
+            : after.Record.Failover == FailoverPolicy.Manual && then.CanRecover
+            ? found with
+            {
+                Text = "stops until an operator takes it over: its failover is manual",
+                Command = OperatorCommand.FailOver(volume).Line,
+            }
+            : forecast.Notes.FirstOrDefault(note => note.Subject == volume) is { } note
+            ? found with { Text = $"stops: {note.Text}" } : found;
+    }
+
+    private static VolumeFateView Stops(VolumeFacts facts, string how)
+    {
+        Finding finding = VolumeExplainer.Explain(facts)[0];
+        return new VolumeFateView(facts.Record.Name, WhatIfOutcome.Stops, $"{how}: {finding.Text}")
+        {
+            Command = finding.Command,
+        };
+    }
+}

@@ -1,0 +1,151 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Explain;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Drills;
+
+/// <summary>What the prechecks read.</summary>
+/// <param name="State">The newest metadata.</param>
+/// <param name="View">The cluster as the coordinator sees it.</param>
+/// <param name="Refusals">Why nodes cannot take part, a sentence for each.</param>
+/// <param name="Clocks">How well each node's clock is known, by its name.</param>
+/// <param name="Now">The time.</param>
+internal sealed record PrecheckFacts(
+    ClusterState State, ClusterView View, IReadOnlyList<string> Refusals,
+    IReadOnlyDictionary<string, ClockOffset> Clocks, DateTimeOffset Now);
+
+/// <summary>Decides whether a drill may run, and which of the operator's volumes it reaches.</summary>
+internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
+{
+    private const long MostUncertaintyNs = 50_000_000;
+
+    private readonly Scenario _scenario = order.Scenario;
+    private readonly DrillRoles _roles = order.Roles;
+
+    public IReadOnlyList<AffectedVolume> Affected =>
+        [.. Reached.Select(volume => new AffectedVolume(volume.Name, EffectOn(volume)))];
+
+    public IReadOnlyList<Precheck> All => _scenario.Harm == Harm.MetadataRestore
+        ?
+        [
+            Check("allowed", "this node allows drills", facts.Refusals),
+            Check("voter", "this node keeps the metadata", Unless(Target.IsVoter,
+                $"node {Target.Name} keeps no metadata; run the drill on a voter, see 'qublk node list'")),
+        ]
+        : [.. OfNodes(), .. OfVolumes()];
+
+    private NodeView Target => facts.View.Nodes.First(node => node.Id == _roles.Target);
+
+    private IEnumerable<VolumeRecord> Reached =>
+        facts.State.Volumes.Where(volume => !DrillVolume.Is(volume) &&
+        (volume.Name == order.Request.Volume || (_scenario.HitsNode &&
+            (IsServedByTarget(volume) || volume.Replicas.Any(replica => replica.Node == _roles.Target)))));
+
+    private static Precheck Check(string name, string condition, IEnumerable<string> problems) =>
+        string.Join("; ", problems) is { Length: > 0 } text ? new Precheck(name, false, text)
+            : new Precheck(name, true, condition);
+
+    private static string[] Unless(bool holds, string problem) => holds ? [] : [problem];
+
+    private IEnumerable<Precheck> OfNodes()
+    {
+        IReadOnlyList<NodeView> nodes = facts.View.Nodes;
+        yield return Check("reachable", "all nodes answer", nodes.Where(node => !node.IsReachable)
+            .Select(node => $"node {node.Name} does not answer, see 'qublk node show {node.Name}'"));
+        yield return Check("version", "all nodes run the same version",
+            nodes.Where(node => node.IsReachable && node.Version != facts.View.Version).Select(
+                node =>
+                    $"node {node.Name} runs {node.Version}, not {facts.View.Version}: finish the upgrade"));
+        yield return Check("allowed", "every node allows the drill, and can do its part", facts.Refusals);
+        yield return Check("nodes", "enough nodes are active",
+        [
+            .. Unless(_roles.Others.Any(node => node != _roles.Host) || _scenario.HitsNode ||
+                _scenario.Harm == Harm.DiskSlow, "this drill needs a second active node"),
+            .. nodes.Where(node => node.Standing != NodeStanding.Active &&
+                (node.Id == _roles.Target || node.Id == _roles.Host || _roles.Replicas.Contains(node.Id)))
+                .Select(node => $"node {node.Name} takes no volumes: qublk node uncordon {node.Name}"),
+        ]);
+        yield return Check("space", "10 % of each disk is free",
+            nodes.Where(node => node.FreeBytes < node.TotalBytes / 10)
+                .Select(node => $"less than 10 % of the disk of node {node.Name} is free: make room"));
+        yield return Check("clocks", "each node's clock is known within 50 ms",
+            facts.Clocks.Where(clock => clock.Value.UncertaintyNs > MostUncertaintyNs)
+                .Select(clock => $"node {clock.Key} answers too slowly to compare clocks within 50 ms"));
+        if (_scenario.HitsNode)
+        {
+            yield return Check("coordinator", "the fault spares the coordinator",
+                Unless(Target.Name != facts.View.Node,
+                    $"node {Target.Name} cannot watch its own fault: give this command on another node"));
+            yield return Check("voters", "the metadata keeps its majority",
+                Unless(!Target.IsVoter || nodes.Count(node => node.IsVoter) >= 3,
+                    $"the metadata would stop without node {Target.Name}: it needs three voters"));
+        }
+    }
+
+    private IEnumerable<Precheck> OfVolumes()
+    {
+        VolumeRecord? left = facts.State.Volume(DrillVolume.Name);
+        yield return Check("alone", "no other drill and no job runs",
+        [
+            .. Unless(left is null || left.Id == order.VolumeId, DrillVolume.Is(left)
+                ? "another drill runs, or has left its volume: see 'qublk drill status', then " +
+                "'qublk drill clean'"
+                : $"drills need the name {DrillVolume.Name}, which a volume of yours has"),
+            .. facts.View.Jobs.Where(job => job.Stage == JobStage.Running)
+                .Select(job => $"wait for job {job.Id} ({job.Title})"),
+        ]);
+        yield return Check("healthy", "no volume is degraded, resyncing or changing",
+        [
+            .. facts.View.Volumes.Where(volume => volume.IsChanging ||
+                volume.Health is not (VolumeHealth.Healthy or VolumeHealth.Detached) ||
+                volume.Replicas.Any(replica => replica.Problem is not null || !replica.Decides))
+                .Select(one => $"volume {one.Name} is not healthy, see 'qublk volume explain {one.Name}'"),
+            .. Reached.Where(volume => !_scenario.HitsNode && volume.Attachment is null).Select(
+                volume => $"volume {volume.Name} is not attached: qublk volume attach {volume.Name}"),
+        ]);
+        if (_scenario.LosesReplica)
+        {
+            yield return Check("quorum", $"each volume keeps its write quorum without node {Target.Name}",
+            [
+                .. Unless(_roles.Replicas.Count > _roles.WriteQuorum, "this drill needs three active nodes"),
+                .. Reached.Where(volume => volume.Attachment is not null &&
+                    volume.Replicas.Count(replica => replica.Node != _roles.Target) <
+                    volume.Configuration.Group.WriteQuorum).Select(volume =>
+                    $"volume {volume.Name} would lose its quorum: qublk volume add-replica {volume.Name}"),
+            ]);
+        }
+
+        // Each failover lengthens the pause before the volume's next one.
+        yield return Check("failovers", "no affected volume has failed over in the last hour",
+            Reached.Where(volume => FailsOver(volume) &&
+                facts.Now.ToUnixTimeMilliseconds() - volume.Failovers?.LastMs < FailoverRules.QuietMs)
+                .Select(volume =>
+                    $"volume {volume.Name} failed over less than an hour ago: wait"));
+        yield return Check("io-errors", "no user gets I/O errors that the operator has not accepted",
+            Reached.Where(GetsErrors).Select(volume => volume.Name)
+                .Except(order.Request.AcceptIoErrors, StringComparer.Ordinal).Select(name =>
+                $"users of volume {name} would get I/O errors: agree with --accept-io-errors {name}"));
+    }
+
+    private bool IsServedByTarget(VolumeRecord volume) => volume.Attachment?.Node == _roles.Target;
+
+    private bool FailsOver(VolumeRecord volume) =>
+        _scenario.Silences && IsServedByTarget(volume) && volume.Failover == FailoverPolicy.Auto;
+
+    private bool GetsErrors(VolumeRecord volume) => IsServedByTarget(volume) &&
+        (_scenario.Harm == Harm.Fence || FailsOver(volume) ||
+            (_scenario.Silences && volume.OnQuorumLoss == QuorumLossPolicy.Error) ||
+            (_scenario.EndsDaemon && volume.Attachment!.NbdAddress is not null));
+
+    private string EffectOn(VolumeRecord volume)
+    {
+        string next = facts.State.Node(_roles.Others is [uint first, ..] ? first : 0)?.Name ?? "none";
+        string effect = _scenario.Moves ? $"goes to node {next} and stays there; its clients must follow"
+            : FailsOver(volume) ? "fails over to another node and stays there"
+            : _scenario.HidesAgent && IsServedByTarget(volume) ? "pauses until the fault ends"
+            : volume.Attachment is null ? "is detached, and stays so"
+            : _scenario.Harm is Harm.DiskSlow or Harm.Lossy ? "goes on, and may be slower"
+            : $"goes on without a replica on node {Target.Name}";
+        return GetsErrors(volume) ? $"{effect}; its users on node {Target.Name} get I/O errors" : effect;
+    }
+}

@@ -1,0 +1,97 @@
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Drills;
+
+/// <summary>The fault of a scenario. Its name in kebab-case is the scenario's.</summary>
+internal enum Harm
+{
+    Move,
+    Fence,
+    LinkCut,
+    LinkDeaf,
+    LinkMute,
+    LinkSlow,
+    QuorumLost,
+    DiskSlow,
+    DiskError,
+    DiskFull,
+    Rot,
+    Kill,
+    Freeze,
+    CutOff,
+    Deaf,
+    Mute,
+    Lossy,
+    NodeDiskFull,
+    Restart,
+    MetadataRestore,
+}
+
+/// <summary>The drills that a node's settings allow.</summary>
+internal enum DrillConsent
+{
+    Off,
+    /// <summary>Levels 0 to 2.</summary>
+    Volume,
+    /// <summary>All levels.</summary>
+    Node,
+}
+
+/// <summary>A kind of drill.</summary>
+/// <param name="Harm">Its fault.</param>
+/// <param name="Summary">What it does.</param>
+/// <param name="Means">How the fault is made, and what ends it if the drill cannot.</param>
+/// <param name="Proves">What a PASS shows.</param>
+/// <param name="NotShown">What it does not show.</param>
+internal sealed record Scenario(Harm Harm, string Summary, string Means, string Proves, string NotShown)
+{
+    public const int LongestKillSeconds = 30;
+
+    public string Name => ValueWords.Of(Harm);
+
+    /// <summary>Whether the fault reaches everything on a node.</summary>
+    public bool HitsNode => Harm is >= Harm.Kill and <= Harm.Restart;
+
+    public bool HitsLink => Harm is >= Harm.LinkCut and <= Harm.QuorumLost;
+
+    /// <summary>Whether it gives the volume to another node by command.</summary>
+    public bool Moves => Harm is Harm.Move or Harm.Fence;
+
+    public bool TakesNamedVolume => Moves || Harm == Harm.DiskSlow;
+
+    /// <summary>Whether the other nodes stop hearing the target, so that its volumes fail over.</summary>
+    public bool Silences => Harm is >= Harm.Kill and <= Harm.Mute;
+
+    public bool DropsPackets => Harm is >= Harm.CutOff and <= Harm.Lossy;
+
+    public bool EndsDaemon => Harm is Harm.Kill or Harm.Restart;
+
+    /// <summary>Whether the coordinator cannot reach the target's agent during the fault.</summary>
+    public bool HidesAgent => Silences || EndsDaemon;
+
+    public bool IsHeldByAgent => HitsNode || Harm == Harm.Rot;
+
+    /// <summary>Whether the fault is one act, which is over once it is proven.</summary>
+    public bool IsOneAct => Moves || Harm is Harm.Rot or Harm.Restart;
+
+    /// <summary>Whether a volume must go on without the target's replica.</summary>
+    public bool LosesReplica =>
+        HitsNode || Harm is Harm.LinkCut or Harm.LinkDeaf or Harm.LinkMute or Harm.DiskError or Harm.DiskFull;
+
+    /// <summary>The shortest fault that the cluster notices: a silent link is given up after 5 s.</summary>
+    public int MinSeconds => HitsLink && LosesReplica ? 7 : Silences || Harm == Harm.QuorumLost ? 4 : 2;
+
+    /// <summary>The longest fault. A frozen daemon must wake before systemd's watchdog kills it.</summary>
+    public int MaxSeconds => Harm switch { Harm.Freeze => 15, Harm.Kill => LongestKillSeconds, _ => 60 };
+
+    /// <summary>The reach of a drill: 0 none, 1 the drill volume, 2 a named volume, 3 a node.</summary>
+    public int LevelOn(string? volume) =>
+        Harm == Harm.MetadataRestore ? 0 : HitsNode ? 3 : volume is null ? 1 : 2;
+
+    /// <summary>Why a node with this setting takes no part; null if it does.</summary>
+    public string? RefusalOf(DrillConsent consent, bool isTarget) =>
+        consent >= (HitsNode && isTarget ? DrillConsent.Node : DrillConsent.Volume) ? null
+            : $"its settings do not allow this drill; set \"drills\": " +
+            $"\"{(HitsNode && isTarget ? "node" : "volume")}\" in qublk.json, then: " +
+            "systemctl restart qublk.service qublk-drill.service";
+}

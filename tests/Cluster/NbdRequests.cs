@@ -1,0 +1,22 @@
+global using NbdClient = Ublk.Node.Drills.History.NbdClient;
+using Xunit;
+
+namespace Ublk.Tests.Cluster;
+
+/// <summary>Assertions on the requests of an NBD client.</summary>
+internal static class NbdRequests
+{
+    /// <summary>Asserts that a request fails, with an error or a lost connection.</summary>
+    /// <param name="request">The request.</param>
+    public static async Task FailsAsync(Task<uint> request)
+    {
+        try
+        {
+            Assert.NotEqual(0u, await request.WaitAsync(TimeSpan.FromSeconds(60)));
+        }
+        catch (IOException)
+        {
+            // Expected.
+        }
+    }
+}
