@@ -78,7 +78,7 @@ internal sealed class Observations(OpenDrill drill)
         string?[] parts =
         [
             $"volume {view.Name} is {view.Health}",
-            volume.Host is null ? null : volume.LongestNs == 0 ? "it was served at every look, four a second"
+            volume.Host is null ? null : volume.LongestNs == 0 ? "it was served at every look, two a second"
                 : $"it was not seen served for {(double)volume.LongestNs / DrillRules.Second:F1} s",
             volume.Codes.Count == 0 ? null : $"its findings were {string.Join(", ", volume.Codes)}",
             volume.Last.Scrub?.Result is { } scrub ? $"its last scrub: {scrub}" : null,

@@ -2,7 +2,7 @@
 # title: drills on a node under the shipped units: restart under ext4, kill, freeze without its agent; a power cut in a drill
 # disk: 2G 1G
 # memory: 2G
-# timeout: 600
+# timeout: 400
 # full-timeout: 1500
 # boots: 1
 # full-boots: 2
@@ -99,10 +99,13 @@ expect_code 1 host systemctl start qublk-drill-plan.service
 
 passes restart
 says 'the filesystem stayed mounted'
-passes kill --for 15s
-says 'pauses until the fault ends'
 echo second >>"$store/file"
 sync -f "$store"
+no_io_errors
+[[ $full == 1 ]] || exit 0
+
+passes kill --for 15s
+says 'pauses until the fault ends'
 
 # Only the daemon's own kernel timer is left to wake it.
 within 120 is_ready
@@ -122,7 +125,6 @@ mount /run/qublk/devices/db "$store"
 umount "$store"
 node 1 volume detach db
 host systemctl start qublk-drill-plan.service
-[[ $full == 1 ]] || exit 0
 
 for scenario in freeze deaf mute lossy node-disk-full; do passes "$scenario" --for 15s; done
 

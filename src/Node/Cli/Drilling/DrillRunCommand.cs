@@ -12,7 +12,7 @@ namespace Ublk.Node.Cli.Drilling;
 internal sealed class DrillRunCommand(CompletionNames names)
 {
     private static readonly DrillRequest s_usual = new() { Scenario = "" };
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
 
     private readonly Argument<string> _scenario = ScenarioCommands.Name();
     private readonly Option<string?> _node = names.NodeOption("The node that the fault hits");

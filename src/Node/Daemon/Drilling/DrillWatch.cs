@@ -16,8 +16,8 @@ internal sealed class DrillWatch(DrillServices services, OpenDrill drill, long b
     // Bounds the coordinator's memory.
     private const int MostRequests = 300_000;
 
-    private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan s_judgePeriod = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_judgePeriod = TimeSpan.FromSeconds(3);
 
     private readonly Lock _lock = new();
     private readonly Followed[] _nodes = [.. drill.Nodes.Select(node => new Followed(node))];

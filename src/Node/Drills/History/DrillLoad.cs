@@ -1,3 +1,4 @@
+using Ublk.Node.Common;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.History;
@@ -37,6 +38,7 @@ internal sealed class DrillLoad
 
     private readonly LoadOptions _options;
     private readonly TimeProvider _time;
+    private readonly SerialQueue _opening = new();
     private readonly Lock _lock = new();
     private readonly List<HistoryEvent> _events = [];
     private readonly TaskCompletionSource _givenUp = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -112,8 +114,7 @@ internal sealed class DrillLoad
         using var pace = new PeriodicTimer(period, _time);
         while (!_isStopping)
         {
-            using var limit = new CancellationTokenSource(s_stopLimit / 2, _time);
-            using ILoadPort? port = await _options.Open(limit.Token).ConfigureAwait(false);
+            using ILoadPort? port = await _opening.RunAsync(OpenAsync).ConfigureAwait(false);
             (long process, int block, bool writes) = (NextProcess(), 0, false);
             while (port is { IsLost: false } && await pace.WaitForNextTickAsync().ConfigureAwait(false) &&
                 !_isStopping)
@@ -129,9 +130,24 @@ internal sealed class DrillLoad
                 // Some values are read twice: only a second read can show that one was taken back.
                 writes = !writes && random.Next(8) > 0;
             }
+        }
+    }
+
+    // One client at a time waits for the volume, so a node that does not serve it stays almost idle.
+    private async Task<ILoadPort?> OpenAsync()
+    {
+        while (!_isStopping)
+        {
+            using var limit = new CancellationTokenSource(s_stopLimit / 2, _time);
+            if (await _options.Open(limit.Token).ConfigureAwait(false) is { } port)
+            {
+                return port;
+            }
 
             await Task.Delay(s_retry, _time).ConfigureAwait(false);
         }
+
+        return null;
     }
 
     // Returns whether the outcome is known.
