@@ -12,6 +12,9 @@ internal static class AuditChain
     /// <summary>The head of an empty log.</summary>
     public static AuditHead Start { get; } = new(0, new string('0', 64));
 
+    /// <summary>The text of the record that says that the oldest records were removed.</summary>
+    public static string RemovalUpTo(ulong last) => $"the records up to {last} were removed, as the oldest";
+
     public static string LineOf(AuditRecord record) =>
         JsonSerializer.Serialize(record, AuditJson.Default.AuditRecord);
 

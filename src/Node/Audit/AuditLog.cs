@@ -38,6 +38,9 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     /// <summary>Why the last write failed; null if it succeeded.</summary>
     public string? Problem => _problem;
 
+    /// <summary>Called when writes begin to fail.</summary>
+    public Action<string>? OnProblem { get; init; }
+
     /// <summary>Begins to write.</summary>
     /// <param name="node">Name of the node.</param>
     /// <param name="nonce">Identifies this run of the daemon.</param>
@@ -120,11 +123,18 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
 
             try
             {
-                Write(writer ??= new AuditWriter(_segments, limits), batch);
+                // First, so that a log that cannot be written can still be read.
+                _head = writer?.Head ?? _segments.ReadHead();
+                Write(writer ??= new AuditWriter(_segments, _head, limits), batch);
                 _problem = null;
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
+                if (_problem is null)
+                {
+                    OnProblem?.Invoke(failure.Message);
+                }
+
                 writer?.Dispose();
                 (writer, _problem) = (null, failure.Message);
                 _ = Interlocked.Add(ref _dropped, batch.Count);
@@ -139,12 +149,11 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
 
     private void Write(AuditWriter writer, List<Waiting> batch)
     {
-        _head = writer.Head;
         int dropped = Volatile.Read(ref _dropped);
         string?[] losses =
         [
             dropped == 0 ? null : $"up to {dropped} records could not be written",
-            writer.Rotate() is { } last ? $"the records up to {last} were removed, as the oldest" : null,
+            writer.Rotate() is { } last ? AuditChain.RemovalUpTo(last) : null,
         ];
         writer.Append(losses.OfType<string>().Select(loss => RecordOf("audit-dropped", _node.Name, loss))
             .Concat(batch.Select(one => one.Record))

@@ -25,13 +25,12 @@ internal sealed class AuditWriter : IDisposable
     private FileHandle _file;
     private long _length;
 
-    /// <summary>Opens the log, or creates it.</summary>
-    public AuditWriter(AuditSegments segments, AuditLimits limits)
+    /// <summary>Opens the log to continue after its head, or creates it.</summary>
+    public AuditWriter(AuditSegments segments, AuditHead head, AuditLimits limits)
     {
-        (_segments, _limits) = (segments, limits);
+        (_segments, Head, _limits) = (segments, head, limits);
         _ = Directory.CreateDirectory(segments.Root, Private | UnixFileMode.UserExecute);
         DurableFile.SyncDirectory(Path.GetDirectoryName(segments.Root)!);
-        Head = segments.ReadHead();
         string path = segments.PathOf(segments.Firsts.LastOrDefault(1UL));
         _file = Open(path);
         _length = new FileInfo(path).Length;

@@ -103,7 +103,10 @@ internal static class ServeCommand
             () => NodeDirectory.Open(settings.Data),
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
             .ConfigureAwait(false);
-        var audit = new AuditLog(directory.Root, new AuditLimits(), time);
+        var audit = new AuditLog(directory.Root, new AuditLimits(), time)
+        {
+            OnProblem = problem => HostLog.Unaudited(log, problem),
+        };
         var events = new RecentEvents(time, audit.Add);
         var around = new NodeSurroundings(logs, events, audit, time, failure => fault.TrySetResult(failure));
         var host = new NodeLifecycle(directory, settings, around);
@@ -208,4 +211,7 @@ internal static partial class HostLog
         "this process is not fully protected from memory pressure (see 'qublk doctor'); run it as root " +
         "without limits on locked memory")]
     public static partial void Unprotected(ILogger log);
+
+    [LoggerMessage(34, LogLevel.Error, "the audit log cannot be written, and loses records: {Problem}")]
+    public static partial void Unaudited(ILogger log, string problem);
 }

@@ -16,7 +16,8 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     // A bad disk must not keep an operator from acting.
     private static readonly TimeSpan s_limit = TimeSpan.FromMilliseconds(500);
 
-    private bool _isRecorded;
+    // Read before the request runs: the socket is gone once the client is.
+    private Caller? _caller;
 
     /// <summary>Who sent a request.</summary>
     public static Caller CallerOf(HttpContext context)
@@ -29,12 +30,12 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     /// <param name="body">Its body without secrets; empty for none.</param>
     public Task BeginAsync(string body)
     {
-        _isRecorded = true;
+        _caller = CallerOf(context);
         return RecordAsync("request", body.Length == 0 ? "" : $" {body}");
     }
 
     /// <summary>Records that the request was refused, or failed.</summary>
-    public Task FailAsync(Exception failure) => !_isRecorded ? Task.CompletedTask
+    public Task FailAsync(Exception failure) => _caller is null ? Task.CompletedTask
         : RecordAsync("request-failed", $" failed: {failure.Message}");
 
     // The kernel keeps the user of the login session across su and sudo. Source: proc_pid_loginuid(5).
@@ -57,7 +58,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     {
         HttpRequest request = context.Request;
         await log.AppendAsync(kind, request.RouteValues["name"] as string ?? "cluster",
-            $"{request.Method} {request.Path}{detail}", drill: null, CallerOf(context))
+            $"{request.Method} {request.Path}{detail}", drill: null, _caller)
             .WaitAsync(s_limit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 }

@@ -83,6 +83,11 @@ internal sealed record DrillOrder(string Drill, DrillRequest Request, DrillRoles
     /// <summary>What the daemon adds for its agent; it never takes this from a peer.</summary>
     public LocalFacts? Local { get; init; }
 
+    /// <summary>
+    /// How the named volume was attached before a move; the holder notes it for its successor.
+    /// </summary>
+    public AttachOrder? Former { get; init; }
+
     [JsonIgnore]
     public Scenario Scenario => Scenarios.Named(Request.Scenario);
 

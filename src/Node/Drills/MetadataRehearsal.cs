@@ -1,13 +1,14 @@
 using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills;
 
 /// <summary>The result of a rehearsal.</summary>
-/// <param name="Proof">What was seen.</param>
-/// <param name="Problem">Why the copy is of no use; null if it is.</param>
-internal sealed record RehearsalResult(IReadOnlyList<string> Proof, string? Problem = null);
+/// <param name="Verdict">The verdict.</param>
+/// <param name="Text">What was seen.</param>
+internal sealed record RehearsalResult(Verdict Verdict, string Text);
 
 /// <summary>Runs 'metadata recover' on a copy of a running voter's files, and compares the result.</summary>
 internal static class MetadataRehearsal
@@ -29,26 +30,30 @@ internal static class MetadataRehearsal
         {
             ClusterState state = await metadata.ReadAsync().ConfigureAwait(false);
             RehearsalResult result;
+            bool isCopied = false;
             try
             {
                 Remove(copy);
                 Copy(directory, copy);
+                isCopied = true;
                 ClusterState found = (await ClusterRecovery.LookAsync(copy).ConfigureAwait(false)).State;
                 result = Compare(state, found.Revision,
                     await ClusterRecovery.RecoverAsync(copy, metadata.Address, time).ConfigureAwait(false));
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
-                result = new RehearsalResult([], $"the copy cannot be recovered: {failure.Message}");
+                result = isCopied ? new(Verdict.Fail, $"the copy cannot be recovered: {failure.Message}")
+                    : new(Verdict.Inconclusive, $"no copy could be made: {failure.Message}");
             }
             finally
             {
                 Remove(copy);
             }
 
-            if (result.Problem is null || attempt == Attempts)
+            if (result.Verdict == Verdict.Pass || attempt == Attempts)
             {
-                return result;
+                return result.Verdict == Verdict.Fail && metadata.State.Revision != state.Revision
+                    ? new(Verdict.Inconclusive, "the metadata kept changing; run the drill again") : result;
             }
         }
     }
@@ -61,15 +66,13 @@ internal static class MetadataRehearsal
             .. of.Volumes.Select(volume => $"volume {volume.Name} {volume.Id} {volume.Version} " +
                 string.Join(',', volume.Replicas.Select(replica => replica.Incarnation))),
         ];
-        return new RehearsalResult(
-            [
-                $"the copy opened at revision {revision}, and its recovery has the same " +
+        return revision != state.Revision
+            ? new(Verdict.Fail, $"the copy has revision {revision}, and the cluster {state.Revision}")
+            : !Content(state).SequenceEqual(Content(recovered), StringComparer.Ordinal)
+            ? new(Verdict.Fail, "the recovered copy has other nodes or volumes than the cluster")
+            : new(Verdict.Pass, $"the copy opened at revision {revision}, and its recovery has the same " +
                 $"{state.Nodes.Count(node => node.Standing != NodeStanding.Removed)} nodes and " +
-                $"{state.Volumes.Count} volumes as the cluster",
-            ],
-            revision != state.Revision ? $"the copy has revision {revision}, and the cluster {state.Revision}"
-            : Content(state).SequenceEqual(Content(recovered), StringComparer.Ordinal) ? null
-            : "the recovered copy has other nodes or volumes than the cluster");
+                $"{state.Volumes.Count} volumes as the cluster");
     }
 
     private static void Remove(string copy)

@@ -8,11 +8,11 @@ namespace Ublk.Node.Drills;
 /// <param name="State">The newest metadata.</param>
 /// <param name="View">The cluster as the coordinator sees it.</param>
 /// <param name="Refusals">Why nodes cannot take part, a sentence for each.</param>
-/// <param name="Clocks">How well each node's clock is known, by its name.</param>
+/// <param name="Clocks">How well each node's clock is known, by its name; null for not at all.</param>
 /// <param name="Now">The time.</param>
 internal sealed record PrecheckFacts(
     ClusterState State, ClusterView View, IReadOnlyList<string> Refusals,
-    IReadOnlyDictionary<string, ClockOffset> Clocks, DateTimeOffset Now);
+    IReadOnlyDictionary<string, ClockOffset?> Clocks, DateTimeOffset Now);
 
 /// <summary>Decides whether a drill may run, and which of the operator's volumes it reaches.</summary>
 internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
@@ -69,7 +69,7 @@ internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
             nodes.Where(node => node.FreeBytes < node.TotalBytes / 10)
                 .Select(node => $"less than 10 % of the disk of node {node.Name} is free: make room"));
         yield return Check("clocks", "each node's clock is known within 50 ms",
-            facts.Clocks.Where(clock => clock.Value.UncertaintyNs > MostUncertaintyNs)
+            facts.Clocks.Where(clock => clock.Value is not { UncertaintyNs: <= MostUncertaintyNs })
                 .Select(clock => $"node {clock.Key} answers too slowly to compare clocks within 50 ms"));
         if (_scenario.HitsNode)
         {

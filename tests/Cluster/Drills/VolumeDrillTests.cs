@@ -57,6 +57,28 @@ public sealed class VolumeDrillTests
         Assert.Equal(before, ImageDigest.Of(image));
     });
 
+    [Fact]
+    public Task AMoveWhoseCoordinatorDiesHalfWayIsUndone() => DrillCluster.RunAsync("volume", async cluster =>
+    {
+        // The hook runs within the detach of the operator's volume.
+        string hook = cluster.Gamma.Settings["hook"] = Path.Combine(cluster.Gamma.Run, "hook");
+        await File.WriteAllTextAsync(
+            hook, $"#!/bin/sh\n[ $1 = start ] || kill -9 {cluster.Alpha.ProcessId}\n");
+        File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        await cluster.Gamma.TerminateAsync();
+        await cluster.Gamma.StartAsync();
+        await cluster.UntilReadyAsync();
+        await cluster.Gamma.DoAsync("volume", "create", "db", "--size", "16M");
+        await cluster.Gamma.DoAsync("volume", "attach", "db", "--nbd");
+        await cluster.UntilReadyAsync();
+        Outcome cut = await cluster.AskAsync("move", "--volume", "db", "--confirm", "db");
+        Assert.Contains("closes the drill at its next start", cut.Error);
+        await TestCluster.UntilVolumeAsync(
+            cluster.Gamma, "db", volume => volume.Member("attachment") is null, "is detached");
+        await cluster.Alpha.StartAsync();
+        await TestCluster.UntilServedAsync(cluster.Alpha, "db", cluster.Gamma);
+    });
+
     // For 'eng/bench drills'. Each drill is compared with as long a time without one, right after it.
     [Fact(Explicit = true)]
     [Trait("Kind", "Measurement")]

@@ -57,6 +57,9 @@ public sealed class AuditLogTests : IDisposable
         Assert.Contains($"up to {firsts[0] - 1} were removed",
             log.Read(new()).Records.Last(one => one.Kind == "audit-dropped").Text);
         Assert.Equal(firsts[1] + 1, log.Read(new AuditRequest(firsts[1])).Records[0].Seq);
+        Assert.True(ReportVerifier.Verify(Segments.Root, null).IsValid);
+        File.Delete(Segments.PathOf(firsts[0]));
+        Assert.False(ReportVerifier.Verify(Segments.Root, null).IsValid);
     }
 
     [Fact]

@@ -63,6 +63,21 @@ public sealed class HistoryJudgeTests
             .Any(one => one.Kind == Violation.TwoWriters));
     }
 
+    [Theory]
+    [InlineData(false, 1)]
+    [InlineData(true, 0)]
+    public void AWriteThatIsOverwrittenUnreadIsUndecided(bool isRead, int undecided)
+    {
+        Request[] requests =
+        [
+            new("a", RequestKind.Write, 1, 1, EventType.Ok, 10, 11, 0),
+            new("a", RequestKind.Read, 1, 1, isRead ? EventType.Ok : EventType.Fail, 20, 21, 0),
+            new("a", RequestKind.Write, 1, 2, EventType.Ok, 30, 31, 0),
+            new("a", RequestKind.Read, 1, 2, EventType.Ok, 40, 41, 0),
+        ];
+        Assert.Equal(undecided, HistoryJudge.Judge(requests, isComplete: true).UndecidedBlocks);
+    }
+
     [Fact]
     public void AValueIsUnknownOnlyIfNoWriteIsMissing()
     {

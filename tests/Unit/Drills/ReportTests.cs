@@ -53,9 +53,10 @@ public sealed class ReportTests : IDisposable
     [Fact]
     public void AReportThatIsTakenOutOfASeriesIsMissed()
     {
-        string[] series = [Save(one => one), Save(one => one), Save(one => one)];
-        Assert.Equal(3, ReportVerifier.Verify(_temp.Root, null).Checked.Count);
+        string[] series = [Save(one => one), Save(one => one)];
+        Assert.Equal(2, ReportVerifier.Verify(_temp.Root, null).Checked.Count);
         Directory.Delete(series[1], recursive: true);
+        _ = Save(one => one);
         Assert.Contains(
             "before this one is missing", Assert.Single(ReportVerifier.Verify(_temp.Root, null).Problems));
     }
@@ -80,6 +81,12 @@ public sealed class ReportTests : IDisposable
         ReportVerifier.Verify(
             Save(report => report with { Nodes = [new("a", "", 0, AuditChain.Start)] }), null)
             .Problems));
+
+    [Fact]
+    public void ANullInAListIsNoReport() => Assert.Equal(ExitCode.BadImage, Assert.Throws<CommandException>(
+        () => ReportStore.Parse(Encoding.UTF8.GetBytes(
+            File.ReadAllText(Path.Combine(Save(one => one), ReportStore.Json))
+                .Replace("\"nodes\": [", "\"nodes\": [null,")))).Code);
 
     [Fact]
     public void AnEmptyDirectoryIsNotValid() => Assert.Equal(

@@ -38,6 +38,14 @@ passes() {
     say "$1: PASS; $(grep -o 'writes paused for [0-9.]* s' <<<"$message")"
 }
 
+# begins CONDITION: the drill in the background makes its fault.
+begins() {
+    until "$1"; do
+        kill -0 $! 2>/dev/null || fail "the drill ended before its fault was seen: $(cat /tmp/drill.log)"
+        sleep 0.5
+    done
+}
+
 boot() {
     local unit i
     mkdir -p "$store" "$cluster" "$units/service.d" /run/qublk
@@ -111,7 +119,7 @@ says 'pauses until the fault ends'
 within 120 is_ready
 daemon=$(main_pid qublk)
 node 2 drill run freeze --for 8s "${on_alpha[@]}" >/tmp/drill.log 2>&1 &
-within 120 is_frozen
+begins is_frozen
 host systemctl kill --signal STOP qublk-drill
 within 10 is_thawed
 host systemctl kill --signal KILL qublk-drill
@@ -135,7 +143,7 @@ within 60 other_port
 passes cut-off --for 15s
 within 120 is_ready
 node 2 drill run cut-off --for 60s "${on_alpha[@]}" >/tmp/drill.log 2>&1 &
-within 120 is_cut_off
+begins is_cut_off
 other_port
 is_cut_off
 say 'another port of the host answers while it is cut off'

@@ -68,9 +68,9 @@ internal sealed class DrillClosing(DrillServices services, OpenDrill drill)
         return await SaveAsync(
             drill.Report with
             {
-                Verdict = result.Problem is null ? Verdict.Pass : Verdict.Fail,
-                Reasons = result.Problem is null ? [] : [result.Problem],
-                Shown = result.Problem is null ? [_order.Scenario.Proves, .. result.Proof] : [],
+                Verdict = result.Verdict,
+                Reasons = result.Verdict == Verdict.Pass ? [] : [result.Text],
+                Shown = result.Verdict == Verdict.Pass ? [_order.Scenario.Proves, result.Text] : [],
                 NotShown = [_order.Scenario.NotShown],
                 Nodes = [new ReportNode(own.Node.Name, own.Node.Version, 0, own.Head)],
             },

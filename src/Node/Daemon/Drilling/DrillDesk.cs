@@ -85,6 +85,13 @@ internal sealed class DrillDesk : IDrillOperations
             DrillOrder order = await OrderOfAsync(request, cancellationToken).ConfigureAwait(false);
             DrillSurvey survey = await DrillSurvey.TakeAsync(_services, order).ConfigureAwait(false);
             var drill = new OpenDrill(order, OutlineOf(order, survey, caller), survey.Nodes);
+            if (survey.Refusal is { } refusal && !request.IsDryRun)
+            {
+                _ = await DrillServices.ProblemOfAsync(_services.RecordAsync(
+                    order.Drill, "refused", $"{request.Scenario} is refused: {refusal}", caller))
+                        .ConfigureAwait(false);
+            }
+
             if (survey.Refusal is not null || request.IsDryRun)
             {
                 return ViewOf(drill, survey.Refusal is null ? DrillStage.Planned : DrillStage.Refused);

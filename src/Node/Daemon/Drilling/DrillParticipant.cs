@@ -54,8 +54,15 @@ internal sealed class DrillParticipant(DrillServices services)
     }
 
     /// <summary>Records the end of a fault that was armed before this daemon started.</summary>
-    public Task ResumeAsync() => services.Files.Armed.Read() is { } order
-        ? FollowAsync(order, wake: null, isResumed: true) : Task.CompletedTask;
+    public async Task ResumeAsync()
+    {
+        if (services.Files.Armed.Read() is { } order)
+        {
+            await (order.Former is { } former ? MendMoveAsync(order, former) : Task.CompletedTask)
+                .ConfigureAwait(false);
+            await FollowAsync(order, wake: null, isResumed: true).ConfigureAwait(false);
+        }
+    }
 
     /// <summary>Ends any fault on this node.</summary>
     public Task StopAsync(DrillStop stop)
@@ -103,7 +110,9 @@ internal sealed class DrillParticipant(DrillServices services)
     private async Task ArmAsync(DrillOrder order)
     {
         VolumeRecord volume = await AdmitAsync(order, isTarget: true).ConfigureAwait(false);
-        services.Files.Armed.Keep(order);
+        AttachOrder? former = order is { Scenario.Harm: Harm.Move, Request.Volume: { } named } &&
+            Node.Metadata.State.Volume(named)?.Attachment is { } now ? AttachOrder.As(named, now) : null;
+        services.Files.Armed.Keep(order with { Former = former });
         await services.RecordAsync(order.Drill, "armed", $"this node holds {order.Scenario.Name} for at " +
             $"most {order.FaultNs / DrillRules.Second} s: {order.Scenario.Means}").ConfigureAwait(false);
         long deadlineNs = BootClock.NowNs + order.FaultNs;
@@ -118,6 +127,28 @@ internal sealed class DrillParticipant(DrillServices services)
             .ConfigureAwait(false);
     }
 
+    // The daemon before this one may have died between the detach and the attach of an operator's volume.
+    private async Task MendMoveAsync(DrillOrder order, AttachOrder former)
+    {
+        async Task AttachAsync()
+        {
+            if ((await services.Cluster.ReadVolumeAsync(former.Volume).ConfigureAwait(false))
+                .Attachment is null)
+            {
+                _ = await services.Cluster.AgentOf(order.Roles.Host)
+                    .AttachAsync(former, CancellationToken.None)
+                    .ConfigureAwait(false);
+            }
+        }
+
+        if (await DrillServices.ProblemOfAsync(AttachAsync()).ConfigureAwait(false) is { } problem)
+        {
+            _ = await DrillServices.ProblemOfAsync(services.RecordAsync(order.Drill, "stuck",
+                $"a move was cut off ({problem}); to mend it: qublk volume attach {former.Volume}"))
+                .ConfigureAwait(false);
+        }
+    }
+
     private IFault FaultOf(DrillOrder order, VolumeRecord volume, long deadlineNs)
     {
         VolumeRecord[] volumes = order.Request.Volume is { } named
@@ -126,7 +157,8 @@ internal sealed class DrillParticipant(DrillServices services)
             new LinkImpairment(order.Roles.Others, harm, order.Request.Resets, deadlineNs));
         return order.Scenario.Harm switch
         {
-            Harm.Move or Harm.Fence => new MoveFault(services.Cluster, order),
+            Harm.Move or Harm.Fence =>
+                new MoveFault(services.Cluster, order, () => _slot.IsWanted(order.Drill)),
             Harm.LinkCut or Harm.QuorumLost => Link(LinkHarm.Cut),
             Harm.LinkDeaf => Link(LinkHarm.Deaf),
             Harm.LinkMute => Link(LinkHarm.Mute),

@@ -30,8 +30,7 @@ internal sealed record DrillSurvey(
                     .GroupBy(one => one.Ready.Problem, one => one.Node.Name, StringComparer.Ordinal)
                     .Select(same => $"node {string.Join(", node ", same)}: {same.Key}"),
             ],
-            answers.Where(one => one.Clock is not null)
-                .ToDictionary(one => one.Node.Name, one => one.Clock!.Value, StringComparer.Ordinal),
+            answers.ToDictionary(one => one.Node.Name, one => one.Clock, StringComparer.Ordinal),
             services.Time.GetUtcNow()));
         return new DrillSurvey(checks.All, checks.Affected,
         [

@@ -7,9 +7,9 @@ namespace Ublk.Node.Daemon.Drilling;
 
 /// <summary>
 /// Gives volumes to another node, by a move or by a takeover. The drill volume goes first, so an operator's
-/// volume stays if that fails.
+/// volume stays if that fails, or if the drill is stopped meanwhile.
 /// </summary>
-internal sealed class MoveFault(ClusterAccess cluster, DrillOrder order) : IFault
+internal sealed class MoveFault(ClusterAccess cluster, DrillOrder order, Func<bool> isWanted) : IFault
 {
     private readonly List<string> _proof = [];
     private readonly string[] _volumes =
@@ -19,7 +19,7 @@ internal sealed class MoveFault(ClusterAccess cluster, DrillOrder order) : IFaul
 
     public async Task BeginAsync()
     {
-        foreach (string volume in _volumes)
+        foreach (string volume in _volumes.TakeWhile(_ => isWanted()))
         {
             if ((await cluster.ReadVolumeAsync(volume).ConfigureAwait(false)).Attachment is not { } from ||
                 from.Node != order.Roles.Host ||

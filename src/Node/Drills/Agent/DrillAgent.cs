@@ -20,6 +20,7 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
     public const string Stopped = "an operator stopped the drill";
 
     private const int MostEvents = 4000;
+    private const long TrustedNs = 5 * DrillRules.Second;
 
     // Longer than any fault that hides the agent, with the daemon's return.
     private const long AbandonedNs = 120 * DrillRules.Second;
@@ -34,6 +35,8 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
     private volatile Work? _work;
     private volatile string? _stopped;
     private long _heardNs;
+
+    private long SilentNs => BootClock.NowNs - Volatile.Read(ref _heardNs);
 
     /// <summary>Undoes the fault of an agent that died, and sets the handlers.</summary>
     public void Start(QuestionRoutes routes)
@@ -98,9 +101,13 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         DrillMount? mount = order.Roles.IsMounted && order.Roles.Host == local.Node
             ? await DrillMount.CreateAsync(volumes.LinkOf(DrillVolume.Name), run).ConfigureAwait(false)
             : null;
-        var options = new LoadOptions(local.Name, local.Node, order.Request.Rate, limit => mount is null
-            ? NbdPort.TryOpenAsync(volumes.SocketOf(DrillVolume.Name), limit)
-            : Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath)));
+
+        // Only while the coordinator is heard does the name surely mean this drill's volume.
+        Task<ILoadPort?> OpenAsync(CancellationToken limit) =>
+            mount is not null ? Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath))
+            : SilentNs > TrustedNs ? Task.FromResult<ILoadPort?>(null)
+            : NbdPort.TryOpenAsync(volumes.SocketOf(DrillVolume.Name), limit);
+        var options = new LoadOptions(local.Name, local.Node, order.Request.Rate, OpenAsync);
         Volatile.Write(ref _heardNs, BootClock.NowNs);
         _work = new Work(order.Drill, new DrillLoad(options, time), mount);
         _ = CloseIfAbandonedAsync(_work);
@@ -171,12 +178,14 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
     private async Task SweepAsync(DrillOrder order)
     {
         using var limit = new CancellationTokenSource(DrillQuestions.Sweep.Limit * 0.7, time);
-        await LoadOf(order).SweepAsync(limit.Token).ConfigureAwait(false);
+        DrillLoad load = LoadOf(order);
+        Volatile.Write(ref _heardNs, BootClock.NowNs);
+        await load.SweepAsync(limit.Token).ConfigureAwait(false);
     }
 
     private async Task CloseIfAbandonedAsync(Work work)
     {
-        while (_work == work && BootClock.NowNs - Volatile.Read(ref _heardNs) < AbandonedNs)
+        while (_work == work && SilentNs < AbandonedNs)
         {
             await Task.Delay(TimeSpan.FromSeconds(5), time).ConfigureAwait(false);
         }

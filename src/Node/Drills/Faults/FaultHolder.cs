@@ -57,6 +57,9 @@ internal sealed class FaultHolder(IFault fault, Scenario scenario, long deadline
 
     public FaultState State => _state;
 
+    /// <summary>Whether nobody has ended the fault, and its deadline has not come.</summary>
+    public bool IsWanted => !_end.Task.IsCompleted && BootClock.NowNs < deadlineNs;
+
     /// <summary>Completes when the holder has tried to end the fault.</summary>
     public Task Lifted => _lifted.Task;
 
@@ -109,7 +112,7 @@ internal sealed class FaultHolder(IFault fault, Scenario scenario, long deadline
     private async Task<string?> HoldAsync()
     {
         long nextProofNs = 0;
-        while (!_end.Task.IsCompleted && BootClock.NowNs is var now && now < deadlineNs)
+        while (IsWanted && BootClock.NowNs is var now)
         {
             if (now - Volatile.Read(ref _heardNs) > SilenceNs && !(scenario.HidesAgent && _mayBegin))
             {

@@ -35,6 +35,9 @@ internal sealed class FaultSlot(TimeProvider time)
     public void Begin(string drill) => (HolderOf(drill) ??
         throw new CommandException(ExitCode.Busy, $"drill {drill} has armed no fault here")).Begin();
 
+    /// <inheritdoc cref="FaultHolder.IsWanted"/>
+    public bool IsWanted(string drill) => HolderOf(drill)?.IsWanted == true;
+
     /// <summary>The state of a drill's fault; null if it may still be armed.</summary>
     public FaultState? Look(LookOrder look)
     {

@@ -22,9 +22,14 @@ internal static class HistoryJudge
         return new Judgement([.. found, .. SecondWriter(requests, fenced)], blocks.Count(IsUndecided));
     }
 
-    private static bool IsUndecided(Request[] block) =>
-        block.Where(one => one.IsAcknowledged).MaxBy(one => one.LatestNs) is { } last &&
-        !block.Any(one => one.IsRead && last.Precedes(one));
+    // A write that was overwritten unread, as after a failed read, may have been lost unnoticed.
+    private static bool IsUndecided(Request[] block)
+    {
+        (Request[] writes, Request[] reads) =
+            ([.. block.Where(one => one.IsAcknowledged)], [.. block.Where(one => one.IsRead)]);
+        return writes.ExceptBy(reads.Select(read => read.Value), write => write.Value).Any() ||
+            (writes.MaxBy(one => one.LatestNs) is { } last && !reads.Any(last.Precedes));
+    }
 
     private static IEnumerable<Violation> SecondWriter(IReadOnlyList<Request> requests, string? fenced)
     {

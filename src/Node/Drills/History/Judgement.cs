@@ -2,7 +2,7 @@ namespace Ublk.Node.Drills.History;
 
 /// <summary>What the judge found in a history.</summary>
 /// <param name="Violations">Proven errors.</param>
-/// <param name="UndecidedBlocks">Blocks that nobody read after their last acknowledged write.</param>
+/// <param name="UndecidedBlocks">Blocks with an acknowledged write that no read has checked.</param>
 internal sealed record Judgement(IReadOnlyList<Violation> Violations, int UndecidedBlocks);
 
 /// <summary>An error that a history proves.</summary>

@@ -71,7 +71,8 @@ internal sealed class LatencyPlot
         return $"<figure><div class='wide' tabindex='0'><svg viewBox='0 0 {Width} {End + 24}' role='img' " +
             $"aria-label='Write latency over time; the table below has the figures'>\n{_svg}</svg></div>" +
             "<figcaption>Blue: the median write, with a line up to the slowest. A gap: no write was " +
-            "acknowledged. Red: failed requests. Below: the events of each node.</figcaption></figure>";
+            "acknowledged. Red: failed requests, also on a fenced host. " +
+            "Below: the events of each node.</figcaption></figure>";
     }
 
     private void DrawAxes()

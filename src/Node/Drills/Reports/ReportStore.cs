@@ -41,9 +41,19 @@ internal sealed partial class ReportStore(string root)
     {
         try
         {
-            return JsonSerializer.Deserialize(
-                json.StartsWith(Encoding.UTF8.Preamble) ? json[Encoding.UTF8.Preamble.Length..] : json,
-                DrillReportJson.Default.DrillReport) ?? throw new JsonException("it is empty");
+            json = json.StartsWith(Encoding.UTF8.Preamble) ? json[Encoding.UTF8.Preamble.Length..] : json;
+
+            // The serializer lets null pass as an element of a list.
+            var reader = new Utf8JsonReader(json);
+            for (JsonTokenType before = default; reader.Read(); before = reader.TokenType)
+            {
+                if (reader.TokenType == JsonTokenType.Null && before != JsonTokenType.PropertyName)
+                {
+                    throw new JsonException($"it has a null at byte {reader.TokenStartIndex}");
+                }
+            }
+
+            return JsonSerializer.Deserialize(json, DrillReportJson.Default.DrillReport)!;
         }
         catch (JsonException damaged)
         {
@@ -67,12 +77,14 @@ internal sealed partial class ReportStore(string root)
     {
         List<(string Name, byte[] Bytes)> files =
             [(Page, Encoding.UTF8.GetBytes(ReportPage.Of(report))), (History, history), (Events, events)];
-        string? previous = Ids.Select(id => Path.Combine(PathOf(id), Json)).LastOrDefault(File.Exists);
+
+        // A file of its own, so that the chain does not close over reports that were removed.
+        string last = Path.Combine(root, "last.sha256");
         byte[] json = JsonSerializer.SerializeToUtf8Bytes(
             report with
             {
                 Files = [.. files.Select(file => new ReportFile(file.Name, HashOf(file.Bytes)))],
-                PreviousReportSha256 = previous is null ? null : HashOf(File.ReadAllBytes(previous)),
+                PreviousReportSha256 = File.Exists(last) ? File.ReadAllText(last) : null,
                 Certificate = signer.ExportCertificatePem(), Authority = authority,
             },
             DrillReportJson.Default.DrillReport);
@@ -83,7 +95,7 @@ internal sealed partial class ReportStore(string root)
         string fresh = Directory.CreateDirectory(Path.Combine(root, "unfinished")).FullName;
         files.ForEach(file => DurableFile.Replace(Path.Combine(fresh, file.Name), file.Bytes, Public));
         Directory.Move(fresh, PathOf(report.Id));
-        DurableFile.SyncDirectory(root);
+        DurableFile.Replace(last, Encoding.ASCII.GetBytes(HashOf(json)), Public);
         return HashOf(json);
     }
 

@@ -106,8 +106,13 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
                 $"{log.Root} has no report and no audit log; to get one: qublk drill report --to DIRECTORY");
         }
 
+        IEnumerable<AuditRecord> records = log.Lines.Select(AuditChain.Read).OfType<AuditRecord>();
+        ulong first = records.First().Seq;
+        problem ??= first == 1 ||
+            records.Any(record => record.Text == AuditChain.RemovalUpTo(first - 1)) ? null
+            : $"the records before {first} are missing, and no record says that the log removed them";
         (problem is null ? _checked : _problems).Add("audit log: " +
-            (problem ?? $"the chain is whole up to record {head.Seq}, which has SHA-256 {head.Sha256}"));
+            (problem ?? $"records {first} to {head.Seq} are whole; the last has SHA-256 {head.Sha256}"));
     }
 
     private void CheckReport(string directory)
