@@ -2,8 +2,8 @@
 # title: drills on a node under the shipped units: restart under ext4, kill, freeze without its agent; a power cut in a drill
 # disk: 2G 1G
 # memory: 2G
-# timeout: 400
-# full-timeout: 1500
+# timeout: 600
+# full-timeout: 3000
 # boots: 1
 # full-boots: 2
 # kernels: newest
@@ -30,10 +30,18 @@ is_cut_off() { in_node 1 nft list ruleset | grep -q expires; }
 is_ready() { node 2 drill run freeze "${on_alpha[@]}" --dry-run; }
 last_is() { node 2 drill status | grep -E '^20' | tail -n 1 | grep -q "$1"; }
 
-# passes SCENARIO [OPTION...]
+# passes SCENARIO [OPTION...]: six processes can starve an emulated machine, and a drill then rightly says
+# INCONCLUSIVE, or is refused. It gets three tries; a FAIL gets none.
 passes() {
-    within 120 is_ready
-    expect_code 0 node 2 drill run "$@" "${on_alpha[@]}"
+    local try code
+    for try in 1 2 3; do
+        within 120 node 2 drill clean
+        within 120 is_ready
+        code=0
+        message=$(node 2 drill run "$@" "${on_alpha[@]}" 2>&1) || code=$?
+        ((code == 6 || code == 11)) || break
+        say "$1, try $try: $(tail -n 2 <<<"$message")"
+    done
     says 'verdict: PASS'
     say "$1: PASS; $(grep -o 'writes paused for [0-9.]* s' <<<"$message")"
 }

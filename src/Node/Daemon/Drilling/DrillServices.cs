@@ -13,6 +13,7 @@ internal sealed record DrillServices(
     ClusterOperations Operations, NodeSettings Settings, NodeSurroundings Surroundings)
 {
     private const int ClockReadings = 8;
+    private const long GoodClockNs = 25_000_000;
 
     public DrillFiles Files { get; } = new(Settings.Data);
 
@@ -75,7 +76,9 @@ internal sealed record DrillServices(
     public async Task<ClockOffset?> ClockOfAsync(uint node)
     {
         ClockOffset? best = node == Self ? new ClockOffset(0, 0) : null;
-        for (int i = 0; i < ClockReadings && node != Self; i++)
+
+        // A busy node gets more tries to answer quickly once.
+        for (int i = 0; node != Self && i < ClockReadings * (best?.UncertaintyNs > GoodClockNs ? 4 : 1); i++)
         {
             long sentNs = BootClock.NowNs;
             Task<long> answer = AskAsync(node, DrillQuestions.Clock, Nothing.Value);
