@@ -27,7 +27,7 @@ public sealed class DeadlineTests
            select (victim.Item, ValueWords.Of(stage), fault.Item),
     ];
 
-    public static TheoryData<string> Faults => [.. s_faults.Take(Thoroughness.Of(1, s_faults.Length))];
+    public static TheoryData<string> Faults => Thoroughness.IsFull ? [.. s_faults] : ["freeze"];
 
     [Theory]
     [MemberData(nameof(Cases))]
