@@ -107,6 +107,8 @@ internal sealed class DrillReview
         NotShown =
         [
             _order.Scenario.NotShown, .. Scenarios.NeverShown,
+            .. _order.Scenario is { HitsLink: true, LosesReplica: true } && _evidence.Seen.Lagged.Count == 0
+                ? (string[])["a resync: the writer's window kept what the replica missed; raise --for"] : [],
             .. _order.Roles.IsMounted ? [] : (string[])["the ublk frontend: the load used NBD"],
             "a read that is stale by less than " +
             $"{2 * _evidence.Nodes.Max(UncertaintyMs):F1} ms, because clocks are compared no better",
@@ -176,8 +178,9 @@ internal sealed class DrillReview
                 ($"node {target} failed its client's requests",
                     _target.Events.Any(one => one.Error is not null)),
             ],
-            { Harm: Harm.LinkCut or Harm.LinkDeaf or Harm.LinkMute } =>
-                [($"the replica on node {target} fell out of sync", seen.Lagged.Contains(target))],
+            // A silent replica stays in sync while the writer's window holds all that it misses.
+            { HitsLink: true } when seen.Lagged.Contains(target) && _order.Scenario.LosesReplica =>
+                [($"the replica on node {target} fell out of sync", true)],
             { Harm: Harm.QuorumLost } =>
             [
                 Found(FindingCode.QuorumLostSuspended, FindingCode.LeaseLost),

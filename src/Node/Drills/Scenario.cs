@@ -78,8 +78,8 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
     public bool LosesReplica =>
         HitsNode || Harm is Harm.LinkCut or Harm.LinkDeaf or Harm.LinkMute or Harm.DiskError or Harm.DiskFull;
 
-    /// <summary>The shortest fault that the cluster notices: a silent link is given up after 5 s.</summary>
-    public int MinSeconds => HitsLink && LosesReplica ? 7 : Silences || Harm == Harm.QuorumLost ? 4 : 2;
+    /// <summary>The shortest fault that outlasts a lease, where it must.</summary>
+    public int MinSeconds => Silences || Harm == Harm.QuorumLost ? 4 : 2;
 
     /// <summary>The longest fault. A frozen daemon must wake before systemd's watchdog kills it.</summary>
     public int MaxSeconds => Harm switch { Harm.Freeze => 15, Harm.Kill => LongestKillSeconds, _ => 60 };

@@ -100,8 +100,9 @@ public sealed class VolumeDrillTests
         _ = await load.FinishAsync();
     });
 
+    // At the tests' rate, the longer faults overflow the writer's window and so end with a resync.
     private static string[] Shortest(Scenario scenario) =>
-        [scenario.Name, "--for", $"{Math.Max(scenario.MinSeconds, 3)}s"];
+        [scenario.Name, "--for", scenario.Harm is Harm.LinkCut or Harm.LinkMute ? "7s" : "4s"];
 
     private static async Task<BlockLoad> BeginAsync(DrillCluster cluster)
     {

@@ -12,7 +12,7 @@ public sealed class DrillCommandTests
     [InlineData("drill run kill --node a", "--confirm a")]
     [InlineData("drill run kill --node a --confirm b", "--confirm a")]
     [InlineData("drill run freeze --node a --confirm a --for 16s", "--for must be 4 to 15 s")]
-    [InlineData("drill run link-cut --for 3s", "--for must be 7 to 60 s")]
+    [InlineData("drill run quorum-lost --for 3s", "--for must be 4 to 60 s")]
     [InlineData("drill run disk-error --volume db --confirm db", "takes no --volume")]
     [InlineData("drill run rot --reset", "--reset is for faults of a link")]
     [InlineData("drill report ../node.pem", "names no drill")]
