@@ -26,7 +26,7 @@ host() { nsenter --target "$init" --pid --mount --net --root --wd=/ "$@"; }
 main_pid() { host systemctl show --property MainPID --value "$1"; }
 is_frozen() { host grep -q ') T ' "/proc/$daemon/stat"; }
 is_thawed() { ! is_frozen; }
-is_cut_off() { in_node 1 nft list ruleset | grep -q expires; }
+is_cut_off() { [[ $(in_node 1 nft list ruleset) == *expires* ]]; }
 is_ready() { node 2 drill run freeze "${on_alpha[@]}" --dry-run; }
 last_is() { node 2 drill status | grep -E '^20' | tail -n 1 | grep -q "$1"; }
 
@@ -48,7 +48,7 @@ passes() {
 
 # begins CONDITION: the drill in the background makes its fault.
 begins() {
-    until "$1"; do
+    until ("$1") 2>/dev/null; do
         kill -0 $! 2>/dev/null || fail "the drill ended before its fault was seen: $(cat /tmp/drill.log)"
         sleep 0.5
     done
