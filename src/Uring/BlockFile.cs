@@ -28,6 +28,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private readonly SlotTable<Transfer> _transfers;
     private readonly Loop _loop;
     private readonly RingFile _ringFile;
+    private readonly InlineResults? _inline;
     private bool _isDisposed;
 
     /// <summary>Attaches an opened image to a loop.</summary>
@@ -41,9 +42,8 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     /// </param>
     /// <exception cref="LoopFullException">The loop has no room.</exception>
     public BlockFile(BlockImage image, Loop loop, int maxOperations, bool isInTable = true)
-        : this(image.File, image.DirectAlignBytes, loop, maxOperations, isInTable)
-    {
-    }
+        : this(image.File, image.DirectAlignBytes, loop, maxOperations, isInTable) =>
+        _inline = image.IsInMemory ? new InlineResults(loop, this, maxOperations) : null;
 
     /// <summary>Attaches any open file to a loop; offsets and lengths need no alignment.</summary>
     /// <param name="file">The file; owned from now on, but not when this throws.</param>
@@ -89,7 +89,14 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     public void DataSync(in TCompletion completion)
     {
         int slot = Rent(completion);
-        _loop.Submit(Entries.DataSync(_ringFile), this, (ulong)slot);
+        if (_inline is null)
+        {
+            _loop.Submit(Entries.DataSync(_ringFile), this, (ulong)slot);
+        }
+        else
+        {
+            _inline.Add((ulong)slot, _file.Sync());
+        }
     }
 
     /// <summary>
@@ -181,6 +188,14 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private void Issue(int slot)
     {
         ref Transfer transfer = ref _transfers[slot];
+        if (_inline is not null && transfer.Kind != TransferKind.Allocate && transfer.Buffer.IsMemory)
+        {
+            _inline.Add((ulong)slot, transfer.Kind == TransferKind.Read
+                ? _file.ReadAt(transfer.Buffer.Span, transfer.OffsetBytes)
+                : _file.WriteAt(transfer.Buffer.Span, transfer.OffsetBytes));
+            return;
+        }
+
         SubmissionEntry entry = transfer.Kind switch
         {
             TransferKind.Read => Entries.Read(_ringFile, transfer.Buffer, transfer.OffsetBytes),

@@ -61,6 +61,9 @@ public sealed partial class BlockImage : IDisposable
     /// <summary>Whether ranges can be turned into holes that read as zeros.</summary>
     public bool CanPunchHole { get; private set; }
 
+    /// <summary>Whether it is on tmpfs, where no operation waits for a disk.</summary>
+    internal bool IsInMemory { get; private set; }
+
     internal FileHandle File { get; }
 
     /// <summary>Opens and locks an image.</summary>
@@ -321,6 +324,8 @@ public sealed partial class BlockImage : IDisposable
             PhysicalBlockBytes = Math.Max(PhysicalBlockBytes, DirectAlignBytes);
         }
 
+        IsInMemory = !IsBlockDevice &&
+            new DriveInfo(System.IO.Path.GetFullPath(Path)).DriveFormat == "tmpfs";
         CanPunchHole = !IsReadOnly && ProbePunchHole();
     }
 

@@ -124,7 +124,10 @@ internal sealed class PayloadStock : IDisposable
 
     private static MemoryMapping AllocateLocked(long bytes)
     {
-        MemoryMapping mapping = MemoryMapping.Allocate(bytes, populate: true);
+        // In huge pages, a long transfer is one segment for the disk and not 256, which some must split.
+        MemoryMapping mapping = MemoryMapping.Allocate(bytes);
+        mapping.PreferHugePages();
+        mapping.Bytes.Clear();
         _ = mapping.Lock(); // A process that may not lock memory has warned of that at its start.
         return mapping;
     }

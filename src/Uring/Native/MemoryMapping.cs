@@ -10,6 +10,7 @@ namespace Ublk.Uring.Native;
 public sealed unsafe class MemoryMapping : SafeHandle
 {
     private const int AdviceDontFork = 10;
+    private const int AdviceHugePage = 14;
     private const int AdviceDontNeedLocked = 24; // Since 5.18.
 
     private MemoryMapping(nint address, nuint length) : base(nint.Zero, ownsHandle: true)
@@ -45,6 +46,9 @@ public sealed unsafe class MemoryMapping : SafeHandle
         _ = Libc.Advise(mapping.handle, (nuint)lengthBytes, AdviceDontFork);
         return mapping;
     }
+
+    /// <summary>Asks for huge pages, where the kernel allows them; call before the first use.</summary>
+    public void PreferHugePages() => _ = Libc.Advise(handle, (nuint)LengthBytes, AdviceHugePage);
 
     /// <summary>A shared window on a file or device.</summary>
     /// <param name="file">The open file.</param>
