@@ -28,6 +28,7 @@ public readonly unsafe struct IoBuffer
     private const short RegisteredMemory = 1;
     private const short RegisteredOnly = 2;
     private const int KindBits = 2;
+    private const int PartFlag = 1 << 14;
 
     /// <summary>Length in bytes.</summary>
     public int LengthBytes => _length;
@@ -48,7 +49,10 @@ public readonly unsafe struct IoBuffer
     internal ulong Address => _address;
 
     /// <summary>For a block of a pool, the number of its unit there; it saves the pool a search.</summary>
-    internal int Unit => _kindAndUnit >> KindBits;
+    internal int Unit => (_kindAndUnit & ~PartFlag) >> KindBits;
+
+    /// <summary>Whether it may begin inside the pool's block that it stands for.</summary>
+    internal bool IsPart => (_kindAndUnit & PartFlag) != 0;
 
     private int Kind => _kindAndUnit & ((1 << KindBits) - 1);
 
@@ -77,6 +81,9 @@ public readonly unsafe struct IoBuffer
 
         return new IoBuffer(_address + (uint)offsetBytes, lengthBytes, _kindAndUnit, _index);
     }
+
+    /// <summary>The same memory, as a part of a pool's block.</summary>
+    internal IoBuffer AsPart() => new(_address, _length, _kindAndUnit | PartFlag, _index);
 
     /// <summary>The same memory as a unit of a pool, which has at most 1024.</summary>
     internal IoBuffer InUnit(int unit) => new(_address, _length, Kind | (unit << KindBits), _index);

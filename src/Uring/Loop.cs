@@ -10,7 +10,7 @@ namespace Ublk.Uring;
 /// only <see cref="Post"/> may be called from others. <see cref="Drain"/> does one round of work without
 /// waiting, so that tests can be the thread.
 /// </summary>
-public sealed class Loop : IDisposable
+public sealed partial class Loop : IDisposable
 {
     /// <summary>Posts waiting in the mailbox; control traffic only, so a full one is a fault.</summary>
     public const int MailboxLimit = 4096;
@@ -71,15 +71,6 @@ public sealed class Loop : IDisposable
 
     /// <summary>Operations in flight.</summary>
     public int InFlightCount => _operations.RentedCount;
-
-    /// <summary>Timers that will fire.</summary>
-    internal int TimerCount => _timers.Count;
-
-    /// <summary>Ticks of the loop's clock now.</summary>
-    public long Timestamp => _time.GetTimestamp();
-
-    /// <summary>The loop's clock now, in nanoseconds.</summary>
-    public long NowNs => (long)((Int128)Timestamp * 1_000_000_000 / _time.TimestampFrequency);
 
     /// <summary>Reserves operation slots; each user of the loop calls this when it attaches.</summary>
     /// <param name="operations">How many it may have in flight at once.</param>
@@ -148,17 +139,6 @@ public sealed class Loop : IDisposable
             entry.UserData = NoOperation;
             Append(entry);
         }
-    }
-
-    /// <summary>Starts or moves a timer.</summary>
-    /// <param name="timer">The timer.</param>
-    /// <param name="delay">Time from now.</param>
-    public void Schedule(LoopTimer timer, TimeSpan delay)
-    {
-        AssertOwner();
-        long now = Timestamp;
-        double ticks = delay.TotalSeconds * _time.TimestampFrequency;
-        _timers.Set(timer, ticks < long.MaxValue - now ? now + (long)ticks : long.MaxValue);
     }
 
     /// <summary>Runs an action on the loop's thread, soon. Callable from any thread.</summary>
@@ -310,41 +290,9 @@ public sealed class Loop : IDisposable
         handler.OnCompletion(token, completion.Result, completion.Flags);
     }
 
-    // Timers that callbacks schedule wait for the next round, even those without delay.
-    private int RunTimers()
-    {
-        if (_timers.Next is null)
-        {
-            return 0;
-        }
-
-        long now = Timestamp;
-        ulong end = _timers.NextOrder;
-        int count = 0;
-        while (_timers.Next is { } timer && timer.Due <= now && timer.Order < end)
-        {
-            _timers.Remove(timer);
-            timer.Callback();
-            count++;
-        }
-
-        return count;
-    }
-
     private static void ThrowUnknown(in CompletionEntry completion) =>
         throw new InvalidOperationException(
             $"completion of unknown operation {completion.UserData:x}");
-
-    private TimeSpan? NextTimer()
-    {
-        if (_timers.Next is not { } timer)
-        {
-            return null;
-        }
-
-        long now = Timestamp;
-        return timer.Due <= now ? TimeSpan.Zero : _time.GetElapsedTime(now, timer.Due);
-    }
 
     private void Append(in SubmissionEntry entry)
     {

@@ -110,6 +110,13 @@ public sealed partial class PayloadPool : IDisposable
     /// <param name="buffer">A rented block, from its beginning.</param>
     public void Share(in IoBuffer buffer) => _shares[RentedPageOf(buffer)]++;
 
+    /// <summary>A part of a block. Sharing or returning it shares or returns the whole block.</summary>
+    /// <param name="block">A rented block.</param>
+    /// <param name="offsetBytes">Start of the part, a multiple of <see cref="MinBlockBytes"/>.</param>
+    /// <param name="lengthBytes">Length of the part.</param>
+    public static IoBuffer PartOf(in IoBuffer block, int offsetBytes, int lengthBytes) => offsetBytes == 0
+        ? block.Slice(0, lengthBytes) : block.Slice(offsetBytes, lengthBytes).AsPart();
+
     /// <summary>Whether a buffer lies in this pool.</summary>
     /// <param name="buffer">Any buffer.</param>
     public bool Owns(in IoBuffer buffer) => buffer.IsMemory && buffer.Unit < _units.Length &&
@@ -126,6 +133,13 @@ public sealed partial class PayloadPool : IDisposable
     internal int RentedPageOf(in IoBuffer buffer)
     {
         int page = PageOf(buffer);
+
+        // A block is aligned to its length, and only its first page has an order.
+        while (buffer.IsPart && _order[page] == None)
+        {
+            page &= page - 1;
+        }
+
         return _order[page] != None && !_isFree[page]
             ? page : throw new InvalidOperationException("payload block returned twice");
     }

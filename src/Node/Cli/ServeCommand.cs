@@ -34,6 +34,7 @@ internal static class ServeCommand
         Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
             "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
+        Setting("pacing", "Whether bulk writes yield to commits on this node: on (default) or off"),
         Setting("direct", "Whether image I/O bypasses the page cache: auto, on or off"),
         Setting("loops", "Number of I/O threads; each serves some of the volumes (default: half the " +
             "number of processors)"),

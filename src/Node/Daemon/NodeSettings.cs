@@ -59,6 +59,9 @@ internal sealed record NodeSettings
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public required DirectMode Direct { get; init; }
 
+    /// <summary>Whether bulk writes yield to the commits of volumes attached here.</summary>
+    public WritePacing Pacing { get; init; }
+
     /// <summary>Threads that do the I/O, each for some of the volumes.</summary>
     public required int Loops { get; init; }
 
@@ -127,6 +130,7 @@ internal sealed record NodeSettings
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
+            Pacing = Parse(configuration, "pacing", WritePacing.On, TryEnum, "on or off"),
             Loops = Parse(
                 configuration, "loops", Math.Clamp(Environment.ProcessorCount / 2, 1, MostLoops), TryLoops,
                 $"a number of threads, 1 to {MostLoops}"),
@@ -162,7 +166,7 @@ internal sealed record NodeSettings
     private static readonly string[] s_names =
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
-            "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills",
+            "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
         ];
 
     private delegate bool Parser<T>(string text, out T value);

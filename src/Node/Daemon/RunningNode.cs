@@ -9,6 +9,7 @@ using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Pacing;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -334,6 +335,7 @@ internal sealed class RunningNode : IAsyncDisposable
                     Tls = credentials.Tls,
                     LiveDirectory = new VolumeRunDirectory(settings.Run).LiveDirectory,
                     Direct = settings.Direct,
+                    Contention = new Contention(settings.Pacing == WritePacing.On),
                     Processor = settings.Processor,
                     OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),
                     OnFault = surroundings.OnFault,

@@ -75,6 +75,7 @@ internal sealed class NodeLoop
                     Nonce = options.Nonce,
                     LiveDirectory = options.LiveDirectory,
                     Direct = options.Direct,
+                    Contention = options.Contention,
                 });
                 return new NodeLoop(thread, transport, replicas, options, time);
             }).ConfigureAwait(false);

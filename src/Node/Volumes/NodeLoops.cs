@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
@@ -32,6 +33,9 @@ internal sealed record NodeLoopOptions
 
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public DirectMode Direct { get; init; }
+
+    /// <summary>Lets the bulk writes of each volume yield to the commits of all.</summary>
+    public Contention Contention { get; init; } = new();
 
     /// <summary>Processor of the first loop; the others use the following ones. Null for any.</summary>
     public int? Processor { get; init; }

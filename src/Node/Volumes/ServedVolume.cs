@@ -309,6 +309,7 @@ internal sealed partial class ServedVolume : IDisposable
             HasChecksums = volume.HasChecksums,
             NextEpoch = NextEpochAsync,
             MaxRequests = VolumeFrontends.MaxRequests,
+            Contention = _seat.Home.Replicas.Contention,
         };
         _replicas = volume.Replicas;
         Loop loop = Loop;

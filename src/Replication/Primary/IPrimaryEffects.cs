@@ -42,6 +42,14 @@ public interface IPrimaryEffects
     /// <param name="text">A human-readable explanation.</param>
     void Close(int replica, CloseReason reason, string text);
 
+    /// <summary>The optional features that both sides of its session support.</summary>
+    /// <param name="replica">The replica's place.</param>
+    SessionFeatures FeaturesOf(int replica);
+
+    /// <summary>Ask for one call of <see cref="VolumePrimary.OnAlarm"/>, in place of earlier ones.</summary>
+    /// <param name="at">When; the highest value for never.</param>
+    void SetAlarm(long at);
+
     /// <summary>Whether the local replica has the current bytes of a range.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>

@@ -77,6 +77,23 @@ internal sealed class Membership
         }
     }
 
+    /// <summary>Whether no change is under way, and every replica votes and offers a feature.</summary>
+    /// <param name="feature">The feature.</param>
+    public bool AllVoteAndOffer(SessionFeatures feature)
+    {
+        for (int place = 0; place < _members.Length; place++)
+        {
+            bool isAgainst = Current.Members.Has(place)
+                ? (_effects.FeaturesOf(place) & feature) != feature : _members[place] is not null;
+            if (isAgainst)
+            {
+                return false;
+            }
+        }
+
+        return !IsChanging && Current.Next is null;
+    }
+
     /// <summary>Gives a replica a place as a learner: it receives data but does not vote yet.</summary>
     /// <param name="place">A free place, or that of one whose disk was lost.</param>
     /// <param name="member">The replica's identity.</param>

@@ -27,6 +27,14 @@ public sealed partial class VolumePrimary
         }
     }
 
+    private void OnSynced(int place, in Synced synced)
+    {
+        if (synced.Epoch == _options.Epoch)
+        {
+            _volume?.OnSynced(place, synced.Through.Value, _now);
+        }
+    }
+
     private void OnGrant(int place, in Grant grant)
     {
         if (grant.Epoch == _options.Epoch && _volume is not null)

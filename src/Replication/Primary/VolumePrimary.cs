@@ -131,6 +131,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         {
             case MessageKind.Applied: OnApplied(place, head.Read<Applied>()); break;
             case MessageKind.Flushed: OnFlushed(place, head.Read<Flushed>()); break;
+            case MessageKind.Synced: OnSynced(place, head.Read<Synced>()); break;
             case MessageKind.Grant: OnGrant(place, head.Read<Grant>()); break;
             case MessageKind.SessionState: OnSessionState(place, head.Read<SessionState>()); break;
             case MessageKind.Claim: OnClaim(place, head.Read<Claim>()); break;
@@ -254,6 +255,17 @@ public sealed partial class VolumePrimary : IVolumeEffects
         Step();
     }
 
+    /// <summary>The time given to <see cref="IPrimaryEffects.SetAlarm"/> has come.</summary>
+    /// <param name="now">The clock.</param>
+    public void OnAlarm(long now)
+    {
+        SetClock(now);
+        _volume?.OnAlarm(now);
+        Step();
+    }
+
+    bool IVolumeEffects.CanAllSync => _membership.AllVoteAndOffer(SessionFeatures.Sync);
+
     void IVolumeEffects.SendOperation(int replica, in WindowOperation operation, ulong committed)
     {
         _admissions.OnOperation(operation);
@@ -271,6 +283,11 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     void IVolumeEffects.SendFlush(int replica, ulong through) => _effects.Send(replica, new Flush(
         _options.Epoch, new Sequence(through), new Sequence(_volume!.Replicas.Committed)));
+
+    void IVolumeEffects.SendSync(int replica, ulong through) =>
+        _effects.Send(replica, new Sync(_options.Epoch, new Sequence(through)));
+
+    void IVolumeEffects.SetAlarm(long at) => _effects.SetAlarm(at);
 
     void IVolumeEffects.CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter) =>
         _admissions.CopyFirst(offsetBytes, lengthBytes, waiter);

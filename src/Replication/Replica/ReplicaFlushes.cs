@@ -6,15 +6,19 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Flushes: syncs everything up to A, appends D, then answers the waiting requests (docs/REPLICATION.md,
-/// section 4.6 and rule 14). One sync runs at a time, and serves all earlier requests.
+/// section 4.6 and rules 14, 24). One sync runs at a time, and serves all earlier requests. A request for a
+/// sync alone is answered before D is appended, and does not cause that.
 /// </summary>
 internal sealed class ReplicaFlushes
 {
     private readonly ReplicaContext _context;
     private readonly ReplicaProgress _progress;
     private readonly Queue<PendingFlush> _pending = new(64);
+    private readonly Queue<PendingFlush> _pendingSyncs = new(64);
     private ulong _syncedThrough;
+    private ulong _onMedia;
     private bool _isWanted;
+    private bool _mustRecord;
     private bool _isRecording;
 
     /// <summary>Starts with nothing in flight.</summary>
@@ -35,7 +39,7 @@ internal sealed class ReplicaFlushes
     /// <summary>Syncs begun.</summary>
     public ulong Begun { get; private set; }
 
-    /// <summary>Syncs whose D is durable.</summary>
+    /// <summary>Syncs that have ended, with the record of D if one was due.</summary>
     public ulong Ended { get; private set; }
 
     /// <summary>Whether nothing is answered or begun: an epoch is starting.</summary>
@@ -48,6 +52,22 @@ internal sealed class ReplicaFlushes
     {
         _pending.Enqueue(new PendingFlush(session, flush.Epoch.Value, flush.Through.Value));
         Step();
+    }
+
+    /// <summary>A peer wants everything up to a sequence on stable media, without a record.</summary>
+    /// <param name="session">The session to reply to.</param>
+    /// <param name="sync">The request.</param>
+    public void Add(int session, in Sync sync)
+    {
+        _pendingSyncs.Enqueue(new PendingFlush(session, sync.Epoch.Value, sync.Through.Value));
+        Step();
+    }
+
+    /// <summary>A start is durable: sequences that were synced before it may be applied anew.</summary>
+    public void OnStarted()
+    {
+        IsHeld = false;
+        _onMedia = 0;
     }
 
     /// <summary>The replica itself wants what is applied on stable media.</summary>
@@ -69,6 +89,7 @@ internal sealed class ReplicaFlushes
     {
         IsHeld = false;
         _pending.Clear();
+        _pendingSyncs.Clear();
         _isWanted = false;
     }
 
@@ -81,9 +102,14 @@ internal sealed class ReplicaFlushes
         }
 
         AnswerDurable();
-        bool isDue = _isWanted ||
-            _pending.TryPeek(out PendingFlush first) && first.Through <= _progress.Applied;
-        if (isDue && !IsBusy && !_context.IsFailed)
+        AnswerSynced();
+        if (IsBusy || _context.IsFailed)
+        {
+            return;
+        }
+
+        _mustRecord = _isWanted || IsDue(_pending);
+        if (_mustRecord || IsDue(_pendingSyncs))
         {
             IsBusy = true;
             Begun++;
@@ -104,12 +130,20 @@ internal sealed class ReplicaFlushes
             _syncedThrough = _context.Durable;
         }
 
+        _onMedia = Math.Max(_onMedia, _syncedThrough);
+        if (!_mustRecord && !(_pending.TryPeek(out PendingFlush first) && first.Through <= _syncedThrough))
+        {
+            OnDurable();
+            return true;
+        }
+
+        AnswerSynced();
         _isRecording = true;
         var entry = new DurableEntry(new HistoryPoint(_context.State.History.Last.Epoch, _syncedThrough));
         return _context.Log.Append(entry, ReplicaContext.Name(ReplicaIo.Sync)) == AppendResult.Queued;
     }
 
-    /// <summary>D is durable.</summary>
+    /// <summary>D is durable, or need not be recorded.</summary>
     public void OnDurable()
     {
         IsBusy = _isRecording = false;
@@ -121,6 +155,7 @@ internal sealed class ReplicaFlushes
     public void Fail()
     {
         IsBusy = _isRecording = false;
+        _pendingSyncs.Clear(); // The writer's session ends.
         while (_pending.TryDequeue(out PendingFlush flush))
         {
             Answer(flush, AnswerStatus.Failed);
@@ -133,6 +168,26 @@ internal sealed class ReplicaFlushes
         {
             _ = _pending.Dequeue();
             Answer(flush, AnswerStatus.Ok);
+        }
+    }
+
+    private bool IsDue(Queue<PendingFlush> requests) =>
+        requests.TryPeek(out PendingFlush first) && first.Through <= _progress.Applied;
+
+    // One reply serves all requests that it covers.
+    private void AnswerSynced()
+    {
+        ulong through = Math.Max(_onMedia, _context.Durable);
+        PendingFlush? last = null;
+        while (!IsHeld && _pendingSyncs.TryPeek(out PendingFlush sync) && sync.Through <= through)
+        {
+            last = _pendingSyncs.Dequeue();
+        }
+
+        if (last is { } covered)
+        {
+            _context.Effects.Send(
+                covered.Session, new Synced(new Epoch(covered.Epoch), new Sequence(through)));
         }
     }
 

@@ -198,6 +198,8 @@ public sealed partial class ReplicaMachine
                 return OnWrite(session, head.Read<Write>(), payload);
             case MessageKind.Flush:
                 return OnFlush(session, head.Read<Flush>());
+            case MessageKind.Sync:
+                return OnSync(session, head.Read<Sync>());
             case MessageKind.Heartbeat:
                 return OnHeartbeat(session, head.Read<Heartbeat>());
             case MessageKind.Release:
@@ -259,6 +261,17 @@ public sealed partial class ReplicaMachine
 
         _promises.OnCommitted(flush.Committed);
         _flushes.Add(session, flush);
+        return null;
+    }
+
+    private string? OnSync(int session, in Sync sync)
+    {
+        if (sync.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds)
+        {
+            return "a sync of an epoch that has not started here";
+        }
+
+        _flushes.Add(session, sync);
         return null;
     }
 

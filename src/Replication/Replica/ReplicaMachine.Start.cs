@@ -72,7 +72,7 @@ public sealed partial class ReplicaMachine
         _start.Finish();
         _claims.IsMemoryIntact = true;
         _context.Live.Condition = State.Condition;
-        _flushes.IsHeld = false;
+        _flushes.OnStarted();
         if (session == _sessions.Writer)
         {
             _writes.GoOn();

@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -55,6 +56,9 @@ public sealed record ClusterVolumeOptions
     /// InvalidOperationException.
     /// </summary>
     public required Func<Epoch, Task<Epoch>> NextEpoch { get; init; }
+
+    /// <summary>Shared by the volumes whose bulk writes yield to each other's commits.</summary>
+    public Contention Contention { get; init; } = new();
 
     /// <summary>Lease in milliseconds.</summary>
     public int LeaseMs { get; init; } = 2000;

@@ -22,7 +22,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
         ClusterVolumeOptions options, ServedReplica? local, Loop loop, PayloadPool pool, TimeProvider time)
         : base(
             loop, pool, local, LimitsOf(options.BlockBytes, options.HasChecksums, options.MaxRequests),
-            ReplicaMask.Places)
+            ReplicaMask.Places, options.Contention)
     {
         _options = options;
         _local = local;

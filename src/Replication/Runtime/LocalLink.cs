@@ -28,6 +28,9 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
     /// <inheritdoc/>
     public bool CanPunch => replica.Driver?.CanPunch != false; // A closed replica is sent nothing.
 
+    /// <inheritdoc cref="IReplicaLink.Features"/>
+    public SessionFeatures Features => SessionFeatures.All;
+
     /// <inheritdoc/>
     public void Open() => _session = replica.Driver!.Open(this);
 
@@ -45,8 +48,6 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
     void IReplicaSession.Answer<T>(in T message) => _toWriter.Put(message, default);
 
     void IReplicaSession.Answer<T>(in T message, in IoBuffer payload) => _toWriter.Put(message, payload);
-
-    SessionFeatures IReplicaSession.Features => SessionFeatures.All;
 
     void IReplicaSession.End(CloseReason reason, string text) => End(byReplica: true);
 

@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Uring;
@@ -20,7 +21,7 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaKeeper
     private readonly int _local = -1;
 
     private MirrorTarget(LocalVolumeFiles found, Loop loop, PayloadPool pool)
-        : base(loop, pool, shared: null, LimitsOf(found), found.Replicas.Count)
+        : base(loop, pool, shared: null, LimitsOf(found), found.Replicas.Count, new Contention())
     {
         LocalVolumeOptions options = found.Options;
         _found = found;

@@ -1,5 +1,7 @@
 using Microsoft.AspNetCore.Connections;
+using Ublk.Replication.Pacing;
 using Ublk.Uring;
+using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 using Ublk.Wire.Sessions;
 
@@ -13,6 +15,8 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 {
     private readonly ReplicaServer _server;
     private readonly Action _onOpened;
+    private readonly IncomingBulk _bulk;
+    private Epoch _epoch;
     private ServedReplica? _replica;
     private int _number;
     private bool _isReceiving;
@@ -27,6 +31,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     {
         _server = server;
         _onOpened = onOpened;
+        _bulk = new IncomingBulk(server.Contention);
         Session = new Session(connection, options, this, this);
     }
 
@@ -36,8 +41,16 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     /// <summary>The selected replica; null before the first message.</summary>
     public ServedReplica? Replica => _replica;
 
+    private ulong Applied => _replica!.Replica.Driver!.Machine.Applied;
+
     void IReplicaSession.Answer<T>(in T message)
     {
+        // First, so that the writer pauses before the reply lets it send more.
+        if (T.Kind == MessageKind.Applied && _bulk.OnApplied(Applied, _server.Now) is > 0 and long pauseNs)
+        {
+            Session.Send(new Congested(_epoch, (uint)pauseNs));
+        }
+
         Session.Send(message);
         FlushLater();
     }
@@ -68,6 +81,11 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         EventTurn turn = _replica!.Turn;
         turn.Begin();
         _isReceiving = true;
+        if (head.Kind == MessageKind.Write && (Session.Features & (ulong)SessionFeatures.Congestion) != 0)
+        {
+            _bulk.OnWrite(head.Read<Write>().Sequence.Value, head.PayloadBytes, Applied);
+        }
+
         _replica.Replica.Driver!.OnMessage(_number, head, payload);
         turn.End();
         _isReceiving = false;
@@ -80,6 +98,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return;
         }
 
+        _bulk.End();
         _replica.SessionCount--;
         _replica.Turn.Begin();
         _replica.Replica.Driver?.OnSessionEnded(_number);
@@ -134,6 +153,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         }
 
         _replica = found;
+        _epoch = open.Epoch;
         _replica.SessionCount++;
         _number = driver.Open(this);
         return true;

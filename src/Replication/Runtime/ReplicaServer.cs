@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Connections;
+using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -20,6 +21,9 @@ public sealed record ReplicaServerOptions
 
     /// <summary>Whether images bypass the page cache.</summary>
     public DirectMode Direct { get; init; }
+
+    /// <summary>Shared with the volumes of this node, whose commits incoming writes may delay.</summary>
+    public Contention Contention { get; init; } = new();
 
     /// <summary>Buffer bytes per replica for incoming writes; at least one maximum payload.</summary>
     public long IncomingBytes { get; init; } = 16L << 20;
@@ -62,6 +66,11 @@ public sealed class ReplicaServer : ISessionHost
 
     /// <summary>The served replicas.</summary>
     public IReadOnlyList<ServedReplica> Replicas => _replicas;
+
+    /// <inheritdoc cref="ReplicaServerOptions.Contention"/>
+    public Contention Contention => _options.Contention;
+
+    internal long Now => _loop.NowNs;
 
     /// <summary>Sessions of other nodes.</summary>
     public int SessionCount => _peers.Count;

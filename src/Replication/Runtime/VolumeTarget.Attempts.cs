@@ -188,6 +188,7 @@ public abstract partial class VolumeTarget
         }
 
         Turn.Begin();
+        _pacer.TurnOff();
         IsStopping = true;
         _stopAt = Now + (long)_stopLimit.TotalNanoseconds;
         if (Stage == PrimaryStage.Serving)

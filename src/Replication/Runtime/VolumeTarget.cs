@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Uring;
@@ -13,7 +14,7 @@ namespace Ublk.Replication.Runtime;
 /// <see cref="ClusterVolumeTarget"/> from the cluster, <see cref="MirrorTarget"/> from local files.
 /// Used on the loop's thread, except where noted.
 /// </summary>
-public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWriterHome
+public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWriterHome, IPacedVolume
 {
     // The write window is a quarter of the pool, and must hold the largest requests.
     private const long MinPoolBytes = 8 << 20;
@@ -21,15 +22,20 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     private readonly PayloadPool _pool;
     private readonly PendingScrub _scrub = new();
     private readonly ReplicaStage[] _stages;
+    private readonly WritePacer _pacer;
+    private readonly LoopTimer _pacerAlarm;
     private long _sizeBytes;
 
     private protected VolumeTarget(
-        Loop loop, PayloadPool pool, ServedReplica? shared, BlockLimits limits, int places)
+        Loop loop, PayloadPool pool, ServedReplica? shared, BlockLimits limits, int places,
+        Contention contention)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(pool.CapacityBytes, MinPoolBytes, nameof(pool));
         _pool = pool;
         _stages = new ReplicaStage[places];
         _timer = new LoopTimer(OnTimer);
+        _pacer = new WritePacer(this, contention, limits.MaxRequests);
+        _pacerAlarm = new LoopTimer(_pacer.Pump);
         Loop = loop;
         Limits = limits;
         Links = new IReplicaLink[places];
@@ -87,12 +93,12 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     /// <summary>The serving options that follow from the pool and the limits.</summary>
     private protected VolumeOptions Serving => WriterDriver.WindowOf(_pool.CapacityBytes) with
     {
-        MaxRequests = Limits.MaxRequests,
+        MaxRequests = Limits.MaxRequests + BulkWindow.MaxPieces,
     };
 
     /// <inheritdoc/>
     public void Submit(in BlockRequest request, IBlockCompletion completion) =>
-        Writer.Submit(request, completion);
+        _pacer.Submit(request, completion);
 
     /// <inheritdoc/>
     public long RefreshSize() => SizeBytes;
@@ -137,6 +143,13 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         $"{Volume?.RequestCount} requests, C {Volume?.Replicas.Committed}, {Writer.PayloadCount} " +
         "payload blocks";
 
+    long IPacedVolume.Now => Now;
+
+    void IPacedVolume.Start(in BlockRequest request, IBlockCompletion completion) =>
+        Writer.Submit(request, completion);
+
+    void IPacedVolume.SetAlarm(long at) => Loop.ScheduleAt(_pacerAlarm, at);
+
     void IWriterHome.OnClosing(int place, CloseReason reason, string text)
     {
         ReplicaDriver? failed = reason == CloseReason.Failed ? LocalAt(place)?.Driver : null;
@@ -148,6 +161,8 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     }
 
     void IWriterHome.OnSessionEnded(int place) => LocalAt(place)?.Pause();
+
+    void IWriterHome.OnCongested(long pauseNs) => _pacer.OnCongested(pauseNs, Now);
 
     void IWriterHome.OnConfigured()
     {

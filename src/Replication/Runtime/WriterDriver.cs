@@ -23,6 +23,10 @@ internal interface IWriterHome
     /// <param name="place">The replica's place.</param>
     void OnSessionEnded(int place);
 
+    /// <summary>A replica's node asks bulk writes to pause.</summary>
+    /// <param name="pauseNs">For how long.</param>
+    void OnCongested(long pauseNs);
+
     /// <summary>A configuration has come into force.</summary>
     void OnConfigured();
 
@@ -52,6 +56,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private readonly IWriterHome _home;
     private readonly PayloadHolder _payloads;
     private readonly List<(BlockRequest Request, IBlockCompletion Completion)> _left = [];
+    private readonly LoopTimer _alarm;
     private VolumePrimary? _primary;
     private Epoch _served;
     private bool _hasStageChanged;
@@ -76,6 +81,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _local = local;
         _home = home;
         _payloads = new PayloadHolder(memory);
+        _alarm = new LoopTimer(OnAlarm);
         if (local is not null)
         {
             local.Reader = this;
@@ -210,6 +216,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="payload">Its payload, if any; ownership passes to the writer.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload)
     {
+        if (head.Kind == MessageKind.Congested)
+        {
+            _home.OnCongested(head.Read<Congested>().PauseNs);
+            return;
+        }
+
         _payloads.Hold(payload);
         Primary.OnMessage(place, head, payload, Now);
     }
@@ -226,6 +238,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     public void Free()
     {
         _isFreed = true; // First, because a completion may submit another request.
+        _alarm.Cancel();
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
         _payloads.ReturnAll();
@@ -275,6 +288,13 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
     }
 
+    private void OnAlarm()
+    {
+        _turn.Begin();
+        Primary.OnAlarm(Now);
+        _turn.End();
+    }
+
     void IHostReader.OnHostReadEnded(ulong read, int lengthBytes, int result) =>
         Primary.OnLocalReadEnded(read, result, lengthBytes, Now);
 
@@ -308,6 +328,10 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _home.OnClosing(replica, reason, text);
         _links[replica].Close(reason, text);
     }
+
+    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => _links[replica].Features;
+
+    void IPrimaryEffects.SetAlarm(long at) => _loop.ScheduleAt(_alarm, at);
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         !_isLocalGone && _local is { IsOpen: true, Driver: { } driver } &&

@@ -32,6 +32,21 @@ public interface IVolumeEffects
     /// <param name="through">The sequence.</param>
     void SendFlush(int replica, ulong through);
 
+    /// <summary>
+    /// Whether every replica that has a place votes, and understands <see cref="SendSync"/>. Otherwise a
+    /// recovery might prefer one that has not synced.
+    /// </summary>
+    bool CanAllSync { get; }
+
+    /// <summary>Asks for a sync of the image; ends with <see cref="VolumeMachine.OnSynced"/>.</summary>
+    /// <param name="replica">The replica's place.</param>
+    /// <param name="through">The sequence that it must have applied first.</param>
+    void SendSync(int replica, ulong through);
+
+    /// <summary>Asks for one call of <see cref="VolumeMachine.OnAlarm"/>, in place of earlier ones.</summary>
+    /// <param name="at">When; the highest value for never.</param>
+    void SetAlarm(long at);
+
     /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>

@@ -89,6 +89,7 @@ public sealed partial class ReplicaTable
         bool counts = stage == LinkStage.InStream && isCurrent;
         View = InStream.Has(place) && !counts ? new View(View.Value + 1) : View;
         _replicas[place].Stage = stage;
+        _replicas[place].Synced = 0;
         Connected = Connected.Set(place, stage != LinkStage.Absent);
         InStream = InStream.Set(place, stage == LinkStage.InStream);
         Counting = Counting.Set(place, counts);
@@ -134,6 +135,12 @@ public sealed partial class ReplicaTable
         _durable[place] = (long)durable;
         return durable > Committed && Useful.Has(place) && Commit();
     }
+
+    /// <summary>Records that a replica has synced; ignored unless it counts.</summary>
+    /// <param name="place">Its place.</param>
+    /// <param name="through">The sequence.</param>
+    internal void ReportSynced(int place, ulong through) =>
+        _replicas[place].Synced = Counting.Has(place) ? through : 0;
 
     /// <summary>Changes the voting replicas, also for operations in flight.</summary>
     /// <param name="configuration">The new configuration.</param>
@@ -185,6 +192,9 @@ public struct ReplicaView
 
     /// <summary>D: every operation up to this is on its stable media.</summary>
     public ulong Durable;
+
+    /// <summary>It has synced every operation up to this since it last began to count.</summary>
+    public ulong Synced;
 
     /// <summary>It was asked to flush through this.</summary>
     public ulong FlushSent;

@@ -4,50 +4,75 @@ namespace Ublk.Replication.State;
 
 /// <summary>
 /// Flushes of the host, and whatever else is to be on stable media before it is answered: complete once what
-/// was acknowledged before is durable on a write quorum (docs/REPLICATION.md, section 4.6).
+/// was acknowledged before is recorded as durable on a write quorum, or synced on all replicas
+/// (docs/REPLICATION.md, section 4.6 and rule 24).
 /// </summary>
 internal sealed class VolumeFlushes
 {
+    private const long Never = long.MaxValue;
+
     private readonly HostRequests _requests;
     private readonly ReplicaTable _replicas;
+    private readonly VolumeSyncs _syncs;
+    private readonly VolumeClock _clock;
     private readonly IVolumeEffects _effects;
-    private readonly Queue<ulong> _waiting;
+    private readonly Queue<WaitingFlush> _waiting;
+    private ulong _wanted;
+    private ulong _askedToRecord;
+    private long _lateAt = Never;
 
     /// <summary>Starts with nothing in flight.</summary>
-    /// <param name="capacity">Most requests at once.</param>
+    /// <param name="options">Settings.</param>
+    /// <param name="firstSequence">First sequence of the epoch.</param>
     /// <param name="requests">The host's requests.</param>
     /// <param name="replicas">Knows what is durable where.</param>
+    /// <param name="clock">The time.</param>
     /// <param name="effects">The driver that performs I/O.</param>
     public VolumeFlushes(
-        int capacity, HostRequests requests, ReplicaTable replicas, IVolumeEffects effects)
+        VolumeOptions options, ulong firstSequence, HostRequests requests, ReplicaTable replicas,
+        VolumeClock clock, IVolumeEffects effects)
     {
         _requests = requests;
         _replicas = replicas;
+        _clock = clock;
         _effects = effects;
-        _waiting = new Queue<ulong>(capacity);
+        _syncs = new VolumeSyncs(replicas, firstSequence, options.IdleFlushInterval, clock, effects);
+        _waiting = new Queue<WaitingFlush>(options.MaxRequests);
     }
 
-    /// <summary>Lets a request wait until everything up to a sequence is durable on a quorum.</summary>
+    private ulong Safe => Math.Max(_replicas.Committed, _syncs.OnAll);
+
+    /// <summary>Lets a request wait until everything up to a sequence is durable.</summary>
     /// <param name="id">The request.</param>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>
     public void Start(ulong id, ulong acknowledged)
     {
         _ = _requests.TryFind(id, out int slot);
-        if (_replicas.Committed >= acknowledged)
+        if (Safe >= acknowledged)
         {
             _requests.Answer(slot, BlockStatus.Ok);
             return;
         }
 
-        _requests[slot].Through = acknowledged;
-        _waiting.Enqueue(id);
-        Ask(acknowledged);
+        _requests[slot].Through = _wanted = acknowledged;
+        if (!_syncs.TryAsk(acknowledged))
+        {
+            Ask(acknowledged);
+        }
+
+        _waiting.Enqueue(new WaitingFlush(id, acknowledged, _syncs.AskedAt));
+        WatchForLateReplica();
     }
+
+    /// <summary>Lets the replicas sync once they have applied an operation: a flush is coming.</summary>
+    /// <param name="sequence">The operation, which they were just sent.</param>
+    public void Anticipate(ulong sequence) => _syncs.TryAsk(sequence);
 
     /// <summary>Asks each replica that counts in any region to flush, unless it was already asked.</summary>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>
     public void Ask(ulong acknowledged)
     {
+        _askedToRecord = Math.Max(_askedToRecord, acknowledged);
         foreach (int place in _replicas.Useful)
         {
             if (_replicas.MarkFlush(place, acknowledged))
@@ -67,6 +92,31 @@ internal sealed class VolumeFlushes
         }
     }
 
+    /// <summary>Asks for records if flushes wait for a replica that is late, or no longer counts.</summary>
+    public void Step()
+    {
+        bool isLate = _clock.Now >= _lateAt;
+        if (isLate)
+        {
+            _syncs.OnLate();
+            SetAlarm(Never);
+        }
+
+        if (_waiting.Count > 0 && _wanted > _askedToRecord && (isLate || !_syncs.IsPossible))
+        {
+            Ask(_wanted);
+        }
+    }
+
+    /// <summary>A replica has synced its image.</summary>
+    /// <param name="replica">Its place.</param>
+    /// <param name="through">The sequence.</param>
+    public void OnSynced(int replica, ulong through)
+    {
+        _syncs.OnSynced(replica, through);
+        OnCommitted();
+    }
+
     /// <summary>Advances C if more is now durable on a quorum.</summary>
     public void Commit()
     {
@@ -76,15 +126,16 @@ internal sealed class VolumeFlushes
         }
     }
 
-    /// <summary>More is durable on a quorum than before: flushes may be complete.</summary>
+    /// <summary>More is durable than before: flushes may be complete.</summary>
     public void OnCommitted()
     {
-        while (_waiting.TryPeek(out ulong id))
+        while (_waiting.TryPeek(out WaitingFlush flush))
         {
-            if (_requests.TryFind(id, out int slot))
+            if (_requests.TryFind(flush.Id, out int slot))
             {
-                if (_requests[slot].Through > _replicas.Committed)
+                if (flush.Through > Safe)
                 {
+                    WatchForLateReplica();
                     return;
                 }
 
@@ -92,6 +143,29 @@ internal sealed class VolumeFlushes
             }
 
             _ = _waiting.Dequeue();
+            if (_lateAt != Never)
+            {
+                _syncs.OnPrompt();
+                SetAlarm(Never);
+            }
         }
     }
+
+    // The last replica gets as long again as the first W took, which is about what their records would cost.
+    private void WatchForLateReplica()
+    {
+        WaitingFlush oldest = _waiting.Peek();
+        if (_lateAt == Never && oldest.Through > _askedToRecord && _syncs.IsOnQuorum(oldest.Through))
+        {
+            SetAlarm(_clock.Now + (_clock.Now - oldest.AskedAt));
+        }
+    }
+
+    private void SetAlarm(long at)
+    {
+        _lateAt = at;
+        _effects.SetAlarm(at);
+    }
+
+    private readonly record struct WaitingFlush(ulong Id, ulong Through, long AskedAt);
 }

@@ -42,7 +42,7 @@ public sealed partial class VolumeMachine
         _requests = new HostRequests(options.MaxRequests, effects);
         _replicas = new ReplicaTable(configuration);
         var reading = new RangeIndex(options.MaxRequests);
-        _flushes = new VolumeFlushes(options.MaxRequests, _requests, _replicas, effects);
+        _flushes = new VolumeFlushes(options, firstSequence, _requests, _replicas, _clock, effects);
         _writes = new VolumeWrites(
             options, _requests, _replicas, firstSequence, _flushes, reading, local, _clock, effects)
         {
@@ -180,18 +180,6 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    /// <summary>A replica reports its progress, after a flush or otherwise.</summary>
-    /// <param name="replica">Its place.</param>
-    /// <param name="applied">Its A.</param>
-    /// <param name="durable">Its D.</param>
-    /// <param name="now">The clock.</param>
-    public void OnReport(int replica, ulong applied, ulong durable, long now)
-    {
-        _clock.Now = now;
-        Report(replica, applied, durable);
-        Settle();
-    }
-
     /// <summary>A replica has granted a lease.</summary>
     /// <param name="replica">Its place.</param>
     /// <param name="sentAt">When it was asked, by the machine's clock.</param>
@@ -302,22 +290,6 @@ public sealed partial class VolumeMachine
         Settle();
     }
 
-    private void Report(int replica, ulong applied, ulong durable)
-    {
-        if (_replicas.Report(replica, applied, durable))
-        {
-            _flushes.OnCommitted();
-        }
-    }
-
-    private void FlushIfNeeded()
-    {
-        if (_replicas.Committed < Acknowledged)
-        {
-            _flushes.Ask(Acknowledged);
-        }
-    }
-
     // A read whose buffer is being filled is answered when that has ended.
     private void AnswerAll(long deadline, BlockStatus status)
     {
@@ -367,6 +339,7 @@ public sealed partial class VolumeMachine
     // Runs at the end of every event: completes a release if possible, and delivers callbacks.
     private void Settle()
     {
+        _flushes.Step();
         if (Stage == VolumeStage.Releasing)
         {
             _writes.LeaveWhoLacksRoom();

@@ -262,6 +262,12 @@ internal sealed partial class VolumeWrites
             _effects.SendOperation(place, operation, _replicas.Committed);
         }
 
+        if (MustBeDurable(operation) ||
+            (operation.Flags & BlockRequestFlags.FlushFollows) != BlockRequestFlags.None)
+        {
+            _flushes.Anticipate(operation.Sequence);
+        }
+
         return true;
     }
 
@@ -293,6 +299,9 @@ internal sealed partial class VolumeWrites
         return HasQuorumFor(wanted) && Window.HasRoom(payload);
     }
 
+    private bool MustBeDurable(in WindowOperation operation) => _options.AcknowledgesDurable ||
+        (operation.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
+
     private void TryAcknowledge(ref WindowOperation operation)
     {
         // Reads go straight to the local image as long as it has answered everything.
@@ -317,8 +326,7 @@ internal sealed partial class VolumeWrites
         operation.FirstWaiter = 0;
         if (_requests.TryFind(request, out int slot))
         {
-            bool isDurable = _options.AcknowledgesDurable ||
-                (operation.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
+            bool isDurable = MustBeDurable(operation);
             if (isDurable)
             {
                 _flushes.Start(request, Acknowledged);

@@ -32,6 +32,8 @@ public enum BlockRequestFlags : byte
     /// request fails at once with <see cref="BlockStatus.NotSupported"/> and changes nothing.
     /// </summary>
     OnlyFast = 4,
+    /// <summary>A hint: a flush is likely to follow this write, so the target may begin to sync.</summary>
+    FlushFollows = 8,
 }
 
 /// <summary>

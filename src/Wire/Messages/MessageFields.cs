@@ -21,6 +21,9 @@ public static class MessageFields
             case MessageKind.Applied: Put<Applied, TSink>(head, ref fields); break;
             case MessageKind.Flush: Put<Flush, TSink>(head, ref fields); break;
             case MessageKind.Flushed: Put<Flushed, TSink>(head, ref fields); break;
+            case MessageKind.Sync: Put<Sync, TSink>(head, ref fields); break;
+            case MessageKind.Synced: Put<Synced, TSink>(head, ref fields); break;
+            case MessageKind.Congested: Put<Congested, TSink>(head, ref fields); break;
             case MessageKind.Heartbeat: Put<Heartbeat, TSink>(head, ref fields); break;
             case MessageKind.Grant: Put<Grant, TSink>(head, ref fields); break;
             case MessageKind.Release: Put<Release, TSink>(head, ref fields); break;

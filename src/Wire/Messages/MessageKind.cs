@@ -36,6 +36,12 @@ public enum MessageKind : byte
     Flush = 12,
     /// <summary><see cref="Messages.Flushed"/></summary>
     Flushed = 13,
+    /// <summary><see cref="Messages.Sync"/></summary>
+    Sync = 14,
+    /// <summary><see cref="Messages.Synced"/></summary>
+    Synced = 15,
+    /// <summary><see cref="Messages.Congested"/></summary>
+    Congested = 16,
 
     /// <summary><see cref="Messages.Heartbeat"/></summary>
     Heartbeat = 20,

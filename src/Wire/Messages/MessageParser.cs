@@ -68,6 +68,9 @@ public sealed class MessageParser
             case MessageKind.ReadReply: Read<ReadReply>(ref fields, count); break;
             case MessageKind.Flush: Read<Flush>(ref fields, count); break;
             case MessageKind.Flushed: Read<Flushed>(ref fields, count); break;
+            case MessageKind.Sync: Read<Sync>(ref fields, count); break;
+            case MessageKind.Synced: Read<Synced>(ref fields, count); break;
+            case MessageKind.Congested: Read<Congested>(ref fields, count); break;
             case MessageKind.DigestsRequest: Read<DigestsRequest>(ref fields, count); break;
             case MessageKind.Digests: Read<Digests>(ref fields, count); break;
             case MessageKind.CopyRequest: Read<CopyRequest>(ref fields, count); break;

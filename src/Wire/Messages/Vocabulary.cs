@@ -137,8 +137,12 @@ public enum SessionFeatures : ulong
     /// <see cref="ClaimList.Uncommitted"/>.
     /// </summary>
     Uncommitted = 1,
+    /// <summary>The replica understands <see cref="Messages.Sync"/>.</summary>
+    Sync = 2,
+    /// <summary>The writer understands <see cref="Messages.Congested"/>.</summary>
+    Congestion = 4,
     /// <summary>All features that this program supports.</summary>
-    All = Uncommitted,
+    All = Uncommitted | Sync | Congestion,
 }
 
 /// <summary>The content of a copy chunk.</summary>

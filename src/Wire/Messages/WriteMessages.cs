@@ -149,3 +149,66 @@ public readonly record struct Flushed(
         fields.Put(message.Durable);
     }
 }
+
+/// <summary>
+/// Asks a replica to sync its image once it has applied everything up to a sequence number. Unlike
+/// <see cref="Flush"/>, it need not record D. Answered by <see cref="Synced"/>, unless the replica fails.
+/// </summary>
+/// <param name="Epoch">Epoch of the primary.</param>
+/// <param name="Through">An operation that was sent before; it need not be acknowledged yet.</param>
+public readonly record struct Sync(Epoch Epoch, Sequence Through) : IMessage<Sync>
+{
+    static MessageKind IMessage<Sync>.Kind => MessageKind.Sync;
+
+    static int IMessage<Sync>.FieldCount => 3;
+
+    static Sync IMessage<Sync>.Decode(scoped ref FieldReader fields) =>
+        new(fields.Epoch(), fields.Sequence());
+
+    static void IMessage<Sync>.Encode<TSink>(in Sync message, ref TSink fields)
+    {
+        fields.Put(message.Epoch);
+        fields.Put(message.Through);
+    }
+}
+
+/// <summary>Reply to every <see cref="Sync"/> that it covers.</summary>
+/// <param name="Epoch">From the request.</param>
+/// <param name="Through">Everything up to it is on stable media here, whatever D says.</param>
+public readonly record struct Synced(Epoch Epoch, Sequence Through) : IMessage<Synced>
+{
+    static MessageKind IMessage<Synced>.Kind => MessageKind.Synced;
+
+    static int IMessage<Synced>.FieldCount => 3;
+
+    static Synced IMessage<Synced>.Decode(scoped ref FieldReader fields) =>
+        new(fields.Epoch(), fields.Sequence());
+
+    static void IMessage<Synced>.Encode<TSink>(in Synced message, ref TSink fields)
+    {
+        fields.Put(message.Epoch);
+        fields.Put(message.Through);
+    }
+}
+
+/// <summary>
+/// From a replica: the writer's bulk writes have delayed commits on the replica's node, and should pause. It
+/// is advice, and has no reply.
+/// </summary>
+/// <param name="Epoch">From the writes.</param>
+/// <param name="PauseNs">For how long; the writer limits it.</param>
+public readonly record struct Congested(Epoch Epoch, uint PauseNs) : IMessage<Congested>
+{
+    static MessageKind IMessage<Congested>.Kind => MessageKind.Congested;
+
+    static int IMessage<Congested>.FieldCount => 3;
+
+    static Congested IMessage<Congested>.Decode(scoped ref FieldReader fields) =>
+        new(fields.Epoch(), fields.UInt32());
+
+    static void IMessage<Congested>.Encode<TSink>(in Congested message, ref TSink fields)
+    {
+        fields.Put(message.Epoch);
+        fields.Int64(message.PauseNs, uint.MaxValue);
+    }
+}

@@ -37,6 +37,10 @@ internal enum Mistake
     FullDiskFails,
     /// <summary>A flush is answered before any replica has synced. Breaks section 4.6.</summary>
     FlushAnsweredAtOnce,
+    /// <summary>A flush is answered when W replicas have synced, with no record. Breaks rule 24.</summary>
+    SyncsOfAQuorumCount,
+    /// <summary>A flush is answered with no record although there is a learner. Breaks rule 24.</summary>
+    LearnerNeedNotSync,
     /// <summary>A FUA write is answered without a flush. Breaks section 4.6.</summary>
     ForceUnitAccessIgnored,
     /// <summary>

@@ -68,6 +68,9 @@ internal sealed partial class ClusterHistory
         TurnBit(_hosts[place], (block + 1L) * _options.BlockBytes - 1, 0);
     }
 
+    /// <summary>The world's clock, in milliseconds.</summary>
+    public long NowMs => _world.Clock.Now / LatencyModel.Millisecond;
+
     /// <summary>The current writer.</summary>
     public PrimaryHost Writer => _writer!;
 

@@ -243,8 +243,12 @@ internal sealed class HostClient : IBlockCompletion
             _written.Add(wish.Block);
         }
 
-        _writer!.Submit(RequestFor(call, wish.Block, wish.Count,
-            wish.IsDurable ? BlockRequestFlags.ForceUnitAccess : BlockRequestFlags.None), this);
+        // The hint is mostly wrong here, which must do no harm.
+        bool isHinted = _world.Options.Workload.Operations > 0 &&
+            number % 16 < (int)(_world.Options.Seed % 5);
+        BlockRequestFlags flags = wish.IsDurable ? BlockRequestFlags.ForceUnitAccess
+            : isHinted ? BlockRequestFlags.FlushFollows : BlockRequestFlags.None;
+        _writer!.Submit(RequestFor(call, wish.Block, wish.Count, flags), this);
     }
 
     private BlockRequest RequestFor(HostCall call, int block, int count, BlockRequestFlags flags)

@@ -23,6 +23,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     private readonly ReplicaHost?[] _hosts = new ReplicaHost?[ReplicaMask.Places];
     private readonly ReplicaHost? _local;
     private readonly int _process;
+    private long _alarmAt = long.MaxValue;
 
     /// <summary>Begins to ask for the volume.</summary>
     /// <param name="world">The world.</param>
@@ -158,7 +159,8 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
             return;
         }
 
-        if (head.Kind is not (MessageKind.Applied or MessageKind.Grant or MessageKind.Flushed))
+        if (head.Kind is not (MessageKind.Applied or MessageKind.Grant or MessageKind.Flushed or
+            MessageKind.Synced))
         {
             _world.Note($"{Options.Epoch} <- {place}: {head.Kind}");
         }
@@ -216,6 +218,26 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
                 if (!IsOver && _sessions[replica] == session)
                 {
                     Lose(replica);
+                }
+            });
+        }
+    }
+
+    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) =>
+        OpenTo(replica) is null ? SessionFeatures.None : _hosts[replica]?.Features ?? SessionFeatures.None;
+
+    void IPrimaryEffects.SetAlarm(long at)
+    {
+        _alarmAt = at;
+        if (at != long.MaxValue)
+        {
+            // A little later, because this node's clock may be slower than the world's.
+            _node.After(Math.Max(0, at - Now) * 102 / 100 + 1, () =>
+            {
+                if (!IsOver && _alarmAt == at)
+                {
+                    Machine.OnAlarm(Now);
+                    _world.OnPrimaryEvent(this);
                 }
             });
         }

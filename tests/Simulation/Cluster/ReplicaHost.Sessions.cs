@@ -8,9 +8,11 @@ namespace Ublk.Tests.Simulation.Cluster;
 /// <content>The messages that the replica sends.</content>
 internal sealed partial class ReplicaHost
 {
-    // In some worlds the first node runs the first release.
-    SessionFeatures IReplicaEffects.FeaturesOf(int session) =>
+    /// <summary>What its program offers. In some worlds the first node runs the first release.</summary>
+    public SessionFeatures Features =>
         Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : SessionFeatures.All;
+
+    SessionFeatures IReplicaEffects.FeaturesOf(int session) => Features;
 
     void IReplicaEffects.Send<T>(int session, in T message)
     {

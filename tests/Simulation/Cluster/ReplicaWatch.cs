@@ -142,6 +142,12 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
                 _machine!.State.EpochStart.Epoch == started.Epoch.Value,
                 "a start is answered that is not durable", started.Epoch);
         }
+        else if (typeof(T) == typeof(Synced))
+        {
+            ulong through = Unsafe.As<T, Synced>(ref Unsafe.AsRef(in message)).Through.Value;
+            Expect(through <= Math.Max(_syncedApplied, _machine!.Durable),
+                "a sync is answered for more than was synced", (through, _syncedApplied));
+        }
         else if (typeof(T) == typeof(Grant))
         {
             ref readonly Grant grant = ref Unsafe.As<T, Grant>(ref Unsafe.AsRef(in message));

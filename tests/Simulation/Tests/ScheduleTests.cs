@@ -109,6 +109,11 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 23", AFlushNeedsWhatItCovers),
         new("rule 23", AnAnswerMakesNobodyWhole),
         new("rule 23", WhoLagsDoesNotKnowWhatChanged) { World = s_five },
+        new("rule 24", WhatAllHaveSyncedNeedsNoRecord),
+        new("rule 24", TwoSyncsOfThreeAreNotEnough),
+        new("rule 24", ALateSyncIsNotWaitedFor),
+        new("rule 24", ALearnerMakesFlushesRecorded) { World = s_spareHost },
+        new("rule 24", TheFirstFlushIsRecorded),
         new("section 3", ALostClaimIsNotTheHighest),
         new("section 4", WhatOneReplicaHasIsNotShown),
         new("section 4", AStaleCopyIsNotRead),
@@ -178,7 +183,7 @@ public sealed partial class ScheduleTests : IDisposable
     [Fact]
     public void EveryRuleOfTheClusterHasASchedule()
     {
-        const int LastRule = 23;
+        const int LastRule = 24;
         int[] ofTheStore = [10, 11]; // Locks and records: unit tests.
         IEnumerable<string> rules = Enumerable.Range(1, LastRule).Except(ofTheStore).Select(n => $"rule {n}");
         Assert.All(rules, rule => Assert.Contains(s_schedules, schedule => schedule.Rule == rule));
@@ -259,6 +264,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(WhoLeadsFromAnotherHistoryHasNewVersions), nameof(Mistake.PartedLeaderTrusted))]
     [InlineData(nameof(AFlushNeedsWhatTheLeaderHas), nameof(Mistake.LedNotTouched))]
     [InlineData(nameof(AFlushNeedsWhatItCovers), nameof(Mistake.FlushWithoutWhatIsTouched))]
+    [InlineData(nameof(TwoSyncsOfThreeAreNotEnough), nameof(Mistake.SyncsOfAQuorumCount))]
+    [InlineData(nameof(ALearnerMakesFlushesRecorded), nameof(Mistake.LearnerNeedNotSync))]
     [InlineData(nameof(AnAnswerMakesNobodyWhole), nameof(Mistake.AnswersMakeWhole))]
     [InlineData(nameof(WhoLagsDoesNotKnowWhatChanged), nameof(Mistake.SourceKnowsAll))]
     [InlineData(nameof(WhatWasOnItsWayIsCompared), nameof(Mistake.AbsenceWithoutWindow))]

@@ -120,6 +120,13 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) =>
         throw new InvalidOperationException($"closed: {reason}, {text}");
 
+    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => SessionFeatures.All;
+
+    // No replica is late here.
+    void IPrimaryEffects.SetAlarm(long at)
+    {
+    }
+
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         _replicas[0].Machine.IsCurrent(offsetBytes, lengthBytes);
 

@@ -79,6 +79,16 @@ public sealed class VolumeMachineAllocationTests
         {
         }
 
+        public bool CanAllSync => true;
+
+        public void SendSync(int replica, ulong through)
+        {
+        }
+
+        public void SetAlarm(long at)
+        {
+        }
+
         public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
         {
         }

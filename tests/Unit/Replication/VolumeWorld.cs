@@ -187,6 +187,24 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
         });
     }
 
+    public bool CanAllSync => true;
+
+    public void SendSync(int replica, ulong through)
+    {
+        WorldReplica at = _replicas[replica];
+        at.Inbox.Enqueue(() =>
+        {
+            Check(at.Applied >= through, "a sync overtook operations of its session");
+            at.Synced = at.Applied;
+            Machine.OnSynced(replica, at.Synced, Now);
+        });
+    }
+
+    // Every step ends with a tick, which does the same.
+    public void SetAlarm(long at)
+    {
+    }
+
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
     }
@@ -273,7 +291,9 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
     }
 
     private void CheckDurable(ulong through) =>
-        Check(_replicas.Count(replica => replica.Durable >= through) >= _quorum, "flushed without a quorum");
+        Check(
+            _replicas.Count(replica => replica.Durable >= through) >= _quorum ||
+            _replicas.All(replica => replica.Synced >= through), "flushed without a quorum");
 
     private void Check(bool isTrue, string complaint)
     {
@@ -308,6 +328,8 @@ internal sealed class WorldReplica
     public ulong Applied { get; private set; }
 
     public ulong Durable { get; set; }
+
+    public ulong Synced { get; set; }
 
     public bool IsConnected { get; set; }
 

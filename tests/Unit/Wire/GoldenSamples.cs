@@ -68,6 +68,9 @@ internal static class GoldenSamples
         Sample.Of("Flush", new Flush(s_epoch, new Sequence(131_072), new Sequence(131_000))),
         Sample.Of("Flushed", new Flushed(
             s_epoch, new Sequence(131_072), AnswerStatus.Ok, new Sequence(131_080), new Sequence(131_072))),
+        Sample.Of("Sync", new Sync(s_epoch, new Sequence(131_081))),
+        Sample.Of("Synced", new Synced(s_epoch, new Sequence(131_082))),
+        Sample.Of("Congested", new Congested(s_epoch, 1_500_000)),
     ];
 
     private static Sample[] LeaseSamples() =>

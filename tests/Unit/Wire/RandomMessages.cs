@@ -20,6 +20,9 @@ internal sealed class RandomMessages(int seed)
         MessageKind.Applied => Check(new Applied(Epoch(), Sequence(), Status(), Sequence(), Sequence())),
         MessageKind.Flush => Check(new Flush(Epoch(), Sequence(), Sequence())),
         MessageKind.Flushed => Check(NextFlushed()),
+        MessageKind.Sync => Check(new Sync(Epoch(), Sequence())),
+        MessageKind.Synced => Check(new Synced(Epoch(), Sequence())),
+        MessageKind.Congested => Check(new Congested(Epoch(), (uint)Sequence().Value)),
         MessageKind.Heartbeat => Check(
             new Heartbeat(Epoch(), Number(long.MaxValue), Lease(), Sequence(), Sequence())),
         MessageKind.Grant => Check(

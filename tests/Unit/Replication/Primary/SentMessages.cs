@@ -37,6 +37,10 @@ internal sealed class SentMessages : IPrimaryEffects
 
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) => Assert.Fail(text);
 
+    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => SessionFeatures.All;
+
+    void IPrimaryEffects.SetAlarm(long at) => Assert.Fail("an alarm");
+
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) => false;
 
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>

@@ -1,0 +1,62 @@
+namespace Ublk.Replication.Pacing;
+
+/// <summary>
+/// The bulk writes that another node sends to a replica here. The replica does not hold them back, because it
+/// would then fall out of the stream. It tells their writer to, for all replicas alike.
+/// </summary>
+/// <param name="contention">This node's volumes.</param>
+internal sealed class IncomingBulk(Contention contention)
+{
+    private ulong _through;
+    private long _delays;
+
+    /// <summary>A write arrives.</summary>
+    /// <param name="sequence">Its sequence.</param>
+    /// <param name="lengthBytes">Its payload.</param>
+    /// <param name="applied">The replica's A.</param>
+    public void OnWrite(ulong sequence, int lengthBytes, ulong applied)
+    {
+        if (!Contention.IsBulk(lengthBytes, others: (long)(sequence - applied) - 1))
+        {
+            return;
+        }
+
+        if (_through == 0)
+        {
+            contention.BeginBulk();
+        }
+
+        _through = sequence;
+    }
+
+    /// <summary>The replica has applied a write.</summary>
+    /// <param name="applied">Its A.</param>
+    /// <param name="now">The clock.</param>
+    /// <returns>The pause to tell the writer; 0 for none.</returns>
+    public long OnApplied(ulong applied, long now)
+    {
+        if (_through == 0)
+        {
+            return 0;
+        }
+
+        if (applied >= _through)
+        {
+            End();
+        }
+
+        long told = _delays;
+        _delays = contention.Delays;
+        return _delays == told ? 0 : Math.Max(0, contention.PausedUntil - now);
+    }
+
+    /// <summary>No bulk write is in flight any more, or the session has ended.</summary>
+    public void End()
+    {
+        if (_through != 0)
+        {
+            _through = 0;
+            contention.EndBulk();
+        }
+    }
+}

@@ -1,0 +1,52 @@
+namespace Ublk.Replication.State;
+
+/// <content>What the replicas have on stable media.</content>
+public sealed partial class VolumeMachine
+{
+    /// <summary>A replica reports its progress, after a flush or otherwise.</summary>
+    /// <param name="replica">Its place.</param>
+    /// <param name="applied">Its A.</param>
+    /// <param name="durable">Its D.</param>
+    /// <param name="now">The clock.</param>
+    public void OnReport(int replica, ulong applied, ulong durable, long now)
+    {
+        _clock.Now = now;
+        Report(replica, applied, durable);
+        Settle();
+    }
+
+    /// <summary>A replica has synced its image, without recording that.</summary>
+    /// <param name="replica">Its place.</param>
+    /// <param name="through">Everything up to this is on its stable media.</param>
+    /// <param name="now">The clock.</param>
+    public void OnSynced(int replica, ulong through, long now)
+    {
+        _clock.Now = now;
+        _flushes.OnSynced(replica, through);
+        Settle();
+    }
+
+    /// <summary>The time given to <see cref="IVolumeEffects.SetAlarm"/> has come.</summary>
+    /// <param name="now">The clock.</param>
+    public void OnAlarm(long now)
+    {
+        _clock.Now = now;
+        Settle();
+    }
+
+    private void Report(int replica, ulong applied, ulong durable)
+    {
+        if (_replicas.Report(replica, applied, durable))
+        {
+            _flushes.OnCommitted();
+        }
+    }
+
+    private void FlushIfNeeded()
+    {
+        if (_replicas.Committed < Acknowledged)
+        {
+            _flushes.Ask(Acknowledged);
+        }
+    }
+}
