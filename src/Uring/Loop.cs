@@ -121,6 +121,16 @@ public sealed class Loop : IDisposable
         return id;
     }
 
+    /// <summary>Hands the operations started so far to the kernel, before a long computation.</summary>
+    public void SubmitNow()
+    {
+        AssertOwner();
+        if (Ring.PendingCount > 0)
+        {
+            Enter(0, TimeSpan.Zero);
+        }
+    }
+
     /// <summary>Makes room for entries that must go to the kernel together (links).</summary>
     /// <param name="count">How many follow, at most the ring's entries.</param>
     public void EnsureRoom(int count)

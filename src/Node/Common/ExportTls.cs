@@ -35,6 +35,7 @@ internal sealed class ExportTls : INbdTls, IPeerTrust
         {
             Certificate = CurrentCertificate,
             Trust = this,
+            IsBetweenNodes = false,
             Protocols = SslProtocols.Tls12 | SslProtocols.Tls13,
         };
     }

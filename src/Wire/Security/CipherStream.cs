@@ -26,6 +26,9 @@ internal sealed class CipherStream : Stream
     /// <summary>The first byte received; null until then.</summary>
     public byte? FirstByte { get; private set; }
 
+    /// <summary>While set, from the first read on, no read goes beyond the end of a record.</summary>
+    public RecordBounds? Bounds { get; set; }
+
     /// <inheritdoc/>
     public override bool CanRead => true;
 
@@ -146,6 +149,7 @@ internal sealed class CipherStream : Stream
 
         FirstByte ??= there.FirstSpan[0];
         int count = (int)Math.Min(there.Length, buffer.Length);
+        count = Bounds?.Pass(there.Slice(0, count)) ?? count;
         ReadOnlySequence<byte> taken = there.Slice(0, count);
         taken.CopyTo(buffer.Span);
         _input.AdvanceTo(taken.End);

@@ -12,26 +12,43 @@ namespace Ublk.Wire.Security;
 /// <summary>
 /// Mutual TLS over another connection; the feature <see cref="ProvedPeer"/> identifies the peer. Like the
 /// underlying pipes, its pipes are used on the loop's thread; <see cref="Abort(ConnectionAbortedException)"/>
-/// and <see cref="DisposeAsync"/> may be called from any thread. Completing the output sends close_notify.
-/// Input ends normally only after the peer's close_notify; without it the connection was cut, and reading
-/// fails.
+/// and <see cref="DisposeAsync"/> may be called from any thread. Completing the output sends a closing
+/// record. Input ends normally only after the peer's; without it the connection was cut, and reading fails.
 /// </summary>
 public sealed class TlsConnection : ConnectionContext, IDuplexPipe
 {
     private readonly ConnectionContext _connection;
     private readonly Loop? _loop;
-    private readonly SslStream _tls;
-    private readonly TlsPipeReader _reader;
+    private readonly IDisposable _keys;
+    private readonly PipeReader _reader;
     private readonly TlsPipeWriter _writer;
     private readonly FeatureCollection _features;
 
+    /// <summary>A connection that goes on with standard TLS.</summary>
     internal TlsConnection(ConnectionContext connection, Loop? loop, SslStream tls, NodeId peer)
+        : this(
+            connection, loop, tls, new TlsPipeReader(tls, connection.Transport.Input), new SslSealer(tls),
+            peer)
+    {
+    }
+
+    /// <summary>A connection that goes on with the records of <see cref="RecordCipher"/>.</summary>
+    internal TlsConnection(ConnectionContext connection, Loop? loop, RecordKeys keys, NodeId peer)
+        : this(
+            connection, loop, keys, new RecordReader(keys.Receiving, connection.Transport.Input),
+            new RecordSealer(keys.Sending, connection.Transport.Output), peer)
+    {
+    }
+
+    private TlsConnection(
+        ConnectionContext connection, Loop? loop, IDisposable keys, PipeReader reader, ISealer sealer,
+        NodeId peer)
     {
         _connection = connection;
         _loop = loop;
-        _tls = tls;
-        _reader = new TlsPipeReader(tls, connection.Transport.Input);
-        _writer = new TlsPipeWriter(connection, loop, tls);
+        _keys = keys;
+        _reader = reader;
+        _writer = new TlsPipeWriter(connection, loop, sealer);
         _features = new FeatureCollection(connection.Features);
         _features.Set(new ProvedPeer(peer));
         ConnectionClosed = connection.ConnectionClosed;
@@ -94,8 +111,8 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
         new TlsHandshake(connection, options, time).RunAsync(isServer: true, cancellationToken);
 
     /// <summary>
-    /// Secures an outgoing connection. Call from any thread. As with an incoming one, the peer's refusal of
-    /// this side's certificate may show only on the first read.
+    /// Secures an outgoing connection. Call from any thread. The peer's refusal of this side's certificate
+    /// ends the handshake or, with standard TLS, the first read.
     /// </summary>
     /// <param name="connection">The connection, owned from now on: closed if the handshake fails.</param>
     /// <param name="options">This side's settings.</param>
@@ -113,7 +130,7 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
     public override void Abort(ConnectionAbortedException abortReason) => _connection.Abort(abortReason);
 
     /// <summary>
-    /// Completes both pipes. Written data is still sent, followed by close_notify; a slow peer can delay this
+    /// Completes both pipes. Written data is still sent, then the closing record; a slow peer can delay this
     /// (abort first to end at once). Call from any thread, any number of times.
     /// </summary>
 #pragma warning disable CA2215 // The base method does nothing.
@@ -130,12 +147,12 @@ public sealed class TlsConnection : ConnectionContext, IDuplexPipe
 
         await _writer.Ended.ConfigureAwait(false);
         await _connection.DisposeAsync().ConfigureAwait(false);
-        FreeTls();
+        FreeKeys();
     }
 #pragma warning restore CA2215
 
-    // Not DisposeAsync, which would flush the completed output.
-    private void FreeTls() => _tls.Dispose();
+    // Not SslStream.DisposeAsync, which would flush the completed output.
+    private void FreeKeys() => _keys.Dispose();
 
     private bool CompletePipes()
     {

@@ -12,8 +12,8 @@ public sealed class TlsConnectionFactory(IConnectionFactory factory, TlsOptions 
     : IConnectionFactory
 {
     /// <summary>
-    /// Connects with mutual authentication. Whether the peer accepts this side's certificate shows only on
-    /// the first read.
+    /// Connects with mutual authentication. Whether the peer accepts this side's certificate may show only
+    /// on the first read.
     /// </summary>
     /// <param name="endpoint">Passed to the underlying factory.</param>
     /// <param name="cancellationToken">Cancels the attempt.</param>

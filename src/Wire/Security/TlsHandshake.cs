@@ -31,7 +31,10 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
     /// <param name="cancellationToken">Cancels the attempt.</param>
     public async Task<TlsConnection> RunAsync(bool isServer, CancellationToken cancellationToken)
     {
-        var cipher = new CipherStream(_connection.Transport, _loop);
+        var cipher = new CipherStream(_connection.Transport, _loop)
+        {
+            Bounds = options.IsBetweenNodes ? new RecordBounds() : null,
+        };
         var tls = new SslStream(cipher, leaveInnerStreamOpen: true);
         using var limit = new CancellationTokenSource(options.HandshakeLimit, time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, limit.Token);
@@ -45,12 +48,22 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
             ServerOptionsSelectionCallback meet = (_, hello, _, _) => MeetAsync(cipher, hello);
             await (isServer ? tls.AuthenticateAsServerAsync(meet, null, both.Token)
                 : tls.AuthenticateAsClientAsync(AsClient(), both.Token)).ConfigureAwait(false);
-            return new TlsConnection(_connection, _loop, tls, _peer!.Value); // A trusted peer has an ID.
+            NodeId peer = _peer!.Value; // A trusted peer has an ID.
+            if (tls.NegotiatedApplicationProtocol != RecordKeys.Protocol)
+            {
+                cipher.Bounds = null;
+                return new TlsConnection(_connection, _loop, tls, peer);
+            }
+
+            RecordKeys keys = await RecordKeys.ExchangeAsync(tls, both.Token).ConfigureAwait(false);
+            Free(tls);
+            return new TlsConnection(_connection, _loop, keys, peer);
         }
         catch (Exception failure)
         {
             bool isLate = both.IsCancellationRequested && _refusal is null;
-            await HangUpAsync(tls, isLate).ConfigureAwait(false);
+            Free(tls);
+            await HangUpAsync(isLate).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
             if (!isLate && _refusal is null && failure is IOException or ConnectionAbortedException)
             {
@@ -60,6 +73,9 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
             throw new PeerRefusedException(Explain(failure, isLate, cipher.FirstByte));
         }
     }
+
+    // A peer that does not know the offer ignores it.
+    private List<SslApplicationProtocol>? Offer => options.IsBetweenNodes ? [RecordKeys.Protocol] : null;
 
     // The peer has sent its ClientHello and waits for the reply.
     private async ValueTask<SslServerAuthenticationOptions> MeetAsync(
@@ -76,6 +92,8 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
             new SslServerAuthenticationOptions { ServerCertificateContext = options.Certificate() },
             IsTrusted);
         side.EnabledSslProtocols = options.Protocols;
+        side.ApplicationProtocols = Offer;
+        side.CipherSuitesPolicy = options.IsBetweenNodes ? side.CipherSuitesPolicy : null;
         return side;
     }
 
@@ -85,6 +103,8 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
             new SslClientAuthenticationOptions { ClientCertificateContext = options.Certificate() },
             IsTrusted);
         side.TargetHost = options.ServerName ?? "";
+        side.ApplicationProtocols = Offer;
+        side.CipherSuitesPolicy = options.IsBetweenNodes ? side.CipherSuitesPolicy : null;
         return side;
     }
 
@@ -132,11 +152,8 @@ internal sealed class TlsHandshake(ConnectionContext beneath, TlsOptions options
     // Types of records, from change_cipher_spec to application_data.
     private static bool IsTls(byte? firstByte) => firstByte is null or (>= 20 and <= 23);
 
-    private Task HangUpAsync(SslStream tls, bool isLate)
-    {
-        tls.Dispose();
-        return HangUpAsync(isLate);
-    }
+    // Not DisposeAsync, which would flush the connection.
+    private static void Free(SslStream tls) => tls.Dispose();
 
     private async Task HangUpAsync(bool isLate)
     {

@@ -27,6 +27,12 @@ public sealed record TlsOptions
     /// </summary>
     public Func<ConnectionContext, string, Task<ConnectionContext>>? HomeOf { get; init; }
 
+    /// <summary>
+    /// Whether the peer is a node, which is offered the faster records of <see cref="RecordCipher"/>. If not,
+    /// the connection is standard TLS with the host's choice of ciphers.
+    /// </summary>
+    public bool IsBetweenNodes { get; init; } = true;
+
     /// <summary>TLS versions accepted from clients; nodes need nothing older than 1.3.</summary>
     public SslProtocols Protocols { get; init; } = SslProtocols.Tls13;
 

@@ -7,8 +7,8 @@ using Ublk.Wire.Transport;
 namespace Ublk.Wire.Security;
 
 /// <summary>
-/// The decrypted input of a TLS connection; long payloads go straight into their destination. Used on the
-/// same thread as the underlying pipes.
+/// The decrypted input of a standard TLS connection; long payloads go straight into their destination. Used
+/// on the same thread as the underlying pipes.
 /// </summary>
 /// <param name="tls">The TLS stream, after its handshake.</param>
 /// <param name="input">The underlying pipe.</param>
@@ -23,6 +23,9 @@ internal sealed class TlsPipeReader(SslStream tls, PipeReader input) : PipeReade
     private readonly LentMemory _lent = new();
     private SequencePosition _end;
     private bool _isHandedOut;
+
+    /// <inheritdoc/>
+    public int MinPayloadBytes => 128 << 10;
 
     /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

@@ -10,6 +10,13 @@ namespace Ublk.Wire.Security;
 /// </summary>
 public static class TlsSides
 {
+    // OpenSSL would choose AES-256, whose four more rounds are paid for every byte.
+    private static readonly CipherSuitesPolicy s_ciphers = new(
+    [
+        TlsCipherSuite.TLS_AES_128_GCM_SHA256, TlsCipherSuite.TLS_AES_256_GCM_SHA384,
+        TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256,
+    ]);
+
     /// <summary>Configures the server side.</summary>
     /// <param name="side">The options.</param>
     /// <param name="isTrusted">Validates the peer's certificate; also called if there is none.</param>
@@ -18,6 +25,7 @@ public static class TlsSides
         SslServerAuthenticationOptions side, RemoteCertificateValidationCallback isTrusted)
     {
         side.EnabledSslProtocols = SslProtocols.Tls13;
+        side.CipherSuitesPolicy = s_ciphers;
         side.ClientCertificateRequired = true;
         side.RemoteCertificateValidationCallback = isTrusted;
         side.CertificateChainPolicy = ChainPolicies.Nothing();
@@ -34,6 +42,7 @@ public static class TlsSides
         SslClientAuthenticationOptions side, RemoteCertificateValidationCallback isTrusted)
     {
         side.EnabledSslProtocols = SslProtocols.Tls13;
+        side.CipherSuitesPolicy = s_ciphers;
         side.TargetHost = "";
         side.RemoteCertificateValidationCallback = isTrusted;
         side.CertificateChainPolicy = ChainPolicies.Nothing();

@@ -14,9 +14,6 @@ namespace Ublk.Wire.Sessions;
 /// </content>
 public sealed partial class Session
 {
-    // Below this size, a copy costs less than two separate receives instead of one multishot receive.
-    private const int LongPayloadBytes = 128 << 10;
-
     private readonly byte[] _head = new byte[MessageLimits.MaxHeadBytes];
     private MessageParser? _parser;
     private IoBuffer _payload;
@@ -92,7 +89,7 @@ public sealed partial class Session
     // Whether the rest of the payload is long enough for a separate receive.
     private bool IsLongPayloadNext(in ReadOnlySequence<byte> left) =>
         _longPayload is not null && Stage == SessionStage.Open && _headBytes > 0 && left.IsEmpty &&
-        _payload.LengthBytes - _receivedBytes >= LongPayloadBytes;
+        _payload.LengthBytes - _receivedBytes >= _longPayload.MinPayloadBytes;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReceiveLongPayloadAsync()

@@ -8,10 +8,12 @@ namespace Ublk.Wire.Transport;
 /// </summary>
 public interface IPayloadInput
 {
+    /// <summary>The length from which <see cref="ReceiveAsync"/> costs less than a copy.</summary>
+    int MinPayloadBytes { get; }
+
     /// <summary>
     /// Consumes all of the last read, instead of AdvanceTo, and receives the next bytes into the destination.
-    /// Call on the connection's thread. Worthwhile only for long payloads, because the data after them needs
-    /// separate receives.
+    /// Call on the connection's thread.
     /// </summary>
     /// <param name="destination">
     /// Memory of this process, 1 byte or more; the connection uses it until the task completes or fails.

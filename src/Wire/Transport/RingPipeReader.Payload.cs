@@ -17,6 +17,9 @@ internal sealed partial class RingPipeReader : IPayloadInput
     private IoBuffer _payload;
     private bool _mayBePayload;
 
+    /// <summary>Below this, a copy costs less than two receives instead of one multishot receive.</summary>
+    public int MinPayloadBytes => 128 << 10;
+
     /// <inheritdoc/>
     public ValueTask<bool> ReceiveAsync(IoBuffer destination)
     {

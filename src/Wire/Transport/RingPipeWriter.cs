@@ -42,6 +42,9 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
     /// <summary>Whether output has ended and no send is in flight.</summary>
     public bool IsQuiet => _list is null && (_isShutDown || _error is not null);
 
+    /// <summary>Whether a flush would now succeed at once.</summary>
+    public bool IsFlowing => _error is null && !_isCanceled && !_wait.IsWaiting && !MustWait;
+
     /// <inheritdoc/>
     public override bool CanGetUnflushedBytes => true;
 
@@ -120,6 +123,27 @@ internal sealed class RingPipeWriter : PipeWriter, IPayloadOutput, IRingCompleti
         }
 
         return _wait.Begin(cancellationToken);
+    }
+
+    /// <summary>
+    /// Flushes without waiting for room or for the end of the round, for a caller that has waited for both.
+    /// A failure shows in the next <see cref="FlushAsync"/>.
+    /// </summary>
+    public void SendNow()
+    {
+        CheckMayWrite();
+        if (_error is not null)
+        {
+            DropIfClosed();
+            return;
+        }
+
+        _queue.Flush();
+        if (_list is null && _queue.HasFlushed)
+        {
+            _endOfRound.Cancel();
+            Send();
+        }
     }
 
     /// <inheritdoc/>

@@ -6,10 +6,10 @@ namespace Ublk.Tests.Unit.Benchmarks;
 
 /// <summary>
 /// What a write and its answer cost between two sides of this process, over TCP on the loopback: sessions on
-/// the ring, on one loop and on two; the same sessions on the sockets of Kestrel; all of these over TLS; and
-/// two yardsticks that have no protocol, threads that block on sockets and move the same bytes, and a copy
-/// of the payload in memory. In turn, medians of the rounds. Checksums are not computed: they are the
-/// volume's.
+/// the ring, on one loop and on two; the same sessions on the sockets of Kestrel; the ring's over TLS, with
+/// the records between nodes and with SslStream's; and two yardsticks that have no protocol, threads that
+/// block on sockets and move the same bytes, and a copy of the payload in memory. In turn, medians of the
+/// rounds. Checksums are not computed: they are the volume's.
 /// </summary>
 internal static class WireBench
 {
@@ -23,6 +23,7 @@ internal static class WireBench
     public static async Task<int> RunAsync()
     {
         using var tls = new TlsCluster();
+        using var standard = new TlsCluster(isNearStandard: true, isFarStandard: true);
         (string Name, Func<WireCell, Task<WireFigures>> Play)[] ways =
         [
             ("one loop", cell => RingWire.PlayAsync(cell, loops: 1)),
@@ -32,7 +33,8 @@ internal static class WireBench
             ("copy", cell => Task.FromResult(CopyWire.Play(cell))),
             ("one loop, TLS", cell => RingWire.PlayAsync(cell, loops: 1, tls)),
             ("two loops, TLS", cell => RingWire.PlayAsync(cell, loops: 2, tls)),
-            ("Kestrel, TLS", cell => KestrelWire.PlayAsync(cell, tls)),
+            ("one loop, SslStream", cell => RingWire.PlayAsync(cell, loops: 1, standard)),
+            ("two loops, SslStream", cell => RingWire.PlayAsync(cell, loops: 2, standard)),
         ];
         Console.WriteLine($"{Environment.ProcessorCount} processors; each figure is the median of {Rounds}");
         Console.WriteLine("operations per second (CPU microseconds each) median microseconds at depth 1");

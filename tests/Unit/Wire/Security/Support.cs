@@ -16,11 +16,12 @@ namespace Ublk.Tests.Unit.Wire.Security;
 /// <summary>An authority and two nodes that have their certificates from it.</summary>
 internal sealed class TlsCluster : IDisposable
 {
-    public TlsCluster()
+    /// <summary>A standard side offers no faster records, like a node of the first release.</summary>
+    public TlsCluster(bool isNearStandard = false, bool isFarStandard = false)
     {
         Authority = new TestAuthority(TimeProvider.System);
-        Near = Of(Authority.Issue(new NodeId(1)));
-        Far = Of(Authority.Issue(new NodeId(2)));
+        Near = Of(Authority.Issue(new NodeId(1))) with { IsBetweenNodes = !isNearStandard };
+        Far = Of(Authority.Issue(new NodeId(2))) with { IsBetweenNodes = !isFarStandard };
     }
 
     public TestAuthority Authority { get; }

@@ -47,21 +47,26 @@ public sealed class TlsHandshakeTests : IDisposable
         Task<TlsConnection> server = AcceptAsync(between);
         Task<TlsConnection> client = ConnectAsync(between, _cluster.Of(bad));
         Refused.Says(words, between.RefusalOf(server));
-        ReadsOfRefusal(between, client);
+        Assert.ThrowsAny<IOException>(() => between.Run(client));
 
         between = new Middleman();
         server = AcceptAsync(between, _cluster.Of(bad));
         client = ConnectAsync(between);
         Refused.Says(words, between.RefusalOf(client));
-        ReadsOfRefusal(between, server);
+        Assert.ThrowsAny<IOException>(() => between.Run(server));
     }
 
-    // A client with a refused certificate has finished its handshake, and sees the refusal when it reads.
-    private static void ReadsOfRefusal(Middleman between, Task<TlsConnection> handshake)
+    // With standard TLS, a client with a refused certificate finishes its handshake.
+    [Fact]
+    public void AStandardClientSeesItsRefusalWhenItReads()
     {
-        TlsConnection connection = between.Run(handshake);
-        Assert.ThrowsAny<IOException>(() => between.Run(connection.Input.ReadAsync().AsTask()));
-        between.Await(connection.DisposeAsync().AsTask());
+        var between = new Middleman();
+        Task<TlsConnection> server = AcceptAsync(between);
+        TlsOptions bad = _cluster.Of(_others.Issue(new NodeId(1))) with { IsBetweenNodes = false };
+        TlsConnection client = between.Run(ConnectAsync(between, bad));
+        Refused.Says("not of this cluster's authority", between.RefusalOf(server));
+        Assert.ThrowsAny<IOException>(() => between.Run(client.Input.ReadAsync().AsTask()));
+        between.Await(client.DisposeAsync().AsTask());
     }
 
     [Fact]

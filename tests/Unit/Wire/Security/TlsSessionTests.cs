@@ -9,19 +9,25 @@ using Xunit;
 namespace Ublk.Tests.Unit.Wire.Security;
 
 /// <summary>Sessions over TLS over real sockets: writes one way, answers the other.</summary>
-public sealed class TlsSessionTests : IDisposable
+/// <param name="isStandard">Whether the answering side offers only standard TLS.</param>
+public abstract class TlsSessionTests(bool isStandard) : IDisposable
 {
     private const int Kibibyte = 1 << 10;
 
-    private readonly TlsCluster _cluster = new();
+    private readonly TlsCluster _cluster = new(isFarStandard: isStandard);
 
-    public void Dispose() => _cluster.Dispose();
+    public void Dispose()
+    {
+        _cluster.Dispose();
+        GC.SuppressFinalize(this);
+    }
 
     // Encrypting and decrypting included.
     [Theory]
     [InlineData(false, 1, 4 * Kibibyte)]
     [InlineData(false, 32, 4 * Kibibyte)]
     [InlineData(true, 32, 4 * Kibibyte)]
+    [InlineData(false, 4, 64 * Kibibyte)]
     [InlineData(false, 8, 512 * Kibibyte)]
     public void NoMessageAllocates(bool isUnix, int depth, int payloadBytes)
     {
@@ -30,6 +36,33 @@ public sealed class TlsSessionTests : IDisposable
         using WritePair pair = Pair(world, memory, isUnix, payloadBytes);
         pair.AssertNothingIsAllocated(depth);
         pair.End();
+        Assert.True(memory.IsWhole);
+        world.AssertNothingIsLeft();
+    }
+
+    // Around the lengths at which a payload gets records of its own, fills a block, and takes several steps.
+    [Fact]
+    public void PayloadsOfAllSizesArrive()
+    {
+        using var world = new TransportWorld();
+        using var memory = new PoolMemory(64L << 20);
+        foreach (int sectors in new[] { 1, 16, 31, 32, 63, 64, 65, 127, 128, 129, 255, 256, 257, 513, 2047 })
+        {
+            using WritePair pair = Pair(world, memory, isUnix: sectors % 2 == 0, sectors * 512);
+            for (int depth = 1; depth < 30; depth *= 3)
+            {
+                for (int i = 0; i < depth; i++)
+                {
+                    pair.Write();
+                }
+
+                pair.Near.Flush();
+                world.Loop.Until(() => pair.Answered == pair.Written);
+            }
+
+            pair.End();
+        }
+
         Assert.True(memory.IsWhole);
         world.AssertNothingIsLeft();
     }
@@ -154,3 +187,9 @@ public sealed class TlsSessionTests : IDisposable
     private WritePair Pair(TransportWorld world, PoolMemory memory, bool isUnix, int payloadBytes) =>
         new(world, memory, _cluster.Pair(world, isUnix), payloadBytes, isProved: true);
 }
+
+/// <summary>With the records between nodes.</summary>
+public sealed class RecordSessionTests() : TlsSessionTests(isStandard: false);
+
+/// <summary>With standard TLS.</summary>
+public sealed class StandardSessionTests() : TlsSessionTests(isStandard: true);

@@ -11,11 +11,16 @@ using Xunit;
 namespace Ublk.Tests.Unit.Wire.Security;
 
 /// <summary>Bytes over TLS, through a relay that may tamper with them.</summary>
-public sealed class TlsStreamTests : IDisposable
+/// <param name="isStandard">Whether the client offers only standard TLS.</param>
+public abstract class TlsStreamTests(bool isStandard) : IDisposable
 {
-    private readonly TlsCluster _cluster = new();
+    private readonly TlsCluster _cluster = new(isNearStandard: isStandard);
 
-    public void Dispose() => _cluster.Dispose();
+    public void Dispose()
+    {
+        _cluster.Dispose();
+        GC.SuppressFinalize(this);
+    }
 
     [Fact]
     public void BothKnowWhoIsThere()
@@ -77,12 +82,12 @@ public sealed class TlsStreamTests : IDisposable
 
     // A stream can be truncated at a record boundary, so that all received records are complete.
     [Theory]
-    [InlineData(-322)]
+    [InlineData(-321)]
     [InlineData(-1)]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(5)]
-    [InlineData(23)]
+    [InlineData(20)]
     public void AStreamThatIsCutBeforeItsEndIsSaidFails(int behindTheLastRecord)
     {
         var between = new Middleman();
@@ -92,7 +97,7 @@ public sealed class TlsStreamTests : IDisposable
         between.Await(client.Output.FlushAsync().AsTask());
         between.Turn();
         client.Output.Write(Pattern.Bytes(300, 300));
-        between.CutAt = between.ToServer.Count + 322 + behindTheLastRecord;
+        between.CutAt = between.ToServer.Count + (isStandard ? 322 : 321) + behindTheLastRecord;
         between.Await(client.Output.FlushAsync().AsTask());
         client.Output.Complete();
         Assert.Throws<IOException>(() => between.Run(read));
@@ -258,3 +263,9 @@ public sealed class TlsStreamTests : IDisposable
         }
     }
 }
+
+/// <summary>With the records between nodes.</summary>
+public sealed class RecordStreamTests() : TlsStreamTests(isStandard: false);
+
+/// <summary>With standard TLS.</summary>
+public sealed class StandardStreamTests() : TlsStreamTests(isStandard: true);
