@@ -24,6 +24,7 @@ public sealed class NbdServer
     private readonly List<NbdConnection> _connections = [];
     private readonly LoopTimer _timer;
     private bool _isStopping;
+    private bool _isReserved;
 
     /// <summary>Creates a server without connections; call on the loop's thread.</summary>
     /// <param name="loop">The loop of the targets.</param>
@@ -153,6 +154,16 @@ public sealed class NbdServer
         await _loop.InvokeAsync(_timer.Cancel).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// If there is exactly one connection, refuses others until it has closed. Returns the number of
+    /// connections.
+    /// </summary>
+    public int Reserve()
+    {
+        _isReserved = _connections.Count == 1;
+        return _connections.Count;
+    }
+
     /// <summary>Removes a closed connection.</summary>
     internal Task ForgetAsync(NbdConnection connection) => _loop.InvokeAsync(() =>
     {
@@ -162,6 +173,7 @@ public sealed class NbdServer
             LastFault = complaint;
         }
 
+        _isReserved = false;
         return _connections.Remove(connection);
     });
 
@@ -186,7 +198,7 @@ public sealed class NbdServer
 
     private bool Begin(ConnectionContext connection)
     {
-        if (_isStopping || _connections.Count >= Options.MaxConnections)
+        if (_isStopping || _isReserved || _connections.Count >= Options.MaxConnections)
         {
             RefusedCount++;
             connection.Abort(new ConnectionAbortedException("too many connections, or server shutdown"));

@@ -84,6 +84,23 @@ public sealed class NbdServerTests : IDisposable
     }
 
     [Fact]
+    public void OnlyASingleClientCanReserveAndOnlyWhileItStays()
+    {
+        Start(new NbdServerOptions());
+        using Socket first = Negotiated(), second = Negotiated();
+        Assert.Equal(2, _server!.Reserve());
+        Negotiated().Dispose();
+        second.Dispose();
+        _world.Loop.Until(() => _server.ConnectionCount == 1);
+        Assert.Equal(1, _server.Reserve());
+        using Socket refused = Connect();
+        _world.Loop.Until(() => _server.RefusedCount == 1);
+        first.Dispose();
+        _world.Loop.Until(() => _server.ConnectionCount == 0);
+        Negotiated().Dispose();
+    }
+
+    [Fact]
     public void AStopAnswersWhatIsInHand()
     {
         Start(new NbdServerOptions());
