@@ -92,6 +92,12 @@ internal sealed partial class AdminClient : IClusterOperations, IDisposable
     public Task<Explanation> ExplainAsync(string volume, CancellationToken cancellationToken) =>
         GetAsync($"{Volume(volume)}/explain", s_json.Explanation, cancellationToken);
 
+    public Task<BenchSurvey> SurveyAsync(string volume, CancellationToken cancellationToken) =>
+        GetAsync($"{Volume(volume)}/survey", s_json.BenchSurvey, cancellationToken);
+
+    public Task<ExportReservation> ReserveAsync(string volume, CancellationToken cancellationToken) =>
+        PostAsync($"{Volume(volume)}/reserve", s_json.ExportReservation, cancellationToken);
+
     public Task<VolumeView> CreateVolumeAsync(
         VolumeRequest request, CancellationToken cancellationToken) =>
         PostAsync("volumes", RequestRules.Checked(request), s_json.VolumeRequest, s_json.VolumeView,

@@ -44,6 +44,9 @@ internal sealed class NbdService
     /// <summary>Clients that are connected.</summary>
     public Task<int> ConnectionCountAsync() => _transport.Loop.InvokeAsync(() => _server.ConnectionCount);
 
+    /// <inheritdoc cref="NbdServer.Reserve"/>
+    public Task<int> ReserveAsync() => _transport.Loop.InvokeAsync(_server.Reserve);
+
     /// <summary>Binds the address; clients wait until <see cref="Open"/>.</summary>
     /// <param name="loop">The loop of the targets.</param>
     /// <param name="pool">Payload memory, 2 MiB or more; for a mirror its own.</param>

@@ -48,6 +48,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(ClusterView))]
 [JsonSerializable(typeof(JobView))]
 [JsonSerializable(typeof(Explanation))]
+[JsonSerializable(typeof(BenchSurvey))]
+[JsonSerializable(typeof(ExportReservation))]
 [JsonSerializable(typeof(EventView))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(AuditRequest))]

@@ -62,6 +62,14 @@ internal interface IClusterOperations
 
     Task<Explanation> ExplainAsync(string volume, CancellationToken cancellationToken);
 
+    /// <summary>Asks whether a volume's replicas hold data, and times the network to their nodes.</summary>
+    Task<BenchSurvey> SurveyAsync(string volume, CancellationToken cancellationToken);
+
+    /// <summary>
+    /// If a volume has exactly one NBD client on this node, refuses others until that one has left.
+    /// </summary>
+    Task<ExportReservation> ReserveAsync(string volume, CancellationToken cancellationToken);
+
     Task<VolumeView> CreateVolumeAsync(VolumeRequest request, CancellationToken cancellationToken);
 
     Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken);

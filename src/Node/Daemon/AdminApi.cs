@@ -100,6 +100,10 @@ internal static class AdminApi
             call => call.Operations.DeleteVolumeAsync(call.Volume, call.Ended)),
         AdminRoute.Get("/v1/volumes/{name}/explain", s_json.Explanation,
             call => call.Operations.ExplainAsync(call.Volume, call.Ended)),
+        AdminRoute.Get("/v1/volumes/{name}/survey", s_json.BenchSurvey,
+            call => call.Operations.SurveyAsync(call.Volume, call.Ended)),
+        AdminRoute.Post("/v1/volumes/{name}/reserve", Ok, s_json.ExportReservation,
+            call => call.Operations.ReserveAsync(call.Volume, call.Ended)),
     ];
 
     private static IEnumerable<AdminRoute> VolumeOrders() =>

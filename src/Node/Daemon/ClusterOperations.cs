@@ -100,6 +100,14 @@ internal sealed partial class ClusterOperations : IClusterOperations
         _events.ReadAsync(after, cancellationToken);
 
     /// <inheritdoc/>
+    public Task<BenchSurvey> SurveyAsync(string volume, CancellationToken cancellationToken) =>
+        new BenchSurveyor(_cluster, _time).SurveyAsync(volume, cancellationToken);
+
+    /// <inheritdoc/>
+    public async Task<ExportReservation> ReserveAsync(string volume, CancellationToken cancellationToken) =>
+        new(await Node.Volumes.ReserveExportAsync(volume).ConfigureAwait(false));
+
+    /// <inheritdoc/>
     public async Task<Explanation> ExplainAsync(string volume, CancellationToken cancellationToken)
     {
         // Correct advice needs the latest metadata, and a wait long enough to tell slow nodes from dead ones.

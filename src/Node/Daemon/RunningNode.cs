@@ -76,6 +76,9 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>What the volumes of this node share.</summary>
     public VolumeServices Services => _host;
 
+    /// <summary>The volumes that are attached to it.</summary>
+    public NodeVolumes Volumes => _volumes;
+
     /// <summary>The cluster's metadata.</summary>
     public ClusterMetadata Metadata { get; }
 
@@ -199,6 +202,7 @@ internal sealed class RunningNode : IAsyncDisposable
         (NodeIdentity identity, AddressBook book) = (directory.Identity!, peers.Addresses);
         (TimeProvider time, ILogger log) = (host.Time, host.Log);
         var volumes = new NodeVolumes(host);
+        BenchSurveyor.Map(surroundings.Questions, host.Replicas);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         var agent = new LocalAgent(directory, metadata, host.Replicas, volumes, credentials, control);
         var agents = new NodeAgents(agent, identity.Node, peers);

@@ -227,7 +227,8 @@ internal sealed class NodeReplicas
     private static VolumeId VolumeOf(ReplicaName name) =>
         new(HexIds.Parse(name.Volume));
 
-    private string ImageOf(ReplicaName name) =>
+    /// <summary>Path of a replica's image.</summary>
+    public string ImageOf(ReplicaName name) =>
         _directory.ImagePath(VolumeOf(name), new ReplicaId(name.Replica));
 
     private IEnumerable<ReplicaName> ExpectedIn(ClusterState state) => state.Volumes

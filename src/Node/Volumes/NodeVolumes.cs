@@ -151,6 +151,11 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
+    /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
+    /// <exception cref="CommandException">The volume is not attached here.</exception>
+    public Task<int> ReserveExportAsync(string volume) => (Find(volume) ?? throw new CommandException(
+        ExitCode.NotFound, $"volume {volume} is not attached here")).ReserveExportAsync();
+
     /// <summary>The status of all attachments, including those that are still starting.</summary>
     public async Task<IReadOnlyList<AttachmentReport>> ReportAsync()
     {

@@ -80,8 +80,12 @@ internal sealed partial class ServedVolume
         _ = ScrubAsync(volume, begun);
     }
 
-    // The operator's hook knows nothing of the drill volume.
-    private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ? null
+    /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
+    public Task<int> ReserveExportAsync() => _frontends.ReserveExportAsync();
+
+    // The operator's hook knows nothing of the drill volume, and must start no service for a benchmark.
+    private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
+        _order.Nbd == _host.Run.BenchSocketOf(Name) ? null
         : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
 
     private async Task<string> ProblemAsync()

@@ -80,6 +80,9 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         _nbd?.Open();
     }
 
+    /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
+    public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
+
     /// <summary>Grows the device to the volume's new size.</summary>
     /// <param name="sizeBytes">Its size.</param>
     public async Task ResizeAsync(long sizeBytes)

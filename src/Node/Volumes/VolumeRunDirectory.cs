@@ -26,6 +26,10 @@ internal sealed class VolumeRunDirectory(string root)
     /// <param name="volume">Its name.</param>
     public string SocketOf(string volume) => Path.Combine(_path, $"{volume}.nbd");
 
+    /// <summary>The NBD socket of a volume that is attached only for a benchmark.</summary>
+    /// <param name="volume">Its name.</param>
+    public string BenchSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.bench"));
+
     /// <summary>The path at which a volume's device is found, whatever its number.</summary>
     /// <param name="volume">Its name.</param>
     public string LinkOf(string volume) => Path.Combine(root, "devices", volume);

@@ -51,7 +51,7 @@ public sealed class AdminErrorTests
     [
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/drain",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
-        "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean",
+        "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
     ];
 
     public static TheoryData<string> Orders => [.. s_orders.Keys];

@@ -30,6 +30,8 @@ internal sealed partial class FakeOperations : IClusterOperations
 
     public VolumeView Answer { get; set; } = Samples.Volume();
 
+    public Func<BenchSurvey> Survey { get; set; } = () => new("a", "/x", "/x.bench", Samples.Volume(), []);
+
     public TokenView NewToken { get; set; } =
         new("0123456789abcdef", Samples.Later, 2, "qublk-join-secret");
 
@@ -104,6 +106,12 @@ internal sealed partial class FakeOperations : IClusterOperations
 
     public Task<Explanation> ExplainAsync(string volume, CancellationToken cancellationToken) =>
         DoAsync($"explain {volume}", Samples.Explanation(), cancellationToken);
+
+    public Task<BenchSurvey> SurveyAsync(string volume, CancellationToken cancellationToken) =>
+        DoAsync($"survey {volume}", Survey(), cancellationToken);
+
+    public Task<ExportReservation> ReserveAsync(string volume, CancellationToken cancellationToken) =>
+        DoAsync($"reserve {volume}", new ExportReservation(1), cancellationToken);
 
     public Task<VolumeView> CreateVolumeAsync(
         VolumeRequest request, CancellationToken cancellationToken) =>

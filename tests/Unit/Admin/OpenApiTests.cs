@@ -88,7 +88,7 @@ public sealed class OpenApiTests
             AdminJson.Default.ReplicaView, AdminJson.Default.AttachmentView,
             AdminJson.Default.ReplicaMoveView, AdminJson.Default.AuditRecord, AdminJson.Default.AuditHead,
             AdminJson.Default.NodeLossView, AdminJson.Default.VolumeFateView, AdminJson.Default.Precheck,
-            AdminJson.Default.AffectedVolume,
+            AdminJson.Default.AffectedVolume, AdminJson.Default.SurveyedReplica,
         ];
         var described = new SortedSet<string>(StringComparer.Ordinal);
         foreach (JsonTypeInfo record in records.DistinctBy(type => type.Type))
