@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
@@ -29,6 +30,7 @@ internal sealed class QublkCommand
             new VolumeCommands(_names).Build(),
             new EventsCommand(_names).Build(),
             DrillCommands.Build(_names),
+            new BenchCommand(_names).Build(),
             ClusterCommands.Job(),
             ServeCommand.Build(),
             MetadataCommands.Build(),
