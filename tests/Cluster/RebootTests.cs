@@ -31,6 +31,8 @@ public sealed class RebootTests
                     Directory.Delete(node.Run, recursive: true);
                 }
 
+                // No replica knows any more what it had applied, so the source may be one that lagged.
+                loads.ForEach(load => load.DoubtUnflushed());
                 await first.StartAsync();
                 foreach (TestNode node in cluster.Nodes.Where(node => node != first))
                 {

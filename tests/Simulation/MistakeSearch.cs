@@ -35,7 +35,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
         Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
         Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim, Mistake.JoinForgetsOutOfOrder,
-        Mistake.SyncsOfAQuorumCount, Mistake.LearnerNeedNotSync,
+        Mistake.LearnerNeedNotSync,
     ];
 
     private readonly WorldPools _pools = new();

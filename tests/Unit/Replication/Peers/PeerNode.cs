@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Tests.Unit.Replication.Runtime;
@@ -79,6 +80,8 @@ internal sealed class PeerNode
 
     public string Image { get; }
 
+    public Contention Contention { get; } = new();
+
     public ServedReplica Served { get; private set; } = null!;
 
     public VolumePlace Place { get; }
@@ -153,6 +156,7 @@ internal sealed class PeerNode
             Session = _world.SessionOf(_node, isAsked: true),
             LiveDirectory = _liveDirectory,
             IncomingBytes = _world.IncomingBytes,
+            Contention = Contention,
             Tick = TimeSpan.FromMilliseconds(10),
         });
         Served = _server.Add(Image);

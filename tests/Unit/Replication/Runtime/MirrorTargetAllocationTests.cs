@@ -34,12 +34,10 @@ public sealed class MirrorTargetAllocationTests
         using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()], hasTls: hasTls);
         world.Attach();
         world.UntilInSync();
-        // SslStream makes something now and then, more where the machine is busy: less than one object each.
-        AssertNothingIsAllocated(
-            new Host(world.Loop, world.Pool, world.Volume), mostBytes: hasTls ? 16 * 2 * Rounds : 0);
+        AssertNothingIsAllocated(new Host(world.Loop, world.Pool, world.Volume));
     }
 
-    private static void AssertNothingIsAllocated(Host host, long mostBytes = 0)
+    private static void AssertNothingIsAllocated(Host host)
     {
         void Run()
         {
@@ -51,7 +49,7 @@ public sealed class MirrorTargetAllocationTests
 
         Run();
         Run();
-        Assert.InRange(Allocation.Steady(Run), 0, mostBytes);
+        Assert.Equal(0, Allocation.Steady(Run));
         Assert.Equal(0, host.FailureCount);
         Assert.True(host.EndedCount >= 3 * 2 * Rounds);
     }
@@ -79,7 +77,7 @@ public sealed class MirrorTargetAllocationTests
             Ask(BlockOperation.Read, offset, _read);
             FailureCount += _read.Span.IndexOfAnyExcept((byte)i) < 0 ? 0 : 1;
             pool.Return(_read);
-            if (i % 8 == 0)
+            if (i % 8 == 0 || i % 100 < 20) // Now and then, and as commits.
             {
                 Ask(BlockOperation.Flush, 0, default);
             }

@@ -1,0 +1,74 @@
+using Ublk.Replication.Pacing;
+using Ublk.Replication.State;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Replication.Peers;
+
+/// <summary>Commits and paced writes over sockets, with real images.</summary>
+public sealed class PacedVolumeTests
+{
+    private const int MostBlocks = 256;
+
+    [Fact]
+    public void WritesThatAnotherNodeAsksToYieldArriveInPieces()
+    {
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()], hasTls: true);
+        world.Attach();
+        world.UntilInSync();
+        Contention busy = world.Nodes[1].Contention;
+        ulong before = world.Volume.LastSequence;
+        WriteWhileDelaying(world, busy, 100);
+        Assert.InRange(world.Volume.LastSequence - before, 2 * (ulong)world.Completed, ulong.MaxValue);
+
+        // The window keeps pieces for the absent replica, and a stop meets writes that are held back.
+        world.Nodes[2].Stop();
+        WriteWhileDelaying(world, busy, 10);
+        world.Nodes[2].Restart();
+        world.UntilInSync();
+        WriteWhileDelaying(world, busy, 10);
+        world.Stop();
+        Assert.Equal(0, world.OpenCount);
+        Assert.False(busy.HadBulkSince(busy.Mark));
+        world.AssertIdentical();
+    }
+
+    [Fact]
+    public void ACommitIsAnsweredBeforeItIsRecorded()
+    {
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]);
+        world.Attach();
+        world.UntilInSync();
+        VolumeMachine machine = world.Volume.Primary.Volume!;
+        world.Until(() =>
+        {
+            Assert.True(world.TryWrite(maxBlocks: 2));
+            world.Settle();
+            world.Flush();
+            world.Settle();
+            return machine.Replicas.Committed < machine.Acknowledged;
+        });
+        world.Until(() => machine.Replicas.Committed == machine.Acknowledged);
+        world.Stop();
+        world.AssertIdentical();
+    }
+
+    private static void WriteWhileDelaying(PeerVolume world, Contention node, int writes)
+    {
+        const long LostNs = 100_000;
+        long end = world.Completed + writes;
+        while (world.Completed < end)
+        {
+            while (world.OpenCount < 4 && world.TryWrite(MostBlocks))
+            {
+            }
+
+            // As if a commit on that node ended late with each round, unless it has the node to itself.
+            if (node.HadBulkSince(node.Mark))
+            {
+                node.OnDelayed(LostNs, world.Loop.NowNs);
+            }
+
+            _ = world.Loop.DrainOrWait(TimeSpan.FromMilliseconds(20));
+        }
+    }
+}
