@@ -18,7 +18,7 @@ internal sealed class ReplicaFlushes
     private ulong _syncedThrough;
     private ulong _onMedia;
     private bool _isWanted;
-    private bool _mustRecord;
+    private bool _wasWanted;
     private bool _isRecording;
 
     /// <summary>Starts with nothing in flight.</summary>
@@ -108,12 +108,11 @@ internal sealed class ReplicaFlushes
             return;
         }
 
-        _mustRecord = _isWanted || IsDue(_pending);
-        if (_mustRecord || IsDue(_pendingSyncs))
+        if (_isWanted || IsDue(_pending) || IsDue(_pendingSyncs))
         {
             IsBusy = true;
             Begun++;
-            _isWanted = false;
+            (_wasWanted, _isWanted) = (_isWanted, false);
             _syncedThrough = _progress.Applied;
             _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Sync));
         }
@@ -131,7 +130,7 @@ internal sealed class ReplicaFlushes
         }
 
         _onMedia = Math.Max(_onMedia, _syncedThrough);
-        if (!_mustRecord && !(_pending.TryPeek(out PendingFlush first) && first.Through <= _syncedThrough))
+        if (!_wasWanted && !TryLowerToAsked())
         {
             OnDurable();
             return true;
@@ -169,6 +168,23 @@ internal sealed class ReplicaFlushes
             _ = _pending.Dequeue();
             Answer(flush, AnswerStatus.Ok);
         }
+    }
+
+    // D is what was asked for, so that replicas have equal claims after a power loss, and the writer's own is
+    // the source. One that lags begins its sync last and would claim most, but lacks the newest writes.
+    private bool TryLowerToAsked()
+    {
+        ulong? asked = null;
+        foreach (PendingFlush flush in _pending)
+        {
+            if (flush.Through <= _syncedThrough)
+            {
+                asked = Math.Max(asked ?? _context.Durable, flush.Through);
+            }
+        }
+
+        _syncedThrough = asked ?? _syncedThrough;
+        return asked is not null;
     }
 
     private bool IsDue(Queue<PendingFlush> requests) =>
