@@ -115,19 +115,15 @@ public sealed partial class BlockImage : IDisposable
             ulong size = 0;
             int result = Libc.Result(Libc.Ioctl(File.Fd, BlkGetSize64, &size));
             ThrowIfFailed(result, "read the size of");
-            SizeBytes = (long)size;
-        }
-        else
-        {
-            FileStatus status = default;
-            byte empty = 0;
-            int result = Libc.Result(Libc.Statx(
-                File.Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status));
-            ThrowIfFailed(result, "read the size of");
-            SizeBytes = (long)status.Size;
+            return SizeBytes = (long)size;
         }
 
-        return SizeBytes;
+        FileStatus status = default;
+        byte empty = 0;
+        ThrowIfFailed(
+            Libc.Result(Libc.Statx(File.Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status)),
+            "read the size of");
+        return SizeBytes = (long)status.Size; // Not read back: another loop may store an older size.
     }
 
     /// <summary>

@@ -238,6 +238,11 @@ public static class Entries
         return entry;
     }
 
+    /// <summary>A command whose second word is the address of memory; 0 for none.</summary>
+    public static SubmissionEntry Command(
+        RingFile file, uint command, ulong address, ulong word0, in IoBuffer memory) =>
+        Command(file, command, address, word0, memory.Address);
+
     private static SubmissionEntry Transfer(
         RingOpcode plain, RingOpcode withTable, RingFile file, in IoBuffer buffer, long offsetBytes)
     {

@@ -1,5 +1,6 @@
 using Ublk.Frontend.Ublk;
 using Ublk.Uring;
+using Ublk.Uring.Abi;
 
 namespace Ublk.Testing;
 
@@ -61,7 +62,7 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
     private readonly FakeUblkDevice _device;
     private readonly FakeCharDevice _opener;
     private readonly UblkIoDescriptor[] _descriptors;
-    private readonly Queue<(int Tag, int Result, UblkIoDescriptor Descriptor)> _line;
+    private readonly Queue<Completion> _line;
     private readonly FakeTag[] _tags;
     private readonly Action _pump;
     private readonly int _depth;
@@ -79,7 +80,7 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
         Table = driver.TableOf(loop);
         _tags = device.Queues[queueId];
         _descriptors = new UblkIoDescriptor[depth];
-        _line = new Queue<(int, int, UblkIoDescriptor)>(2 * depth);
+        _line = new Queue<Completion>(3 * depth);
         _pump = () => Pump(int.MaxValue);
     }
 
@@ -100,7 +101,7 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
         return _descriptors[tag];
     }
 
-    public void Fetch(int tag, ulong bufferWord)
+    public void Fetch(int tag, ulong bufferWord, in IoBuffer memory)
     {
         lock (_driver.Gate)
         {
@@ -112,12 +113,13 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
 
             _device.CommandCount++;
             int result = _driver.TakeInjected(FakeCommand.Fetch) is { } fault ? fault
-                : _device.Fetch(_tags[tag], this, bufferWord);
+                : IsAnotherThreads() ? FakeErrno.Invalid
+                : _device.Fetch(_tags[tag], this, bufferWord, memory);
             Refuse(tag, result);
         }
     }
 
-    public void Commit(int tag, int result, ulong bufferWord)
+    public void Commit(int tag, int result, ulong bufferWord, in IoBuffer memory)
     {
         lock (_driver.Gate)
         {
@@ -129,10 +131,16 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
 
             _device.CommandCount++;
             int outcome = _driver.TakeInjected(FakeCommand.Commit) is { } fault ? fault
-                : _device.Commit(_tags[tag], result, bufferWord);
+                : _device.Commit(_tags[tag], result, bufferWord, memory);
             Refuse(tag, outcome);
         }
     }
+
+    public void Register(int tag, ushort place, IRingCompletion handler, ulong token) =>
+        BufferCommand(FakeCommand.Register, _tags[tag], place, handler, token);
+
+    public void Unregister(int tag, ushort place, IRingCompletion handler, ulong token) =>
+        BufferCommand(FakeCommand.Unregister, _tags[tag], place, handler, token);
 
     public int CopyFromRequest(int tag, Span<byte> destination)
     {
@@ -184,15 +192,8 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
     }
 
     /// <summary>A completion for the server; the gate is held.</summary>
-    public void Deliver(int tag, int result, in UblkIoDescriptor descriptor)
-    {
-        _line.Enqueue((tag, result, descriptor));
-        if (_driver.PostsToLoops && !_isPosted)
-        {
-            _isPosted = true;
-            _ = Loop.Post(_pump);
-        }
-    }
+    public void Deliver(int tag, int result, in UblkIoDescriptor descriptor) =>
+        Enqueue(new Completion((ulong)tag, result, descriptor, Handler: null));
 
     /// <summary>Hands waiting completions to the sink; called on the queue's thread.</summary>
     public int Pump(int budget)
@@ -211,9 +212,17 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
         int count = 0;
         try
         {
-            while (count < budget && TryTake(out int tag, out int result))
+            while (count < budget && TryTake(out Completion next))
             {
-                Sink!.OnCommandCompleted(tag, result);
+                if (next.Handler is null)
+                {
+                    Sink!.OnCommandCompleted((int)next.Token, next.Result);
+                }
+                else
+                {
+                    next.Handler.OnCompletion(next.Token, next.Result, CompletionFlags.None);
+                }
+
                 count++;
             }
         }
@@ -229,20 +238,77 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
         return count;
     }
 
-    private bool TryTake(out int tag, out int result)
+    private void Enqueue(in Completion completion)
+    {
+        _line.Enqueue(completion);
+        if (_driver.PostsToLoops && !_isPosted)
+        {
+            _isPosted = true;
+            _ = Loop.Post(_pump);
+        }
+    }
+
+    private bool IsAnotherThreads() => !_device.Has(UblkFeatures.PerIoDaemon) && Array.Exists(_tags,
+        static tag => tag.State != FakeTagState.Free && tag.ThreadId != Environment.CurrentManagedThreadId);
+
+    private void BufferCommand(
+        FakeCommand command, FakeTag tag, ushort place, IRingCompletion handler, ulong token)
     {
         lock (_driver.Gate)
         {
-            if (!_line.TryDequeue(out (int Tag, int Result, UblkIoDescriptor Descriptor) next))
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            if (_opener.IsKilled)
             {
-                tag = result = 0;
+                return;
+            }
+
+            bool isAllowed = _device.Has(UblkFeatures.SupportZeroCopy) &&
+                (_device.Has(UblkFeatures.BufferRegistrationOffDaemon) ||
+                (tag.ThreadId == Environment.CurrentManagedThreadId && tag.State == FakeTagState.Busy));
+            _device.CommandCount++;
+            int result = _driver.TakeInjected(command) ?? (!isAllowed ? FakeErrno.Invalid
+                : command == FakeCommand.Register ? Install(tag, place) : Remove(place));
+            Enqueue(new Completion(token, result, default, handler));
+        }
+    }
+
+    // A registration holds the request as an operation on its pages does.
+    private int Install(FakeTag tag, ushort place)
+    {
+        if (tag.Request is not { IsPayload: true } request)
+        {
+            return FakeErrno.Invalid;
+        }
+
+        request.WasRegistered = Table.TryInstall(place, request);
+        request.PinCount += request.WasRegistered ? 1 : 0;
+        return request.WasRegistered ? 0 : FakeErrno.Busy;
+    }
+
+    private int Remove(ushort place)
+    {
+        if (Table.At(place) is not { } request)
+        {
+            return FakeErrno.Invalid;
+        }
+
+        Table.Remove(place, request);
+        _driver.Unpin(request);
+        return 0;
+    }
+
+    private bool TryTake(out Completion next)
+    {
+        lock (_driver.Gate)
+        {
+            if (!_line.TryDequeue(out next))
+            {
                 return false;
             }
 
-            (tag, result) = (next.Tag, next.Result);
-            if (result == 0)
+            if (next is { Handler: null, Result: 0 })
             {
-                _descriptors[tag] = next.Descriptor;
+                _descriptors[next.Token] = next.Descriptor;
             }
 
             if (!_opener.IsKilled)
@@ -289,4 +355,8 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
         moved = Math.Min(length, request.Pages.Length);
         return _driver.Profile.OverReportsCopies ? length : moved;
     }
+
+    /// <summary>Without a handler it is a fetch or commit, and the token is the tag.</summary>
+    private readonly record struct Completion(
+        ulong Token, int Result, UblkIoDescriptor Descriptor, IRingCompletion? Handler);
 }

@@ -1,3 +1,5 @@
+using Ublk.Uring;
+
 namespace Ublk.Testing;
 
 /// <summary>The state of a tag.</summary>
@@ -17,6 +19,7 @@ internal sealed class FakeTag(int number)
     public FakeTagState State { get; set; }
     public int ThreadId { get; set; }
     public ulong Word { get; set; }
+    public IoBuffer Memory { get; set; }
     public int SlotIndex { get; set; } = -1;
     public FakeBlockRequest? Request { get; set; }
     public FakeQueueDriver? Queue { get; set; }

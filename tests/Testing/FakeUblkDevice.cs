@@ -1,4 +1,5 @@
 using Ublk.Frontend.Ublk;
+using Ublk.Uring;
 
 namespace Ublk.Testing;
 
@@ -87,9 +88,9 @@ internal sealed class FakeUblkDevice
         Dispatch();
     }
 
-    public int Fetch(FakeTag tag, FakeQueueDriver queue, ulong word)
+    public int Fetch(FakeTag tag, FakeQueueDriver queue, ulong word, in IoBuffer memory)
     {
-        if (tag.State == FakeTagState.Poisoned || IsBadWord(word))
+        if (tag.State == FakeTagState.Poisoned || IsBad(word, memory))
         {
             tag.State = _driver.Profile.RefusedFetchPoisons ? FakeTagState.Poisoned : tag.State;
             return FakeErrno.Invalid;
@@ -102,15 +103,15 @@ internal sealed class FakeUblkDevice
 
         tag.Queue = queue;
         tag.ThreadId = Environment.CurrentManagedThreadId;
-        Arm(tag, word);
+        Arm(tag, word, memory);
         Dispatch();
         return 0;
     }
 
-    public int Commit(FakeTag tag, int result, ulong word)
+    public int Commit(FakeTag tag, int result, ulong word, in IoBuffer memory)
     {
         if (tag.State == FakeTagState.Free || tag.ThreadId != Environment.CurrentManagedThreadId ||
-            IsBadWord(word))
+            IsBad(word, memory))
         {
             return FakeErrno.Invalid;
         }
@@ -128,7 +129,12 @@ internal sealed class FakeUblkDevice
             tag.SlotIndex = -1;
         }
 
-        Arm(tag, word);
+        if (memory.LengthBytes > 0 && request.IsRead && result > 0)
+        {
+            memory.Span[..result].CopyTo(request.Pages);
+        }
+
+        Arm(tag, word, memory);
         request.IsCommitted = true;
         request.CommittedResult = result;
         FinishIfUnused(request);
@@ -233,15 +239,19 @@ internal sealed class FakeUblkDevice
         _driver.Forget(this);
     }
 
-    private void Arm(FakeTag tag, ulong word)
+    private void Arm(FakeTag tag, ulong word, in IoBuffer memory)
     {
         tag.Word = word;
+        tag.Memory = memory;
         tag.State = FakeTagState.Armed;
         _armed.Enqueue(tag);
     }
 
-    private bool IsBadWord(ulong word) => Has(UblkFeatures.AutoBufferRegistration)
-        ? (word & ~0x1FFFFUL) != 0 : word != 0;
+    // A command names memory exactly if the kernel does the copying.
+    private bool IsBad(ulong word, in IoBuffer memory) =>
+        (Has(UblkFeatures.AutoBufferRegistration) ? (word & ~0x1FFFFUL) != 0 : word != 0) ||
+        ((Info.Flags & KernelProfile.CopyModes) == UblkFeatures.None
+            ? memory.LengthBytes < Info.MaxIoBufferBytes : memory.LengthBytes > 0);
 
     private void Dispatch()
     {
@@ -276,6 +286,11 @@ internal sealed class FakeUblkDevice
                 Answer(request, FakeErrno.Io);
                 return;
             }
+        }
+
+        if (request.IsPayload && !request.IsRead)
+        {
+            _ = request.Pages.TryCopyTo(tag.Memory.Span);
         }
 
         tag.State = FakeTagState.Busy;

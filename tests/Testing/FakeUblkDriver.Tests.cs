@@ -42,6 +42,10 @@ public enum FakeCommand
     Fetch,
     /// <summary>COMMIT_AND_FETCH_REQ.</summary>
     Commit,
+    /// <summary>REGISTER_IO_BUF.</summary>
+    Register,
+    /// <summary>UNREGISTER_IO_BUF.</summary>
+    Unregister,
     /// <summary>User copy out of a request; a result above 0 is a short copy.</summary>
     CopyFrom,
     /// <summary>User copy into a request.</summary>

@@ -16,6 +16,10 @@ public enum ShortCommitRule
 /// </summary>
 public sealed record KernelProfile
 {
+    /// <summary>A device without any of these flags has plain copying.</summary>
+    public const UblkFeatures CopyModes = UblkFeatures.UserCopy | UblkFeatures.SupportZeroCopy |
+        UblkFeatures.AutoBufferRegistration;
+
     /// <summary>Bits the driver switches on by itself, where it has them.</summary>
     private const UblkFeatures Granted = UblkFeatures.CompleteInTask |
         UblkFeatures.CommandIoctlEncode | UblkFeatures.PerIoDaemon |
@@ -37,6 +41,13 @@ public sealed record KernelProfile
         Name = "6.12",
         Features = (UblkFeatures)0x1FE,
         AcceptsReissueAlone = true,
+    };
+
+    /// <summary>Explicit buffers only. From the kernel's history: no such kernel was observed.</summary>
+    public static readonly KernelProfile V6_15 = new()
+    {
+        Name = "6.15",
+        Features = (UblkFeatures)0x3FF,
     };
 
     /// <summary>First with auto buffers, resize and quiesce.</summary>
@@ -76,11 +87,7 @@ public sealed record KernelProfile
 
     /// <summary>Every profile, oldest first.</summary>
     public static readonly IReadOnlyList<KernelProfile> All =
-        [V6_4, V6_12, V6_16, V6_18, V7_2, V7_3];
-
-    /// <summary>The profiles a device can be served on.</summary>
-    public static readonly IReadOnlyList<KernelProfile> Usable =
-        [V6_12, V6_16, V6_18, V7_2, V7_3];
+        [V6_4, V6_12, V6_15, V6_16, V6_18, V7_2, V7_3];
 
     /// <summary>Version.</summary>
     public required string Name { get; init; }
@@ -121,8 +128,6 @@ public sealed record KernelProfile
     /// <param name="granted">Flags the device gets.</param>
     public int Negotiate(UblkFeatures wanted, out UblkFeatures granted)
     {
-        const UblkFeatures CopyModes = UblkFeatures.UserCopy | UblkFeatures.SupportZeroCopy |
-            UblkFeatures.AutoBufferRegistration;
         granted = (wanted & Features) | (Granted & Features);
         bool hasRecovery = granted.HasFlag(UblkFeatures.UserRecovery);
         bool reissues = granted.HasFlag(UblkFeatures.UserRecoveryReissue);

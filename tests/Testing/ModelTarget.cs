@@ -67,6 +67,10 @@ public sealed class ModelTarget : IBlockTarget
     /// <summary>Whether it was disposed.</summary>
     public bool IsDisposed { get; private set; }
 
+    /// <summary>The same disk for another loop.</summary>
+    public ModelTarget On(Loop loop) =>
+        new(0, Limits, _driver, loop) { Bytes = Bytes, SizeBytes = SizeBytes };
+
     /// <summary>Makes the disk larger behind the frontend's back.</summary>
     /// <param name="sizeBytes">New size; seen after <see cref="RefreshSize"/>.</param>
     public void Grow(long sizeBytes)

@@ -41,13 +41,13 @@ internal static class ThreadCases
             await other.OnLoopAsync(() => device!.OpenQueue(other.Loop, 0, 1));
         queue.Sink = mine;
         intruder.Sink = foreign;
-        await owner.OnLoopAsync(() => Do(() => queue.Fetch(0, 0)));
+        await owner.OnLoopAsync(() => Do(() => queue.Fetch(0, 0, default)));
         Task<int> start = Task.Run(() => driver.Start(id, Environment.ProcessId));
 
         // The partition scan's first read arrives; the intruder tries to answer it.
         Bench.Equal(0, await mine.NextAsync(), "first request");
         int length = (int)queue.Descriptor(0).SectorCount * 512;
-        await other.OnLoopAsync(() => Do(() => intruder.Commit(0, length, 0)));
+        await other.OnLoopAsync(() => Do(() => intruder.Commit(0, length, 0, default)));
         Bench.Equal(-Errno.EINVAL, await foreign.NextAsync(), "commit from the other thread");
 
         using var stopping = new CancellationTokenSource();
@@ -68,7 +68,7 @@ internal static class ThreadCases
         do
         {
             int length = (int)queue.Descriptor(0).SectorCount * 512;
-            await owner.OnLoopAsync(() => Do(() => queue.Commit(0, length, 0)));
+            await owner.OnLoopAsync(() => Do(() => queue.Commit(0, length, 0, default)));
         }
         while (await sink.NextAsync() == 0 && !token.IsCancellationRequested);
     }

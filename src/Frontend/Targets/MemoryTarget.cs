@@ -5,7 +5,8 @@ namespace Ublk.Frontend.Targets;
 
 /// <summary>
 /// A disk in this process's memory: gone when the process ends, so it has no cache to flush and a
-/// recovery finds it empty. For scratch space and tests.
+/// recovery finds it empty. For scratch space and tests. It keeps no state of requests, so loops may share
+/// it.
 /// </summary>
 public sealed class MemoryTarget : IBlockTarget
 {

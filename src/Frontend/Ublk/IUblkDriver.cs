@@ -1,3 +1,5 @@
+using Ublk.Uring;
+
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
@@ -83,11 +85,11 @@ public interface IUblkDriver : IDisposable
 /// <summary>An open character device.</summary>
 public interface IUblkCharDevice : IDisposable
 {
-    /// <summary>Attaches a queue to the calling loop thread, which becomes the owner of its tags.</summary>
+    /// <summary>Attaches a queue to the calling loop thread, which owns the tags that it fetches.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <param name="queueId">Queue.</param>
     /// <param name="depth">Depth.</param>
-    IUblkQueueDriver OpenQueue(global::Ublk.Uring.Loop loop, int queueId, int depth);
+    IUblkQueueDriver OpenQueue(Loop loop, int queueId, int depth);
 }
 
 /// <summary>Data commands of one queue; used on the loop's thread only.</summary>
@@ -103,13 +105,29 @@ public interface IUblkQueueDriver : IDisposable
     /// <summary>Offers a tag to the kernel for the first time.</summary>
     /// <param name="tag">Tag.</param>
     /// <param name="bufferWord">Auto-buffer word, 0 without.</param>
-    void Fetch(int tag, ulong bufferWord);
+    /// <param name="memory">Where the kernel copies the tag's payload; only with plain copying.</param>
+    void Fetch(int tag, ulong bufferWord, in IoBuffer memory);
 
     /// <summary>Answers the tag's request and offers the tag again.</summary>
     /// <param name="tag">Tag.</param>
     /// <param name="result">Full length, 0, or −errno; never a partial length.</param>
     /// <param name="bufferWord">Auto-buffer word for the next request.</param>
-    void Commit(int tag, int result, ulong bufferWord);
+    /// <param name="memory">As for <see cref="Fetch"/>.</param>
+    void Commit(int tag, int result, ulong bufferWord, in IoBuffer memory);
+
+    /// <summary>Puts a request's pages into this loop's buffer table; completes with 0 or −errno.</summary>
+    /// <param name="tag">Tag. From Linux 6.17, another loop may have fetched it.</param>
+    /// <param name="place">An empty place.</param>
+    /// <param name="handler">Completion callback.</param>
+    /// <param name="token">Passed to the callback.</param>
+    void Register(int tag, ushort place, IRingCompletion handler, ulong token);
+
+    /// <summary>Undoes <see cref="Register"/>. Until then a commit does not end the request.</summary>
+    /// <param name="tag">Tag.</param>
+    /// <param name="place">Its place.</param>
+    /// <param name="handler">Completion callback.</param>
+    /// <param name="token">Passed to the callback.</param>
+    void Unregister(int tag, ushort place, IRingCompletion handler, ulong token);
 
     /// <summary>Copies a write's payload out of the request; bytes or −errno.</summary>
     /// <param name="tag">Tag.</param>

@@ -232,11 +232,19 @@ public sealed class KernelUblkDriver : IUblkDriver
         public UblkIoDescriptor Descriptor(int tag) =>
             _descriptors.At<UblkIoDescriptor>((long)tag * UblkIoDescriptor.SizeBytes);
 
-        public void Fetch(int tag, ulong bufferWord) =>
-            Command(UblkAbi.FetchRequest, tag, 0, bufferWord);
+        public void Fetch(int tag, ulong bufferWord, in IoBuffer memory) => Submit(
+            Entries.Command(_ringFile, UblkAbi.FetchRequest, bufferWord, Head(tag), memory),
+            this, (ulong)tag);
 
-        public void Commit(int tag, int result, ulong bufferWord) =>
-            Command(UblkAbi.CommitAndFetchRequest, tag, result, bufferWord);
+        public void Commit(int tag, int result, ulong bufferWord, in IoBuffer memory) => Submit(
+            Entries.Command(_ringFile, UblkAbi.CommitAndFetchRequest, bufferWord, Head(tag, result), memory),
+            this, (ulong)tag);
+
+        public void Register(int tag, ushort place, IRingCompletion handler, ulong token) =>
+            Submit(Entries.Command(_ringFile, UblkAbi.RegisterBuffer, 0, Head(tag), place), handler, token);
+
+        public void Unregister(int tag, ushort place, IRingCompletion handler, ulong token) =>
+            Submit(Entries.Command(_ringFile, UblkAbi.UnregisterBuffer, 0, Head(tag), place), handler, token);
 
         public int CopyFromRequest(int tag, Span<byte> destination) =>
             _file.ReadAt(destination, UserCopyPosition(tag));
@@ -258,16 +266,18 @@ public sealed class KernelUblkDriver : IUblkDriver
             _descriptors.Dispose();
         }
 
-        private void Command(uint opcode, int tag, int result, ulong bufferWord)
+        private void Submit(in SubmissionEntry entry, IRingCompletion handler, ulong token)
         {
             if (_descriptors.IsClosed)
             {
                 return; // The descriptor may be another file's by now; the next server gets the request.
             }
 
-            ulong word = (ushort)_queueId | (ulong)(ushort)tag << 16 | (ulong)(uint)result << 32;
-            _loop.Submit(Entries.Command(_ringFile, opcode, bufferWord, word, 0), this, (ulong)tag);
+            _loop.Submit(entry, handler, token);
         }
+
+        private ulong Head(int tag, int result = 0) =>
+            (ushort)_queueId | (ulong)(ushort)tag << 16 | (ulong)(uint)result << 32;
 
         private long UserCopyPosition(int tag) => UblkAbi.UserCopyOffset +
             ((long)_queueId << UblkAbi.QueueShift) + ((long)tag << UblkAbi.TagShift);

@@ -86,6 +86,8 @@ internal static class UblkAbi
 
     public const uint FetchRequest = 0xC0107520;
     public const uint CommitAndFetchRequest = 0xC0107521;
+    public const uint RegisterBuffer = 0xC0107523;
+    public const uint UnregisterBuffer = 0xC0107524;
 
     /// <summary>A queue number that means none (control commands).</summary>
     public const ushort NoQueue = 0xFFFF;

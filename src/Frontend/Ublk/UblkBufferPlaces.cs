@@ -4,7 +4,8 @@ namespace Ublk.Frontend.Ublk;
 
 /// <summary>
 /// The places that a queue uses in the loop's buffer table. A fetch or commit names a place, and the kernel
-/// registers the pages of the tag's next request there. Used on the loop's thread.
+/// registers the pages of the tag's next request there. With explicit buffers, a request has a place only
+/// while it is registered. Used on the loop's thread.
 /// </summary>
 internal sealed class UblkBufferPlaces
 {
@@ -12,25 +13,28 @@ internal sealed class UblkBufferPlaces
     public const ushort None = ushort.MaxValue;
 
     private readonly UblkQueueOptions _options;
-    private readonly BufferTable? _table;
+    private readonly BufferTable _table;
     private readonly UblkCounters _counters;
     private readonly List<ushort> _withheld;
     private bool _isClosed;
 
     /// <summary>Starts without any places.</summary>
     /// <param name="options">Whether the device has auto buffers, and whether requests fall back.</param>
-    /// <param name="table">The loop's table; null if registered pages are not used.</param>
+    /// <param name="table">The loop's table.</param>
     /// <param name="counters">Counters.</param>
-    public UblkBufferPlaces(UblkQueueOptions options, BufferTable? table, UblkCounters counters)
+    public UblkBufferPlaces(UblkQueueOptions options, BufferTable table, UblkCounters counters)
     {
         _options = options;
-        _table = options.UsesAutoBuffers ? table : null;
+        _table = table;
         _counters = counters;
         _withheld = new List<ushort>(options.Depth);
     }
 
-    /// <summary>Takes a place; none when there is no table or it is full.</summary>
-    public ushort Rent() => _table is not null && _table.TryRent(out ushort place) ? place : None;
+    /// <summary>Takes a place; none when the table is full.</summary>
+    public ushort Rent() => _table.TryRent(out ushort place) ? place : None;
+
+    /// <summary>Takes a place for a tag; none unless the kernel is to register its requests.</summary>
+    public ushort RentForTag() => _options.DataPath == UblkDataPath.AutoBuffers ? Rent() : None;
 
     /// <summary>Gives a place back.</summary>
     /// <param name="place">A place, or none.</param>
@@ -38,13 +42,13 @@ internal sealed class UblkBufferPlaces
     {
         if (place != None)
         {
-            _table!.Return(place);
+            _table.Return(place);
         }
     }
 
     /// <summary>
-    /// Keeps a place out of use until the device is closed, because the kernel never accepted the commit of
-    /// the request whose pages are registered there.
+    /// Keeps a place out of use until the device is closed, because the kernel refused the command that
+    /// would have taken a request's pages out of it.
     /// </summary>
     /// <param name="place">A place, or none.</param>
     public void Withhold(ushort place)
@@ -71,7 +75,7 @@ internal sealed class UblkBufferPlaces
 
     /// <summary>The auto-buffer word of a command; 0 on a device without auto buffers.</summary>
     /// <param name="place">Place for the tag's next request.</param>
-    public ulong Word(ushort place) => _options.UsesAutoBuffers
+    public ulong Word(ushort place) => _options.HasAutoBuffers
         ? place | (_options.FallsBack ? UblkAbi.AutoBufferFallback : 0)
         : 0;
 
@@ -81,7 +85,7 @@ internal sealed class UblkBufferPlaces
     {
         foreach (ushort place in _withheld)
         {
-            if (_table!.Clear(place) >= 0)
+            if (_table.Clear(place) >= 0)
             {
                 _table.Return(place);
                 _counters[UblkCounter.WithheldPlaces]--;

@@ -28,7 +28,7 @@ public enum UblkCounter
     WritesFromCopy,
     /// <summary>Writes straight from the request's registered pages.</summary>
     WritesFromRequest,
-    /// <summary>Requests whose pages the kernel could not register (NEED_REG_BUF).</summary>
+    /// <summary>Requests whose pages could not be registered.</summary>
     RegistrationFallbacks,
     /// <summary>Requests that had to wait for payload memory.</summary>
     MemoryWaits,
@@ -48,7 +48,7 @@ public enum UblkCounter
     LoopAllocatedBytes,
     /// <summary>
     /// Places of the buffer table that are unusable until the device is closed, because the driver
-    /// permanently refused the commit of the request whose pages are registered there.
+    /// permanently refused to take a request's pages out of them.
     /// </summary>
     WithheldPlaces,
 }
@@ -56,11 +56,11 @@ public enum UblkCounter
 /// <summary>
 /// Counters of one device in a page of 64-bit numbers: one store per event on the loop's thread. If the page
 /// is a file, any process can read it at any time. Layout: 8 bytes magic, then one number per
-/// <see cref="UblkCounter"/>.
+/// <see cref="UblkCounter"/>. Each further loop of the device has the next page, and readers add them up.
 /// </summary>
 public sealed class UblkCounters : IDisposable
 {
-    /// <summary>Size of the page, and of the file.</summary>
+    /// <summary>Size of a page.</summary>
     public const int PageBytes = 4096;
 
     /// <summary>First 8 bytes: "qublkcn" and layout version 1.</summary>
@@ -72,37 +72,43 @@ public sealed class UblkCounters : IDisposable
     /// </summary>
     public const int AllocationInterval = 256;
 
-    private readonly MemoryMapping _page;
+    private readonly MemoryMapping _pages;
+    private readonly int _offsetBytes;
     private int _sinceAllocationLook;
 
     /// <summary>Counters in memory of this process.</summary>
-    public UblkCounters() : this(MemoryMapping.Allocate(PageBytes))
+    /// <param name="loops">The most loops that will count.</param>
+    public UblkCounters(int loops = 1) : this(MemoryMapping.Allocate(loops * PageBytes), 0)
     {
     }
 
-    private UblkCounters(MemoryMapping page)
+    private UblkCounters(MemoryMapping pages, int loop)
     {
-        _page = page;
-        page.At<long>(0) = Magic;
+        _pages = pages;
+        _offsetBytes = loop * PageBytes;
+        pages.At<long>(_offsetBytes) = Magic;
     }
 
-    /// <summary>One counter.</summary>
+    /// <summary>One counter of this page.</summary>
     /// <param name="counter">The counter.</param>
     public ref long this[UblkCounter counter] =>
-        ref _page.At<long>(sizeof(long) * (1 + (int)counter));
+        ref _pages.At<long>(_offsetBytes + sizeof(long) * (1 + (int)counter));
 
     /// <summary>Counters in a file, which is created or cleared first.</summary>
     /// <param name="path">The file; best on a memory filesystem.</param>
-    public static UblkCounters Create(string path)
+    /// <param name="loops">The most loops that will count.</param>
+    public static UblkCounters Create(string path, int loops = 1)
     {
-        File.WriteAllBytes(path, new byte[PageBytes]);
+        File.WriteAllBytes(path, new byte[loops * PageBytes]);
         using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-        return new UblkCounters(MemoryMapping.Open(file, 0, PageBytes, writable: true));
+        return new UblkCounters(MemoryMapping.Open(file, 0, loops * PageBytes, writable: true), 0);
     }
 
-    /// <summary>Reads another process's counters; null if the file is missing or invalid.</summary>
+    /// <summary>
+    /// Reads another process's counters, for each loop that has tags; none if the file is missing or invalid.
+    /// </summary>
     /// <param name="path">The file.</param>
-    public static long[]? Read(string path)
+    public static List<long[]> Read(string path)
     {
         byte[] bytes;
         try
@@ -111,18 +117,24 @@ public sealed class UblkCounters : IDisposable
         }
         catch (IOException)
         {
-            return null;
+            return [];
         }
 
-        if (bytes.Length < PageBytes || BitConverter.ToInt64(bytes, 0) != Magic)
+        var loops = new List<long[]>();
+        for (int at = 0; at + PageBytes <= bytes.Length && BitConverter.ToInt64(bytes, at) == Magic;
+            at += PageBytes)
         {
-            return null;
+            var values = new long[Enum.GetValues<UblkCounter>().Length];
+            Buffer.BlockCopy(bytes, at + sizeof(long), values, 0, values.Length * sizeof(long));
+            loops.Add(values);
         }
 
-        var values = new long[Enum.GetValues<UblkCounter>().Length];
-        Buffer.BlockCopy(bytes, sizeof(long), values, 0, values.Length * sizeof(long));
-        return values;
+        return loops;
     }
+
+    /// <summary>The page of a loop; it is disposed with the first.</summary>
+    /// <param name="loop">Number of the loop, from 0.</param>
+    public UblkCounters OfLoop(int loop) => loop == 0 ? this : new UblkCounters(_pages, loop);
 
     /// <summary>Counts a request as in flight. On the loop's thread.</summary>
     internal void CountArrival() => this[UblkCounter.InFlight]++;
@@ -169,5 +181,5 @@ public sealed class UblkCounters : IDisposable
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _page.Dispose();
+    public void Dispose() => _pages.Dispose();
 }

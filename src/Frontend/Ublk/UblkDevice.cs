@@ -7,7 +7,7 @@ namespace Ublk.Frontend.Ublk;
 
 /// <summary>
 /// One ublk device that this process serves: created or taken over, then stopped or left for the next server.
-/// Control commands block, so its methods run on the thread pool; the queues run on the loop, see
+/// Control commands block, so its methods run on the thread pool; the queues run on loops, see
 /// <see cref="UblkQueueSet"/>. Release order: stop, wait for all tags, unmap the descriptors, close the
 /// character device, return the withheld places of the buffer table, delete.
 /// </summary>
@@ -17,9 +17,7 @@ public sealed class UblkDevice
     private static readonly TimeSpan s_drainLimit = TimeSpan.FromSeconds(30);
 
     private readonly IUblkDriver _driver;
-    private readonly Loop _loop;
-    private readonly IBlockTarget _target;
-    private readonly PayloadPool _pool;
+    private readonly UblkServingLoop[] _loops;
     private readonly UblkDeviceOptions _options;
     private readonly TimeProvider _time;
     private readonly UblkQueueSet _queues;
@@ -31,12 +29,10 @@ public sealed class UblkDevice
         UblkDeviceOptions options, UblkCounters counters, TimeProvider time)
     {
         _driver = driver;
-        _loop = loop;
-        _target = target;
-        _pool = pool;
+        _loops = [new UblkServingLoop(loop, target, pool), .. options.OtherLoops];
         _options = options;
         _time = time;
-        _queues = new UblkQueueSet(loop);
+        _queues = new UblkQueueSet(_loops, options.FetchLoops, counters, time);
         Counters = counters;
     }
 
@@ -49,14 +45,11 @@ public sealed class UblkDevice
     /// <summary>What the kernel granted.</summary>
     public UblkDeviceInfo Info => _info;
 
-    /// <summary>Whether the kernel registers request pages for us.</summary>
-    public bool UsesAutoBuffers { get; private set; }
+    /// <summary>How payload moves.</summary>
+    public UblkDataPath DataPath => UblkDataPaths.ForExisting(_info.Flags, _options);
 
     /// <summary>Counters.</summary>
     public UblkCounters Counters { get; }
-
-    // On such a device every command must name a place in the table, even if we do not use one.
-    private bool HasAutoBuffers => _info.Flags.HasFlag(UblkFeatures.AutoBufferRegistration);
 
     /// <summary>Completes when the last tag has ended, and gives the reason.</summary>
     public Task<UblkEnd> Ended => _queues.Ended;
@@ -66,11 +59,11 @@ public sealed class UblkDevice
 
     /// <summary>Creates a device and starts it.</summary>
     /// <param name="driver">The driver.</param>
-    /// <param name="loop">The loop that will own the queues; the caller is not its thread.</param>
+    /// <param name="loop">The first loop that serves requests; the caller is not its thread.</param>
     /// <param name="target">The target, on that loop; the caller keeps ownership.</param>
     /// <param name="pool">Payload memory of that loop.</param>
     /// <param name="options">Options.</param>
-    /// <param name="counters">Counters; the caller keeps ownership.</param>
+    /// <param name="counters">Counters, with a page for each loop; the caller keeps ownership.</param>
     /// <param name="time">Clock.</param>
     /// <exception cref="UblkException">Gives the cause and remedy; nothing is left behind.</exception>
     public static async Task<UblkDevice> CreateAsync(
@@ -84,7 +77,7 @@ public sealed class UblkDevice
         try
         {
             UblkParameters parameters = UblkParametersBuilder.Build(target.Limits,
-                target.SizeBytes, (int)device._info.MaxIoBufferBytes, device.UsesAutoBuffers);
+                target.SizeBytes, (int)device._info.MaxIoBufferBytes, device.DataPath.Registers());
             Check(driver.SetParameters(device.Id, parameters), $"set the parameters of {device.Id}");
             await device.OpenAsync().ConfigureAwait(false);
             await device.FetchAsync().ConfigureAwait(false);
@@ -125,7 +118,6 @@ public sealed class UblkDevice
         {
             _info = info,
         };
-        device.UsesAutoBuffers = options.UsesAutoBuffers && device.HasAutoBuffers;
         device.CheckTarget();
         await device.StartRecoveryAsync().ConfigureAwait(false);
         try
@@ -192,7 +184,7 @@ public sealed class UblkDevice
     }
 
     /// <summary>
-    /// Releases the device without stopping it. Once the loop is disposed as well, the device waits for the
+    /// Releases the device without stopping it. Once the loops are disposed as well, the device waits for the
     /// next server.
     /// </summary>
     public Task LetGoAsync() => CloseAsync();
@@ -210,12 +202,14 @@ public sealed class UblkDevice
 
     private void Add(UblkFeatures features)
     {
+        bool isPlain = UblkDataPaths.ForNew(features, _options) == UblkDataPath.PlainCopy;
         _info = new UblkDeviceInfo
         {
             DeviceId = unchecked((uint)_options.DeviceId),
             QueueCount = (ushort)_options.QueueCount,
             QueueDepth = (ushort)_options.QueueDepth,
-            MaxIoBufferBytes = (uint)_options.MaxTransferBytes,
+            MaxIoBufferBytes =
+                (uint)(isPlain ? UblkTagMemory.TransferBytes(_options) : _options.MaxTransferBytes),
             Flags = UblkSupport.WantedFlags(features, _options),
             ServerFlags = UblkDeviceOptions.Mark,
         };
@@ -225,17 +219,18 @@ public sealed class UblkDevice
         {
             throw UblkException.ForAdd(name, result);
         }
-
-        UsesAutoBuffers = HasAutoBuffers;
     }
 
     private void CheckTarget()
     {
-        if (_target.Limits.MaxRequests < _options.RequiredTargetRequests)
+        foreach ((_, IBlockTarget target, _) in _loops)
         {
-            throw new UblkException(UblkError.Mismatch,
-                $"the target takes {_target.Limits.MaxRequests} requests at once, " +
-                $"the device needs {_options.RequiredTargetRequests}");
+            if (target.Limits.MaxRequests < _options.RequiredTargetRequests)
+            {
+                throw new UblkException(UblkError.Mismatch,
+                    $"the target takes {target.Limits.MaxRequests} requests at once, " +
+                    $"the device needs {_options.RequiredTargetRequests}");
+            }
         }
     }
 
@@ -258,14 +253,13 @@ public sealed class UblkDevice
         {
             Depth = _info.QueueDepth,
             MaxTransferBytes = (int)_info.MaxIoBufferBytes,
-            UsesAutoBuffers = HasAutoBuffers,
+            DataPath = DataPath,
+            HasAutoBuffers = _info.Flags.HasFlag(UblkFeatures.AutoBufferRegistration),
             FallsBack = _options.FallsBack,
             CopiesWrites = _options.CopiesWrites,
             RequestTimeout = _options.RequestTimeout,
         };
-        BufferTable? table = UsesAutoBuffers ? _loop.Buffers : null;
-        return _queues.FetchAsync(_charDevice!, _info.QueueCount, options, driver => new UblkQueue(
-            options, driver, _target, _pool, table, Counters, _queues, _time));
+        return _queues.FetchAsync(_charDevice!, _info, options);
     }
 
     // The driver returns EBUSY until the old server is entirely gone.
@@ -288,13 +282,13 @@ public sealed class UblkDevice
         if (_charDevice is not null && _info.Flags.HasFlag(UblkFeatures.Quiesce) &&
             await Task.Run(() => _driver.Quiesce(Id, s_nodeLimit)).ConfigureAwait(false) == 0)
         {
-            _ = await _queues.DrainAsync(s_nodeLimit, _time).ConfigureAwait(false);
+            _ = await _queues.DrainAsync(s_nodeLimit).ConfigureAwait(false);
         }
     }
 
     private async Task DrainAsync(TimeSpan limit)
     {
-        if (!await _queues.DrainAsync(limit, _time).ConfigureAwait(false))
+        if (!await _queues.DrainAsync(limit).ConfigureAwait(false))
         {
             throw new UblkException(UblkError.TimedOut,
                 $"device {Id} was stopped, but the driver did not give all tags back");
@@ -306,7 +300,7 @@ public sealed class UblkDevice
         await _queues.LeaveAsync().ConfigureAwait(false);
         _charDevice?.Dispose();
         _charDevice = null;
-        await _queues.ReturnWithheldPlacesAsync().ConfigureAwait(false);
+        await _queues.CloseAsync().ConfigureAwait(false);
     }
 
     // Removes what exists of a device that never went live. The caller reports the original error.

@@ -1,4 +1,13 @@
+using Ublk.Uring;
+using Ublk.Wire.Blocks;
+
 namespace Ublk.Frontend.Ublk;
+
+/// <summary>A loop that serves requests of a device.</summary>
+/// <param name="Loop">The loop.</param>
+/// <param name="Target">The storage as this loop reaches it. A flush covers the writes of all loops.</param>
+/// <param name="Pool">Payload memory of this loop.</param>
+public sealed record UblkServingLoop(Loop Loop, IBlockTarget Target, PayloadPool Pool);
 
 /// <summary>Options for creating a device.</summary>
 public sealed record UblkDeviceOptions
@@ -9,7 +18,7 @@ public sealed record UblkDeviceOptions
     /// <summary>Number of the device; −1 lets the kernel choose.</summary>
     public int DeviceId { get; init; } = -1;
 
-    /// <summary>Queues, all on the one loop; the kernel grants at most one per processor.</summary>
+    /// <summary>Queues; the kernel grants at most one per processor.</summary>
     public int QueueCount { get; init; } = 1;
 
     /// <summary>Requests per queue, 1 to 4096.</summary>
@@ -18,8 +27,17 @@ public sealed record UblkDeviceOptions
     /// <summary>Longest read or write in bytes: 4096 to 1 MiB, a multiple of the page.</summary>
     public int MaxTransferBytes { get; init; } = 1 << 20;
 
-    /// <summary>Use registered request pages if the kernel supports them (6.16).</summary>
+    /// <summary>Use registered request pages if the kernel supports them.</summary>
     public bool UsesAutoBuffers { get; init; } = true;
+
+    /// <summary>The data path that a new device must have; null for the best.</summary>
+    public UblkDataPath? DataPath { get; init; }
+
+    /// <summary>Loops that serve requests beside the first; see <see cref="UblkQueueShare"/>.</summary>
+    public IReadOnlyList<UblkServingLoop> OtherLoops { get; init; } = [];
+
+    /// <summary>Loops that only fetch and commit; without any, the serving loops do that too.</summary>
+    public IReadOnlyList<Loop> FetchLoops { get; init; } = [];
 
     /// <summary>See <see cref="UblkQueueOptions.FallsBack"/>.</summary>
     public bool FallsBack { get; init; } = true;
@@ -53,6 +71,8 @@ public sealed record UblkDeviceOptions
         Check(MaxTransferBytes is >= 4096 and <= 1 << 20 && MaxTransferBytes % 4096 == 0,
             $"longest transfer {MaxTransferBytes}: must be 4096 to 1048576 bytes in whole pages");
         Check(DeviceId >= -1, $"device number {DeviceId}: must be 0 or higher");
+        Check(DataPath != UblkDataPath.AutoBuffers || FetchLoops.Count == 0,
+            "auto buffers are registered in the ring that fetches, so they cannot be used with fetch loops");
     }
 
     private static void Check(bool isValid, string message)

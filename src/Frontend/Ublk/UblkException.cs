@@ -50,11 +50,19 @@ public sealed class UblkException(UblkError error, string message) : IOException
     /// <summary>The driver refused to add a device.</summary>
     /// <param name="name">The device, for example "device 3".</param>
     /// <param name="result">−errno; missing rights are EPERM here.</param>
-    public static UblkException ForAdd(string name, int result) => result == -Errno.EACCES
-        ? new(UblkError.Failed,
+    public static UblkException ForAdd(string name, int result) => -result switch
+    {
+        Errno.EACCES => new(UblkError.Failed,
             $"cannot add {name}: this host has as many ublk devices as its kernel allows (64 unless set); " +
-            "raise the limit: echo 1024 > /sys/module/ublk_drv/parameters/ublks_max")
-        : ForCommand($"add {name}", result);
+            "raise the limit: echo 1024 > /sys/module/ublk_drv/parameters/ublks_max"),
+        Errno.ENODEV => ForOldKernel(),
+        _ => ForCommand($"add {name}", result),
+    };
+
+    /// <summary>The driver does not understand our commands.</summary>
+    public static UblkException ForOldKernel() => new(UblkError.KernelTooOld,
+        "this kernel's ublk is too old; use Linux 6.5 or later, 6.16 or later for zero-copy reads. NBD " +
+        "needs no ublk: see 'qublk doctor'");
 
     /// <summary>The character node of a device could not be opened.</summary>
     /// <param name="path">The node.</param>

@@ -1,4 +1,5 @@
 using Ublk.Uring;
+using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Ublk;
@@ -16,14 +17,19 @@ internal interface IUblkPayloadOwner
     /// <summary>The bytes of a write could not be copied out of the request.</summary>
     /// <param name="slot">The request.</param>
     void OnPayloadFailed(int slot);
+
+    /// <summary>A request can never end.</summary>
+    /// <param name="message">What was refused and why.</param>
+    void OnPayloadFault(string message);
 }
 
 /// <summary>
-/// Chooses the buffers for a queue's reads and writes: the request's own pages if the kernel has registered
-/// them and the target can use them, otherwise a pool block, with a copy from or to the request. Writes are
-/// copied by default. Requests wait for memory in FIFO order. Used on the loop's thread.
+/// Chooses the buffers for a queue's reads and writes: the request's own pages if they can be registered and
+/// the target can use them, otherwise a pool block, with a copy from or to the request. Writes are copied by
+/// default. With plain copying, the tag's memory stands for the request's pages. Requests wait for memory in
+/// FIFO order. Used on the loop's thread.
 /// </summary>
-internal sealed class UblkPayloads : IPayloadWaiter
+internal sealed class UblkPayloads : IPayloadWaiter, IUblkRegistrationOwner
 {
     private readonly UblkQueueOptions _options;
     private readonly IUblkQueueDriver _driver;
@@ -32,6 +38,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
     private readonly UblkRequestSlots _requests;
     private readonly UblkCounters _counters;
     private readonly IUblkPayloadOwner _owner;
+    private readonly UblkRegistrations _registrations;
     private readonly Queue<int> _waiting;
     private bool _isInLine;
 
@@ -40,12 +47,13 @@ internal sealed class UblkPayloads : IPayloadWaiter
     /// <param name="driver">Copies from and to requests.</param>
     /// <param name="limits">What the target can do with registered pages.</param>
     /// <param name="pool">Our memory.</param>
+    /// <param name="places">The queue's places in the buffer table.</param>
     /// <param name="requests">The requests of the queue.</param>
     /// <param name="counters">Counters.</param>
     /// <param name="owner">Is notified of requests that are ready.</param>
     public UblkPayloads(
         UblkQueueOptions options, IUblkQueueDriver driver, BlockLimits limits, PayloadPool pool,
-        UblkRequestSlots requests, UblkCounters counters, IUblkPayloadOwner owner)
+        UblkBufferPlaces places, UblkRequestSlots requests, UblkCounters counters, IUblkPayloadOwner owner)
     {
         if (options.MaxTransferBytes > PayloadPool.MaxBlockBytes)
         {
@@ -59,8 +67,16 @@ internal sealed class UblkPayloads : IPayloadWaiter
         _requests = requests;
         _counters = counters;
         _owner = owner;
+        _registrations = new UblkRegistrations(driver, places, requests, this);
         _waiting = new Queue<int>(options.Depth);
+        TagMemory = options.DataPath == UblkDataPath.PlainCopy ? new UblkTagMemory(options) : null;
     }
+
+    /// <summary>The memory of the tags; null unless the kernel does the copying.</summary>
+    public UblkTagMemory? TagMemory { get; }
+
+    /// <summary>The memory that a command of a tag names; none unless the kernel does the copying.</summary>
+    public IoBuffer MemoryOf(int tag) => TagMemory is null ? default : TagMemory[tag];
 
     /// <summary>Chooses the buffer for a read or write, and notifies the owner when it is ready.</summary>
     /// <param name="slot">The request.</param>
@@ -69,27 +85,30 @@ internal sealed class UblkPayloads : IPayloadWaiter
     public void Route(int slot, in UblkIoDescriptor descriptor, ushort place)
     {
         ref UblkRequest request = ref _requests[slot];
-        bool isRead = request.Operation == BlockOperation.Read;
-        bool isRegistered = _options.UsesAutoBuffers &&
-            (descriptor.OperationFlags & UblkAbi.DescriptorNeedRegistration) == 0;
-        if (_options.UsesAutoBuffers && !isRegistered)
+        switch (_options.DataPath)
         {
-            _counters[UblkCounter.RegistrationFallbacks]++;
-        }
+            case UblkDataPath.AutoBuffers:
+                bool isRegistered = (descriptor.OperationFlags & UblkAbi.DescriptorNeedRegistration) == 0;
+                RouteToPages(slot, isRegistered, place);
+                break;
+            case UblkDataPath.ExplicitBuffers when CanUsePages(request):
+                if (!_registrations.TryBegin(slot))
+                {
+                    RouteToPages(slot, isRegistered: false, UblkBufferPlaces.None);
+                }
 
-        // The kernel cannot complete a request while a disk uses its pages, so requests with a timeout are
-        // copied.
-        bool isDirect = isRegistered && _options.RequestTimeout <= TimeSpan.Zero && (isRead
-            ? _limits.ReadsIntoRegistered
-            : _limits.WritesFromRegistered && !_options.CopiesWrites);
-        if (isDirect)
-        {
-            _counters[isRead ? UblkCounter.ReadsIntoRequest : UblkCounter.WritesFromRequest]++;
-            _owner.OnPayloadReady(slot, IoBuffer.Registered(place, request.LengthBytes));
-            return;
-        }
+                break;
 
-        RouteThroughMemory(slot);
+            // The tag's next request overwrites its memory, so the target must keep nothing of it.
+            case UblkDataPath.PlainCopy
+                when _limits.WritesFromRegistered && _options.RequestTimeout <= TimeSpan.Zero:
+                CountCopy(request);
+                _owner.OnPayloadReady(slot, InTagMemory(request));
+                break;
+            default:
+                RouteThroughMemory(slot);
+                break;
+        }
     }
 
     /// <summary>
@@ -99,8 +118,7 @@ internal sealed class UblkPayloads : IPayloadWaiter
     public void RouteThroughMemory(int slot)
     {
         ref UblkRequest request = ref _requests[slot];
-        bool isRead = request.Operation == BlockOperation.Read;
-        _counters[isRead ? UblkCounter.ReadsThroughMemory : UblkCounter.WritesFromCopy]++;
+        CountCopy(request);
         if (TryRentMemory(ref request))
         {
             StartInMemory(slot);
@@ -124,9 +142,19 @@ internal sealed class UblkPayloads : IPayloadWaiter
     public bool TryDeliver(int slot)
     {
         ref UblkRequest request = ref _requests[slot];
-        return request.Operation != BlockOperation.Read || !request.HasMemory ||
-            _driver.CopyToRequest(request.Tag, request.Memory.Span) == request.Memory.LengthBytes;
+        if (request.Operation != BlockOperation.Read || !request.HasMemory)
+        {
+            return true;
+        }
+
+        return TagMemory is null
+            ? _driver.CopyToRequest(request.Tag, request.Memory.Span) == request.LengthBytes
+            : request.Memory.Span.TryCopyTo(InTagMemory(request).Span);
     }
+
+    /// <summary>Gives up a request's pages, before it is answered.</summary>
+    /// <param name="slot">The request; its target is done with it.</param>
+    public void Unregister(int slot) => _registrations.End(slot);
 
     /// <summary>Retries after requests timed out: those queued behind them may need less memory.</summary>
     public void LookAgain()
@@ -164,6 +192,46 @@ internal sealed class UblkPayloads : IPayloadWaiter
         return true;
     }
 
+    /// <inheritdoc/>
+    void IUblkRegistrationOwner.OnRegistrationEnded(int slot) =>
+        RouteToPages(slot, _requests[slot].IsRegistered, _requests[slot].Place);
+
+    /// <inheritdoc/>
+    void IUblkRegistrationOwner.OnUnregisterRefused(int result) =>
+        _owner.OnPayloadFault($"the pages of a request could not be unregistered: {Errno.Describe(result)}");
+
+    private void RouteToPages(int slot, bool isRegistered, ushort place)
+    {
+        ref UblkRequest request = ref _requests[slot];
+        if (!isRegistered)
+        {
+            _counters[UblkCounter.RegistrationFallbacks]++;
+        }
+
+        if (!isRegistered || !CanUsePages(request))
+        {
+            RouteThroughMemory(slot);
+            return;
+        }
+
+        bool isRead = request.Operation == BlockOperation.Read;
+        _counters[isRead ? UblkCounter.ReadsIntoRequest : UblkCounter.WritesFromRequest]++;
+        _owner.OnPayloadReady(slot, IoBuffer.Registered(place, request.LengthBytes));
+    }
+
+    // The kernel cannot complete a request while a disk uses its pages, so requests with a timeout are
+    // copied.
+    private bool CanUsePages(in UblkRequest request) =>
+        _options.RequestTimeout <= TimeSpan.Zero && (request.Operation == BlockOperation.Read
+            ? _limits.ReadsIntoRegistered
+            : _limits.WritesFromRegistered && !_options.CopiesWrites);
+
+    private IoBuffer InTagMemory(in UblkRequest request) =>
+        MemoryOf(request.Tag).Slice(0, request.LengthBytes);
+
+    private void CountCopy(in UblkRequest request) => _counters[request.Operation == BlockOperation.Read
+        ? UblkCounter.ReadsThroughMemory : UblkCounter.WritesFromCopy]++;
+
     private bool TryRentMemory(ref UblkRequest request) =>
         request.HasMemory = _pool.TryRent(request.LengthBytes, out request.Memory);
 
@@ -171,8 +239,9 @@ internal sealed class UblkPayloads : IPayloadWaiter
     {
         ref UblkRequest request = ref _requests[slot];
         IoBuffer memory = request.Memory;
-        bool isWhole = request.Operation != BlockOperation.Write ||
-            _driver.CopyFromRequest(request.Tag, memory.Span) == request.LengthBytes;
+        bool isWhole = request.Operation != BlockOperation.Write || (TagMemory is null
+            ? _driver.CopyFromRequest(request.Tag, memory.Span) == request.LengthBytes
+            : InTagMemory(request).Span.TryCopyTo(memory.Span));
         if (isWhole)
         {
             _owner.OnPayloadReady(slot, memory);

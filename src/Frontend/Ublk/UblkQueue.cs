@@ -36,16 +36,13 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// <param name="driver">The driver's side.</param>
     /// <param name="target">Where requests go.</param>
     /// <param name="pool">Memory for payload.</param>
-    /// <param name="table">
-    /// The loop's buffer table; null if registered pages are not used. Every request of a device with auto
-    /// buffers then falls back to copies.
-    /// </param>
+    /// <param name="table">The loop's buffer table.</param>
     /// <param name="counters">Counters.</param>
     /// <param name="owner">Is notified when the queue ends or faults.</param>
     /// <param name="time">Clock of the request time limit.</param>
     public UblkQueue(
         UblkQueueOptions options, IUblkQueueDriver driver, IBlockTarget target, PayloadPool pool,
-        BufferTable? table, UblkCounters counters, IUblkQueueOwner owner, TimeProvider time)
+        BufferTable table, UblkCounters counters, IUblkQueueOwner owner, TimeProvider time)
     {
         _options = options;
         _driver = driver;
@@ -58,7 +55,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         _places = new UblkBufferPlaces(options, table, counters);
         _requests = new UblkRequestSlots(options.Depth, pool);
         _payloads =
-            new UblkPayloads(options, driver, target.Limits, pool, _requests, counters, this);
+            new UblkPayloads(options, driver, target.Limits, pool, _places, _requests, counters, this);
         driver.Sink = this;
     }
 
@@ -77,12 +74,13 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// <summary>Offers every tag to the driver.</summary>
     public void Start()
     {
+        _payloads.TagMemory?.Lend();
         for (int tag = 0; tag < _tags.Length; tag++)
         {
             ref Tag entry = ref _tags[tag];
-            entry.Place = _places.Rent();
+            entry.Place = _places.RentForTag();
             entry.State = TagState.Fetching;
-            _driver.Fetch(tag, _places.Word(entry.Place));
+            _driver.Fetch(tag, _places.Word(entry.Place), _payloads.MemoryOf(tag));
         }
     }
 
@@ -142,6 +140,9 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     /// <inheritdoc/>
     void IUblkPayloadOwner.OnPayloadFailed(int slot) => Finish(slot, BlockStatus.IoError);
 
+    /// <inheritdoc/>
+    void IUblkPayloadOwner.OnPayloadFault(string message) => _owner.OnQueueFault(message);
+
     /// <summary>Gives up requests that have timed out; the owner calls this periodically.</summary>
     /// <returns>How many were given up.</returns>
     public int GiveUpOverdue()
@@ -182,10 +183,14 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
     }
 
     /// <summary>
-    /// Returns the withheld places to the loop's table. Call after the device is closed, when none of its
-    /// requests remain in the kernel.
+    /// Returns the withheld places to the loop's table, and frees the memory of the tags. Call after the
+    /// device is closed, when none of its requests remain in the kernel.
     /// </summary>
-    public void ReturnWithheldPlaces() => _places.Close();
+    public void Close()
+    {
+        _places.Close();
+        _payloads.TagMemory?.Dispose();
+    }
 
     private void Accept(int tag)
     {
@@ -245,6 +250,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         int tag = request.Tag;
         BlockOperation operation = request.Operation;
         int length = request.LengthBytes;
+        _payloads.Unregister(slot);
         _requests.Release(slot);
         Answer(tag, operation, length, status);
     }
@@ -291,11 +297,11 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         ref Tag entry = ref _tags[tag];
         if (entry.Place == UblkBufferPlaces.None)
         {
-            entry.Place = _places.Rent();
+            entry.Place = _places.RentForTag();
         }
 
         entry.CommitAttempts++;
-        _driver.Commit(tag, entry.Result, _places.Word(entry.Place));
+        _driver.Commit(tag, entry.Result, _places.Word(entry.Place), _payloads.MemoryOf(tag));
     }
 
     private void Refused(int tag, int result)
@@ -331,6 +337,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         EndedCount++;
         if (EndedCount == _tags.Length)
         {
+            _payloads.TagMemory?.Reclaim();
             _owner.OnQueueEnded();
         }
     }

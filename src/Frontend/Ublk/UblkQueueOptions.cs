@@ -9,8 +9,11 @@ public sealed record UblkQueueOptions
     /// <summary>Longest read or write in bytes; at most a block of the payload pool.</summary>
     public required int MaxTransferBytes { get; init; }
 
-    /// <summary>The kernel registers request pages in the ring (AUTO_BUF_REG was granted).</summary>
-    public required bool UsesAutoBuffers { get; init; }
+    /// <summary>How payload moves.</summary>
+    public required UblkDataPath DataPath { get; init; }
+
+    /// <summary>The device has AUTO_BUF_REG, so every command must name a place, on any path.</summary>
+    public required bool HasAutoBuffers { get; init; }
 
     /// <summary>
     /// Requests whose pages cannot be registered are delivered all the same and copied. Only tests

@@ -16,33 +16,30 @@ public enum UblkEnd
 }
 
 /// <summary>
-/// Attaches the queues of one device to their loop, checks them for timeouts, drains and detaches them. The
-/// asynchronous methods use the loop's mailbox and may be called from any thread.
+/// Spreads the queues of one device over its loops, drains and detaches them. The asynchronous methods use
+/// the loops' mailboxes, and may be called from any other thread.
 /// </summary>
-internal sealed class UblkQueueSet : IUblkQueueOwner
+internal sealed class UblkQueueSet(
+    IReadOnlyList<UblkServingLoop> serving, IReadOnlyList<Loop> fetching, UblkCounters counters,
+    TimeProvider time) : IUblkQueueOwner
 {
-    private readonly Loop _loop;
-    private readonly List<UblkQueue> _queues = [];
-    private readonly List<IUblkQueueDriver> _drivers = [];
+    // The serving loops come first, so that what they send is in the fetch loops' mailboxes in time.
+    private readonly List<UblkLoopQueues> _loops = [];
     private readonly TaskCompletionSource<UblkEnd> _ended =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _drained =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private LoopTimer? _watchdog;
-    private int _endedCount;
+    private string? _fault;
+    private int _runningCount;
     private bool _hasFetched;
-    private bool _hasReturned;
+    private bool _hasLeft;
     private volatile bool _isQuiescing;
-
-    /// <summary>A set without queues.</summary>
-    /// <param name="loop">The loop that will own them.</param>
-    public UblkQueueSet(Loop loop) => _loop = loop;
 
     /// <summary>Completes when the last tag has ended, and gives the reason.</summary>
     public Task<UblkEnd> Ended => _ended.Task;
 
     /// <summary>Why the device faulted; null otherwise.</summary>
-    public string? Fault { get; private set; }
+    public string? Fault => Volatile.Read(ref _fault);
 
     /// <summary>The end of all tags will mean that the device waits for its next server.</summary>
     public bool IsQuiescing
@@ -50,59 +47,53 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         set => _isQuiescing = value;
     }
 
-    /// <summary>Attaches the queues to the loop and offers all their tags to the driver.</summary>
-    /// <param name="charDevice">The open device.</param>
-    /// <param name="count">How many queues.</param>
-    /// <param name="options">How each serves its requests.</param>
-    /// <param name="create">Creates a queue over its driver.</param>
-    public Task FetchAsync(
-        IUblkCharDevice charDevice, int count, UblkQueueOptions options,
-        Func<IUblkQueueDriver, UblkQueue> create) => _loop.InvokeAsync(() =>
+    /// <summary>Attaches the queues to the loops and offers all their tags to the driver.</summary>
+    /// <param name="device">The open device.</param>
+    /// <param name="info">What the kernel granted.</param>
+    /// <param name="options">How a whole queue serves its requests.</param>
+    public async Task FetchAsync(IUblkCharDevice device, UblkDeviceInfo info, UblkQueueOptions options)
     {
-        for (int i = 0; i < count; i++)
+        UblkQueueShare[] shares = UblkQueueShare.Plan(info, Math.Max(serving.Count, fetching.Count));
+        int servingCount = Math.Min(serving.Count, shares.Length);
+        int fetchCount = Math.Min(fetching.Count, shares.Length);
+        for (int i = 0; i < servingCount + fetchCount; i++)
         {
-            IUblkQueueDriver driver = charDevice.OpenQueue(_loop, i, options.Depth);
-            _drivers.Add(driver);
-            _queues.Add(create(driver));
+            _loops.Add(new UblkLoopQueues(i < servingCount ? serving[i].Loop : fetching[i - servingCount]));
         }
 
+        // No tag is fetched before all have their room, because a fetch cannot be taken back.
+        for (int i = 0; i < shares.Length; i++)
+        {
+            UblkLoopQueues? fetcher = fetchCount == 0 ? null : _loops[servingCount + i % fetchCount];
+            await AttachAsync(device, shares[i], options, i % servingCount, fetcher).ConfigureAwait(false);
+        }
+
+        _runningCount = shares.Length;
         _hasFetched = true;
-        foreach (UblkQueue queue in _queues)
-        {
-            queue.Start();
-        }
-
-        StartWatchdog(options.RequestTimeout);
-        return true;
-    });
+        await OnEachLoopAsync(queues => queues.Start(options.RequestTimeout)).ConfigureAwait(false);
+    }
 
     /// <summary>From now on, requests that fail are left to the next server.</summary>
-    public Task LeaveFailuresAsync() => _loop.InvokeAsync(() =>
-    {
-        _queues.ForEach(static queue => queue.IsLeaving = true);
-        return true;
-    });
+    public Task LeaveFailuresAsync() =>
+        OnEachLoopAsync(static queues => queues.Queues.ForEach(static queue => queue.IsLeaving = true));
 
-    /// <summary>Requests in flight.</summary>
-    public Task<int> InFlightAsync() => _loop.InvokeAsync(() =>
+    /// <summary>Requests in flight. At 0, the kernel has the commits of all that were answered.</summary>
+    public async Task<int> InFlightAsync()
     {
         int count = 0;
-        foreach (UblkQueue queue in _queues)
-        {
-            count += queue.InFlightCount;
-        }
-
+        await OnEachLoopAsync(queues => count += queues.InFlightCount).ConfigureAwait(false);
+        // A loop submits its commands when its next round begins.
+        await OnEachLoopAsync(static _ => { }).ConfigureAwait(false);
         return count;
-    });
+    }
 
     /// <summary>Reports that no request is in flight, although the driver may still hold tags.</summary>
     public void EndQuiesced() => _ended.TrySetResult(UblkEnd.Quiesced);
 
     /// <summary>Waits until the driver gave back every tag that was offered.</summary>
     /// <param name="limit">Longest wait.</param>
-    /// <param name="time">Clock.</param>
     /// <returns>False on timeout.</returns>
-    public async Task<bool> DrainAsync(TimeSpan limit, TimeProvider time)
+    public async Task<bool> DrainAsync(TimeSpan limit)
     {
         if (!_hasFetched)
         {
@@ -120,51 +111,25 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
         }
     }
 
-    /// <summary>Detaches the queues from the loop and unmaps their descriptors.</summary>
-    public async Task LeaveAsync()
+    /// <summary>Detaches the queues from the loops and unmaps their descriptors.</summary>
+    public Task LeaveAsync() =>
+        _hasLeft ? Task.CompletedTask : OnEachLoopAsync(static queues => queues.Leave());
+
+    /// <summary>Frees what the kernel might have used until the device was closed.</summary>
+    public async Task CloseAsync()
     {
-        if (_drivers.Count == 0)
+        if (!_hasLeft)
         {
-            return;
+            await OnEachLoopAsync(static queues => queues.Queues.ForEach(static queue => queue.Close()))
+                .ConfigureAwait(false);
+            _hasLeft = true;
         }
-
-        _ = await _loop.InvokeAsync(() =>
-        {
-            _watchdog?.Cancel();
-            foreach (IUblkQueueDriver driver in _drivers)
-            {
-                driver.Dispose();
-            }
-
-            _drivers.Clear();
-            return true;
-        }).ConfigureAwait(false);
-    }
-
-    /// <summary>Returns the withheld buffer places; call after the device is closed.</summary>
-    public async Task ReturnWithheldPlacesAsync()
-    {
-        if (_queues.Count == 0 || _hasReturned)
-        {
-            return;
-        }
-
-        _hasReturned = await _loop.InvokeAsync(() =>
-        {
-            foreach (UblkQueue queue in _queues)
-            {
-                queue.ReturnWithheldPlaces();
-            }
-
-            return true;
-        }).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
     void IUblkQueueOwner.OnQueueEnded()
     {
-        _endedCount++;
-        if (_endedCount == _queues.Count)
+        if (Interlocked.Decrement(ref _runningCount) == 0)
         {
             _drained.TrySetResult();
             _ended.TrySetResult(_isQuiescing ? UblkEnd.Quiesced : UblkEnd.Stopped);
@@ -174,27 +139,34 @@ internal sealed class UblkQueueSet : IUblkQueueOwner
     /// <inheritdoc/>
     void IUblkQueueOwner.OnQueueFault(string message)
     {
-        Fault ??= message;
+        _ = Interlocked.CompareExchange(ref _fault, message, null);
         _ended.TrySetResult(UblkEnd.Faulted);
     }
 
-    private void StartWatchdog(TimeSpan requestTimeout)
+    private async Task AttachAsync(
+        IUblkCharDevice device, UblkQueueShare share, UblkQueueOptions whole, int index,
+        UblkLoopQueues? fetcher)
     {
-        if (requestTimeout <= TimeSpan.Zero)
+        IUblkQueueDriver Open(Loop loop) => share.Of(device.OpenQueue(loop, share.Queue, whole.Depth));
+        IUblkQueueDriver? remote = fetcher is null ? null : await fetcher.Loop
+            .InvokeAsync(() => fetcher.Attach(() => Open(fetcher.Loop))).ConfigureAwait(false);
+        (Loop loop, var target, PayloadPool pool) = serving[index];
+        await loop.InvokeAsync(() =>
         {
-            return;
+            // A request's pages are removed beside its commit.
+            int removals = whole.DataPath == UblkDataPath.ExplicitBuffers ? share.TagCount : 0;
+            IUblkQueueDriver driver = _loops[index].Attach(() => remote is null ? Open(loop)
+                : new UblkRelay(share.TagCount, loop, Open(loop), fetcher!.Loop, remote), removals);
+            _loops[index].Queues.Add(new UblkQueue(whole with { Depth = share.TagCount }, driver, target,
+                pool, loop.Buffers, counters.OfLoop(index), this, time));
+        }).ConfigureAwait(false);
+    }
+
+    private async Task OnEachLoopAsync(Action<UblkLoopQueues> action)
+    {
+        foreach (UblkLoopQueues queues in _loops)
+        {
+            await queues.Loop.InvokeAsync(() => action(queues)).ConfigureAwait(false);
         }
-
-        TimeSpan interval = requestTimeout / 4;
-        _watchdog = new LoopTimer(() =>
-        {
-            foreach (UblkQueue queue in _queues)
-            {
-                queue.GiveUpOverdue();
-            }
-
-            _loop.Schedule(_watchdog!, interval);
-        });
-        _loop.Schedule(_watchdog, interval);
     }
 }

@@ -21,6 +21,10 @@ internal struct UblkRequest
     public bool HasMemory;
     public IoBuffer Memory;
 
+    /// <summary>Whether the server has registered its pages, and where.</summary>
+    public bool IsRegistered;
+    public ushort Place;
+
     /// <summary>Length of a payload; discards may be longer than an int holds.</summary>
     public readonly int LengthBytes => (int)Math.Min(RangeBytes, int.MaxValue);
 

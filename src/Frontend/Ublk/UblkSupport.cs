@@ -3,36 +3,12 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Frontend.Ublk;
 
-/// <summary>How payload will move on this kernel.</summary>
-public enum UblkDataPath
-{
-    /// <summary>The kernel is too old, or has no ublk.</summary>
-    None,
-    /// <summary>Kernel 6.5 to 6.15: every payload is copied.</summary>
-    UserCopy,
-    /// <summary>Kernel 6.16 and later: reads go straight into the request, writes are copied once.</summary>
-    AutoBuffers,
-}
-
 /// <summary>
 /// What both servers and operators do with devices: probing, inspecting, stopping, deleting. Decisions
 /// rest on what the driver grants, never on version numbers.
 /// </summary>
 public static class UblkSupport
 {
-    /// <summary>The data path that the features allow.</summary>
-    /// <param name="features">As reported by the driver.</param>
-    public static UblkDataPath DataPath(UblkFeatures features)
-    {
-        if (!features.HasFlag(UblkFeatures.UserCopy))
-        {
-            return UblkDataPath.None;
-        }
-
-        return features.HasFlag(UblkFeatures.AutoBufferRegistration)
-            ? UblkDataPath.AutoBuffers : UblkDataPath.UserCopy;
-    }
-
     /// <summary>Asks for the features and refuses kernels that cannot serve us.</summary>
     /// <param name="driver">The driver.</param>
     /// <exception cref="UblkException">Too old, or not allowed.</exception>
@@ -44,29 +20,22 @@ public static class UblkSupport
             throw UblkException.ForCommand("read the features of ublk", result);
         }
 
-        if (result < 0 || DataPath(features) == UblkDataPath.None)
-        {
-            throw new UblkException(UblkError.KernelTooOld,
-                "this kernel's ublk lacks user copy (UBLK_F_USER_COPY); Linux 6.5 or later is needed, " +
-                "6.16 or later for zero-copy reads. NBD needs no ublk: see 'qublk doctor'");
-        }
-
-        return features;
+        // Linux 6.4 does not know the question, and looks for a device. Earlier kernels may do the same, but
+        // then fail to add one.
+        return result >= 0 ? features
+            : result == -Errno.ENODEV ? UblkFeatures.UserRecovery | UblkFeatures.UserRecoveryReissue
+            : throw UblkException.ForOldKernel();
     }
 
     /// <summary>The flags to ask for.</summary>
     /// <param name="features">What the driver has.</param>
     /// <param name="options">What is wanted.</param>
+    /// <exception cref="UblkException">The kernel lacks the data path that is forced.</exception>
     public static UblkFeatures WantedFlags(UblkFeatures features, UblkDeviceOptions options)
     {
-        UblkFeatures wanted = UblkFeatures.UserCopy | UblkFeatures.UserRecovery |
-            UblkFeatures.UserRecoveryReissue | UblkFeatures.UpdateSize | UblkFeatures.Quiesce;
-        if (options.UsesAutoBuffers && DataPath(features) == UblkDataPath.AutoBuffers)
-        {
-            wanted |= UblkFeatures.AutoBufferRegistration | UblkFeatures.SupportZeroCopy;
-        }
-
-        return wanted & features;
+        const UblkFeatures Always = UblkFeatures.UserRecovery | UblkFeatures.UserRecoveryReissue |
+            UblkFeatures.UpdateSize | UblkFeatures.Quiesce;
+        return (Always & features) | UblkDataPaths.ForNew(features, options).Flags();
     }
 
     /// <summary>Checks that a device may be taken over and fits its target.</summary>

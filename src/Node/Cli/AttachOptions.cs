@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
+using Ublk.Frontend.Ublk;
 using Ublk.Node.Local;
 
 namespace Ublk.Node.Cli;
@@ -10,7 +12,7 @@ internal sealed class AttachOptions
 
     private readonly Argument<string[]> _images = new("IMAGE")
     {
-        Description = "Raw images: regular files or block devices; all share one I/O thread",
+        Description = "Raw images: regular files or block devices; all share the I/O threads",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
@@ -31,9 +33,14 @@ internal sealed class AttachOptions
         Description = "Logical block size in bytes: 512, 1024, 2048 or 4096 (default: the image's own)",
     };
 
-    private readonly Option<int> _queues = new("--queues")
+    private readonly Option<int?> _queues = new("--queues")
     {
-        Description = "Number of queues; the kernel grants at most one per processor",
+        Description = "Number of queues (default: one per loop); the kernel grants at most one per processor",
+    };
+
+    private readonly Option<int> _loops = new("--loops")
+    {
+        Description = "Number of I/O threads, 1 to 64; the queues are spread over them",
         DefaultValueFactory = _ => 1,
     };
 
@@ -41,7 +48,7 @@ internal sealed class AttachOptions
         "Copy each write once before it goes to the image; off saves the copy");
 
     private readonly Option<long> _memory = SizeOption("--memory",
-        "Locked memory for I/O data: 1M to 1G (default: 32M)");
+        "Locked memory for I/O data of each loop: 1M to 1G (default: 32M)");
 
     private readonly Option<string> _format = FormatOption();
 
@@ -54,8 +61,8 @@ internal sealed class AttachOptions
         Option[] options =
         [
             _target, _size, _device.Id, _readOnly, _blockSize, _device.Direct, _device.Depth, _queues,
-            _writeCopy, _device.AutoBuffers, _memory, _device.Timeout, _device.Processor, _device.Link,
-            _format,
+            _loops, _device.FetchLoops, _writeCopy, _device.AutoBuffers, _device.DataPath, _memory,
+            _device.Timeout, _device.Processor, _device.Link, _format,
         ];
         foreach (Option option in options)
         {
@@ -64,6 +71,8 @@ internal sealed class AttachOptions
 
         _nbd.AddTo(command);
         AddValidators(command);
+        command.Validators.Add(_device.CheckClashes);
+        command.Validators.Add(CheckClashes);
     }
 
     /// <summary>The parsed options, one entry per device.</summary>
@@ -90,16 +99,34 @@ internal sealed class AttachOptions
             ReadOnly = parse.GetValue(_readOnly),
             IsRaw = parse.GetValue(_format) is not null,
             BlockBytes = parse.GetValue(_blockSize),
-            Queues = parse.GetValue(_queues),
+            Queues = parse.GetValue(_queues) ?? parse.GetValue(_loops),
+            Loops = parse.GetValue(_loops),
             WriteCopy = parse.GetValue(_writeCopy) == "on",
             PoolBytes = memory == 0 ? new LocalOptions().PoolBytes : memory,
             Nbd = _nbd.Read(parse),
         };
     }
 
+    private void CheckClashes(CommandResult result)
+    {
+        if (_nbd.IsGiven(result) && TryGet(() => result.GetValue(_loops), out int loops) && loops > 1)
+        {
+            result.AddError($"{_loops.Name} cannot be used with {_nbd.Address.Name}, because one thread " +
+                "orders the writes of both; leave out one of them");
+        }
+
+        if (_device.ForcedPath(result) is { } path && !path.Registers() &&
+            result.GetResult(_writeCopy)?.Tokens is [{ Value: "off" }])
+        {
+            result.AddError($"{_device.DataPath.Name} {path.Name()} copies every write; leave out " +
+                $"{_writeCopy.Name} off");
+        }
+    }
+
     private void AddValidators(Command command)
     {
-        Range(_queues, value => value is >= 1 and <= 64, "1 to 64");
+        Range(_queues, value => value is null or (>= 1 and <= 64), "1 to 64");
+        Range(_loops, value => value is >= 1 and <= 64, "1 to 64");
         Range(_blockSize, value => value is 0 or 512 or 1024 or 2048 or 4096, "512, 1024, 2048 or 4096");
         Range(_memory, value => value is 0 or (>= 1 << 20 and <= 1 << 30), "1M to 1G");
         command.Validators.Add(result =>

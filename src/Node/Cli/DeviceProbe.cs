@@ -33,8 +33,8 @@ internal static class DeviceProbe
             UblkDevice device = await UblkDevice.CreateAsync(
                 driver, thread.Loop, target, pool, s_shape, counters, time).ConfigureAwait(false);
             await device.StopAsync(force: true).ConfigureAwait(false);
-            return device.UsesAutoBuffers && thread.Loop.Buffers.Capacity > 0
-                ? UblkDataPath.AutoBuffers : UblkDataPath.UserCopy;
+            return device.DataPath.Registers() && thread.Loop.Buffers.Capacity == 0
+                ? UblkDataPath.UserCopy : device.DataPath;
         }
         finally
         {

@@ -115,7 +115,7 @@ internal static class HostChecks
             check = Device;
             UblkDataPath path = await DeviceProbe.RunAsync(driver, time).ConfigureAwait(false);
             checks.Add(new(check, Ok, "a test device was created and removed", null));
-            if (path != UblkSupport.DataPath(features))
+            if (path != UblkDataPaths.Best(features))
             {
                 checks[checks.FindIndex(one => one.Name == ZeroCopy)] = new(ZeroCopy, Warning,
                     "the driver offers them, but the test device got no registered buffers",

@@ -40,8 +40,9 @@ internal sealed class MirrorOptions
         command.Arguments.Add(_images);
         Option[] options =
         [
-            _quorum, _device.Id, _device.Direct, _device.Depth, _device.AutoBuffers, _memory,
-            _device.Timeout, _device.Processor, _device.Link, _scrub, _format, _rollback,
+            _quorum, _device.Id, _device.Direct, _device.Depth, _device.AutoBuffers, _device.DataPath,
+            _device.FetchLoops, _memory, _device.Timeout, _device.Processor, _device.Link, _scrub, _format,
+            _rollback,
         ];
         foreach (Option option in options)
         {
@@ -51,6 +52,7 @@ internal sealed class MirrorOptions
         AttachOptions.Range(_memory, value => value is 0 or (>= MinMemory and <= 1 << 30), "8M to 1G");
         _nbd.AddTo(command);
         command.Validators.Add(result => CheckImages(result, _images, _quorum));
+        command.Validators.Add(_device.CheckClashes);
     }
 
     /// <summary>What the user asked for.</summary>

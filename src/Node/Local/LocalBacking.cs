@@ -10,6 +10,7 @@ internal sealed class LocalBacking
     private readonly Loop _loop;
     private readonly BlockImage? _image;
     private readonly long _markedBytes;
+    private readonly List<(Loop Loop, IBlockTarget Target)> _shared = [];
 
     private LocalBacking(
         Loop loop, IBlockTarget target, PayloadPool pool, LocalMirror? mirror, BlockImage? image)
@@ -66,6 +67,22 @@ internal sealed class LocalBacking
         return new LocalBacking(loop, target, pool, mirror: null, image: null);
     }
 
+    /// <summary>The same storage for another loop, until <see cref="StopAsync"/>. Not for mirrors.</summary>
+    /// <param name="loop">The loop.</param>
+    public async Task<IBlockTarget> ShareAsync(Loop loop)
+    {
+        // All loops use one open file, so they have one lock, and a flush covers the writes of all.
+        IBlockTarget target = await loop.InvokeAsync(() => Target switch
+        {
+            ImageTarget => ImageTarget.Create(_image!, Target.Limits, loop),
+            NullTarget => new NullTarget(loop, Target.SizeBytes, Target.Limits.MaxRequests),
+            MemoryTarget => Target,
+            _ => throw new InvalidOperationException("a mirror is served by one loop"),
+        }).ConfigureAwait(false);
+        _shared.Add((loop, target));
+        return target;
+    }
+
     /// <summary>Finishes requests in flight and closes the target. Stop the frontends first.</summary>
     public async Task StopAsync()
     {
@@ -80,7 +97,10 @@ internal sealed class LocalBacking
             RawImages.Remember(_image);
         }
 
-        await _loop.InvokeAsync(Target.Dispose).ConfigureAwait(false);
+        foreach ((Loop loop, IBlockTarget target) in _shared.Append((_loop, Target)))
+        {
+            await loop.InvokeAsync(target.Dispose).ConfigureAwait(false);
+        }
     }
 
     private static async Task<IBlockTarget> ServeAsync(

@@ -12,6 +12,9 @@ internal sealed record LocalDeviceState
     /// <summary><see cref="ServerProcess.Own"/> of that process; older programs wrote none.</summary>
     public string? Server { get; init; }
 
+    /// <summary>Name of the data path that the process uses; older programs wrote none.</summary>
+    public string? DataPath { get; init; }
+
     public required LocalOptions Options { get; init; }
 }
 

@@ -31,7 +31,7 @@ internal sealed class LocalForeground(
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Starts all devices or none, serves them, and returns the exit code.</summary>
-    /// <param name="orders">The devices; they share one loop.</param>
+    /// <param name="orders">The devices; they share the loops.</param>
     public async Task<int> RunAsync(IReadOnlyList<LocalOrder> orders)
     {
         using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM, PosixSignal.SIGHUP);

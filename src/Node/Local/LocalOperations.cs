@@ -280,7 +280,9 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         int id = (int)info.DeviceId;
         _ = driver.GetParameters(id, out UblkParameters parameters);
         bool isOurs = info.ServerFlags == UblkDeviceOptions.Mark;
-        LocalOptions? options = isOurs ? TryRead(id)?.Options : null;
+        LocalDeviceState? state = isOurs ? TryRead(id) : null;
+        LocalOptions? options = state?.Options;
+        List<long[]> loops = withCounters && isOurs ? UblkCounters.Read(run.CounterPath(id)) : [];
         const int SectorShift = 9;
         return new DeviceReport
         {
@@ -293,8 +295,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             Depth = info.QueueDepth,
             Pid = info.ServerPid > 0 && info.State == UblkDeviceState.Live ? info.ServerPid : null,
             IsOurs = isOurs,
-            DataPath = UblkSupport.DataPath(info.Flags) == UblkDataPath.AutoBuffers
-                ? "auto-buffers" : "user-copy",
+            DataPath = state?.DataPath ?? UblkDataPaths.Best(info.Flags).Name(),
             Target = options?.Target.ToString(),
             Image = options?.Target == LocalTargetKind.Image ? options.Image : null,
             Replicas = options?.Target == LocalTargetKind.Mirror ? Replicas(id, options) : null,
@@ -304,7 +305,9 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             HasVolatileCache =
                 (parameters.Attributes & UblkParameters.AttributeVolatileCache) != 0,
             IsReadOnly = (parameters.Attributes & UblkParameters.AttributeReadOnly) != 0,
-            Counters = withCounters && isOurs ? Counters(id) : null,
+            Counters = loops.Count > 0 ? Sums(loops) : null,
+            RequestsByLoop = loops.Count == 0 ? null
+                : [.. loops.Select(loop => loop[(int)UblkCounter.Reads] + loop[(int)UblkCounter.Writes])],
         };
     }
 
@@ -313,18 +316,13 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         [.. options.Images.Select(image => new ReplicaLine(
             image, Stage: null, 0, HasChecksums: false, Problem: null, Damage: null))];
 
-    private Dictionary<string, long>? Counters(int deviceId)
+    private static Dictionary<string, long> Sums(List<long[]> loops)
     {
-        if (UblkCounters.Read(run.CounterPath(deviceId)) is not { } values)
-        {
-            return null;
-        }
-
         var counters = new Dictionary<string, long>(StringComparer.Ordinal);
         foreach (UblkCounter counter in Enum.GetValues<UblkCounter>())
         {
             string name = counter.ToString();
-            counters[char.ToLowerInvariant(name[0]) + name[1..]] = values[(int)counter];
+            counters[char.ToLowerInvariant(name[0]) + name[1..]] = loops.Sum(loop => loop[(int)counter]);
         }
 
         return counters;

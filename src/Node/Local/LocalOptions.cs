@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Frontend.Ublk;
 using Ublk.Node.Common;
 using Ublk.Uring;
 
@@ -59,6 +60,12 @@ internal sealed record LocalOptions
 
     public int Queues { get; init; } = 1;
 
+    /// <summary>Loops that serve requests. Settable, so that a state file may omit it.</summary>
+    public int Loops { get; set; } = 1;
+
+    /// <summary>Further loops that only fetch and commit.</summary>
+    public int FetchLoops { get; init; }
+
     public int Depth { get; init; } = 128;
 
     /// <summary>Whether writes are copied before they go to the image.</summary>
@@ -67,13 +74,17 @@ internal sealed record LocalOptions
     /// <summary>Whether to use registered request pages if the kernel supports them.</summary>
     public bool AutoBuffers { get; init; } = true;
 
-    /// <summary>Payload memory in bytes.</summary>
+    /// <summary>The data path that is forced; null for the best.</summary>
+    [JsonConverter(typeof(JsonStringEnumConverter<UblkDataPath>))]
+    public UblkDataPath? DataPath { get; init; }
+
+    /// <summary>Payload memory of each loop in bytes.</summary>
     public long PoolBytes { get; init; } = 32L << 20;
 
     /// <summary>Request time limit in seconds; 0 for none.</summary>
     public double RequestTimeoutSeconds { get; init; }
 
-    /// <summary>Processor for the loop; null for any.</summary>
+    /// <summary>Processor for the first loop, and the next ones for the others; null for any.</summary>
     public int? Processor { get; init; }
 
     /// <summary>Absolute path of a symbolic link to the device; null for none.</summary>

@@ -89,6 +89,11 @@ internal static class LocalOutput
         Row("size", $"{Sizes.Format(device.SizeBytes)} ({device.SizeBytes} bytes)");
         Row("block", $"{device.BlockBytes} bytes");
         Row("queues", $"{device.Queues} of depth {device.Depth}");
+        if (device.RequestsByLoop is { Count: > 1 } loops)
+        {
+            Row("loops", $"{loops.Count}, with {string.Join(", ", loops)} reads and writes");
+        }
+
         Row("server", device.Pid?.ToString() ?? "none");
         Row("data path", device.DataPath);
         Row("cache", device.HasVolatileCache ? "volatile, flush and FUA" : "none");

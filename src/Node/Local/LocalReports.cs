@@ -17,7 +17,7 @@ internal sealed record DeviceReport
     public int? Pid { get; init; }
     /// <summary>Whether this program made the device.</summary>
     public required bool IsOurs { get; init; }
-    /// <summary>auto-buffers or user-copy.</summary>
+    /// <summary>auto-buffers, explicit-buffers, user-copy or plain-copy.</summary>
     public required string DataPath { get; init; }
     public string? Target { get; init; }
     public string? Image { get; init; }
@@ -31,6 +31,8 @@ internal sealed record DeviceReport
     public bool HasVolatileCache { get; init; }
     public bool IsReadOnly { get; init; }
     public IReadOnlyDictionary<string, long>? Counters { get; init; }
+    /// <summary>Reads and writes that each serving loop has ended; null without counters.</summary>
+    public IReadOnlyList<long>? RequestsByLoop { get; init; }
 }
 
 /// <summary>An export as JSON: 'local export' prints a list of them once it listens.</summary>

@@ -6,8 +6,7 @@ using Ublk.Uring;
 namespace Ublk.Node.Local;
 
 /// <summary>
-/// One loop thread with its payload memory, and the devices on it. Devices share the ring, its buffer
-/// table and the memory.
+/// The devices of a serving process. They share its loops, with their buffer tables and payload memory.
 /// </summary>
 internal sealed class LocalServer : IAsyncDisposable
 {
@@ -17,51 +16,46 @@ internal sealed class LocalServer : IAsyncDisposable
     private readonly IUblkDriver _driver;
     private readonly RunDirectory _run;
     private readonly TimeProvider _time;
-    private readonly LoopThread _thread;
-    private readonly PayloadPool _pool;
+    private readonly LocalLoops _loops;
     private readonly List<LocalDevice> _devices = [];
     private ushort _nbdServices;
 
-    private LocalServer(
-        IUblkDriver driver, RunDirectory run, TimeProvider time, LoopThread thread, PayloadPool pool)
+    private LocalServer(IUblkDriver driver, RunDirectory run, TimeProvider time, LocalLoops loops)
     {
         _driver = driver;
         _run = run;
         _time = time;
-        _thread = thread;
-        _pool = pool;
+        _loops = loops;
     }
 
     /// <summary>The devices that are up.</summary>
     public IReadOnlyList<LocalDevice> Devices => _devices;
 
     /// <summary>0, or −errno when payload memory could not be locked.</summary>
-    public int PoolLockResult => _pool.LockResult;
+    public int PoolLockResult => _loops.Serving.Min(serving => serving.Pool.LockResult);
 
-    /// <summary>Starts the loop.</summary>
+    private Loop FirstLoop => _loops.Serving[0].Loop;
+
+    /// <summary>Starts the loops of the first device.</summary>
     /// <param name="driver">The driver; the caller keeps ownership.</param>
     /// <param name="run">The run directory.</param>
-    /// <param name="options">Memory and processor.</param>
+    /// <param name="options">Loops, memory and processor.</param>
     /// <param name="time">Clock.</param>
-    /// <param name="onFault">Called if the loop fails; the process must then exit.</param>
+    /// <param name="onFault">Called if a loop fails; the process must then exit.</param>
     public static async Task<LocalServer> StartAsync(
         IUblkDriver driver, RunDirectory run, LocalOptions options, TimeProvider time,
         Action<Exception> onFault)
     {
         run.Create();
-        LoopThread thread = await LoopThread.StartAsync(
-            new LoopOptions { Name = "qublk-loop", Processor = options.Processor, MaxOperations = 16384 },
-            time, onFault).ConfigureAwait(false);
+        var loops = new LocalLoops(time, onFault);
         try
         {
-            Loop loop = thread.Loop;
-            PayloadPool pool = await loop.InvokeAsync(
-                () => new PayloadPool(SharedBytes(options), loop.Buffers)).ConfigureAwait(false);
-            return new LocalServer(driver, run, time, thread, pool);
+            await loops.ProvideAsync(options).ConfigureAwait(false);
+            return new LocalServer(driver, run, time, loops);
         }
         catch
         {
-            await thread.StopAsync().ConfigureAwait(false);
+            await loops.DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }
@@ -74,23 +68,25 @@ internal sealed class LocalServer : IAsyncDisposable
         UblkDeviceOptions shape = recoverId is { } id ? ShapeOf(id, options) : ShapeOf(options);
         int requests = shape.RequiredTargetRequests +
             (options.Nbd is null ? 0 : NbdService.TargetRequests);
-        UblkCounters counters = UblkCounters.Create(_run.PendingCounterPath());
+        await _loops.ProvideAsync(options).ConfigureAwait(false);
+        UblkCounters counters = UblkCounters.Create(_run.PendingCounterPath(), options.Loops);
         LocalBacking? backing = null;
         NbdService? nbd = null;
         LocalDevice local;
         try
         {
             backing = await LocalBacking.StartAsync(
-                options with { TakenOverId = recoverId }, _thread.Loop, _pool, _run, requests,
+                options with { TakenOverId = recoverId }, FirstLoop, _loops.Serving[0].Pool, _run, requests,
                 LockLimit(recoverId is not null), _time).ConfigureAwait(false);
             nbd = await BindNbdAsync(options, backing).ConfigureAwait(false);
+            shape = await SpreadAsync(shape, options, backing).ConfigureAwait(false);
             var target = nbd?.ShareTarget() ?? backing.Target;
             UblkDevice device = recoverId is { } known
                 ? await UblkDevice.RecoverAsync(
-                    _driver, known, _thread.Loop, target, backing.Pool, shape, counters, _time)
+                    _driver, known, FirstLoop, target, backing.Pool, shape, counters, _time)
                     .ConfigureAwait(false)
                 : await UblkDevice.CreateAsync(
-                    _driver, _thread.Loop, target, backing.Pool, shape, counters, _time)
+                    _driver, FirstLoop, target, backing.Pool, shape, counters, _time)
                     .ConfigureAwait(false);
             local = new LocalDevice(device, backing, counters, nbd);
         }
@@ -131,19 +127,23 @@ internal sealed class LocalServer : IAsyncDisposable
         local.Counters.Dispose();
     }
 
-    /// <summary>Ends the loop; the devices are gone by now.</summary>
-    public async ValueTask DisposeAsync()
-    {
-        await _thread.Loop.InvokeAsync(_pool.Dispose).ConfigureAwait(false);
-        await _thread.StopAsync().ConfigureAwait(false);
-    }
-
-    // A mirror has memory of its own, because its window may fill all of it.
-    private static long SharedBytes(LocalOptions options) =>
-        options.Target == LocalTargetKind.Mirror ? PayloadPool.MaxBlockBytes : options.PoolBytes;
+    /// <summary>Ends the loops; the devices are gone by now.</summary>
+    public ValueTask DisposeAsync() => _loops.DisposeAsync();
 
     private static Task StopNbdAsync(LocalDevice local) =>
         local.Nbd?.StopAsync(NbdService.StopLimit) ?? Task.CompletedTask;
+
+    private async Task<UblkDeviceOptions> SpreadAsync(
+        UblkDeviceOptions shape, LocalOptions options, LocalBacking backing)
+    {
+        var others = new List<UblkServingLoop>();
+        foreach ((Loop loop, PayloadPool pool) in _loops.Serving.Take(1..options.Loops))
+        {
+            others.Add(new(loop, await backing.ShareAsync(loop).ConfigureAwait(false), pool));
+        }
+
+        return shape with { OtherLoops = others, FetchLoops = [.. _loops.Fetching.Take(options.FetchLoops)] };
+    }
 
     private async Task<NbdService?> BindNbdAsync(LocalOptions options, LocalBacking backing)
     {
@@ -154,7 +154,7 @@ internal sealed class LocalServer : IAsyncDisposable
 
         var export = new NbdExport(offer.Name, options.Subject, backing.Target, NbdService.TargetRequests);
         return await NbdService.BindAsync(
-            _thread.Loop, backing.Pool, [export], offer, ++_nbdServices, _time).ConfigureAwait(false);
+            FirstLoop, backing.Pool, [export], offer, ++_nbdServices, _time).ConfigureAwait(false);
     }
 
     // Writes the state that other commands and the device's next server read.
@@ -167,6 +167,7 @@ internal sealed class LocalServer : IAsyncDisposable
             DeviceId = id,
             Pid = Environment.ProcessId,
             Server = ServerProcess.Own,
+            DataPath = local.Device.DataPath.Name(),
             Options = options with
             {
                 DeviceId = id,
@@ -186,6 +187,7 @@ internal sealed class LocalServer : IAsyncDisposable
         QueueCount = options.Queues,
         QueueDepth = options.Depth,
         UsesAutoBuffers = options.AutoBuffers,
+        DataPath = options.DataPath,
         CopiesWrites = options.WriteCopy,
         RequestTimeout = TimeSpan.FromSeconds(options.RequestTimeoutSeconds),
     };

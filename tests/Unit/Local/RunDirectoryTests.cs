@@ -21,4 +21,17 @@ public sealed class RunDirectoryTests
         run.Remove(0);
         Assert.False(File.Exists(state));
     }
+
+    [Fact]
+    public void AStateOfAnOlderProgramMeansOneLoopAndTheBestPath()
+    {
+        using var temp = new TempDirectory();
+        var run = new RunDirectory(temp.Root);
+        run.Create();
+        File.WriteAllText(Path.Combine(temp.Root, "local", "0.json"),
+            """{ "deviceId": 0, "pid": 1, "options": { "queues": 2, "autoBuffers": true } }""");
+        LocalOptions options = run.Read(0)!.Options;
+        Assert.Equal((2, 1, 0), (options.Queues, options.Loops, options.FetchLoops));
+        Assert.Null(options.DataPath);
+    }
 }

@@ -34,7 +34,7 @@ internal sealed class DeviceBench : IAsyncDisposable
     public FakeUblkDriver Driver { get; }
     public ModelTarget Target { get; set; } = null!;
     public PayloadPool Pool { get; private set; } = null!;
-    public UblkCounters Counters { get; } = new();
+    public UblkCounters Counters { get; } = new(loops: 4);
 
     public static UblkDeviceOptions Options => new()
     {

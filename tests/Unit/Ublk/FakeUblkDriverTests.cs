@@ -38,10 +38,10 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
         Open(KernelProfile.V7_3);
         Assert.Equal(FakeErrno.Busy, _driver.OpenDevice(0, out _));
         Assert.Equal(FakeErrno.Time, _driver.Start(0, Environment.ProcessId));
-        _queue.Fetch(0, 1UL << 17);
-        _queue.Fetch(0, Fallback);
-        _queue.Fetch(1, 1 | Fallback);
-        _queue.Fetch(1, 1 | Fallback);
+        _queue.Fetch(0, 1UL << 17, default);
+        _queue.Fetch(0, Fallback, default);
+        _queue.Fetch(1, 1 | Fallback, default);
+        _queue.Fetch(1, 1 | Fallback, default);
         Assert.Equal([(0, FakeErrno.Invalid), (1, FakeErrno.Busy)], Pump());
         Assert.Equal(FakeErrno.Invalid, _driver.Start(0, 1));
         Assert.Equal(0, _driver.Start(0, Environment.ProcessId));
@@ -49,19 +49,19 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
         FakeBlockRequest read = _driver.Submit(0, 0, 0, 4096);
         Assert.Empty(_ends);
         Assert.Equal([(0, 0)], Pump());
-        _queue.Commit(1, 0, 0);
-        _queue.Commit(0, 4096, 1UL << 32);
+        _queue.Commit(1, 0, 0, default);
+        _queue.Commit(0, 4096, 1UL << 32, default);
         Exception? foreign = null;
-        var thread = new Thread(() => foreign = Record.Exception(() => _queue.Commit(0, 4096, 0)));
+        var thread = new Thread(() => foreign = Record.Exception(() => _queue.Commit(0, 4096, 0, default)));
         thread.Start();
         thread.Join();
         Assert.Null(foreign);
         Assert.False(read.IsDone);
         Assert.Equal(
             [(1, FakeErrno.Busy), (0, FakeErrno.Invalid), (0, FakeErrno.Invalid)], Pump());
-        _queue.Commit(0, 4096, Fallback);
+        _queue.Commit(0, 4096, Fallback, default);
         Assert.True(read.IsDone);
-        _queue.Commit(0, 4096, Fallback);
+        _queue.Commit(0, 4096, Fallback, default);
         Assert.Equal([(0, FakeErrno.Busy)], Pump());
     }
 
@@ -90,7 +90,7 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
         Start(KernelProfile.Of(kernel));
         FakeBlockRequest write = _driver.Submit(0, 1, 4096, 4096);
         Pump();
-        _queue.Commit(0, 1024, Fallback);
+        _queue.Commit(0, 1024, Fallback, default);
         Assert.Equal(isSuccess, write.IsDone);
         if (!isSuccess)
         {
@@ -116,8 +116,8 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
     public void ARefusedFetchPoisonsTheTagOf618()
     {
         Open(KernelProfile.V6_18);
-        _queue.Fetch(0, 1UL << 40);
-        _queue.Fetch(0, Fallback);
+        _queue.Fetch(0, 1UL << 40, default);
+        _queue.Fetch(0, Fallback, default);
         Assert.Equal([(0, FakeErrno.Invalid), (0, FakeErrno.Invalid)], Pump());
         Assert.Equal(FakeErrno.Time, _driver.Start(0, Environment.ProcessId));
     }
@@ -138,7 +138,7 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
         Assert.Equal((UblkDeviceState)state, _driver.StateOf(0));
         Assert.Equal(result, write.Result);
         Assert.Equal(result != 0, write.IsDone);
-        _queue.Commit(0, 4096, 0);
+        _queue.Commit(0, 4096, 0, default);
         Assert.Empty(Pump());
     }
 
@@ -189,7 +189,7 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
         Open(profile, recovery);
         for (int tag = 0; tag < Depth; tag++)
         {
-            _queue.Fetch(tag, (ulong)tag | Fallback);
+            _queue.Fetch(tag, (ulong)tag | Fallback, default);
         }
 
         Assert.Equal(0, _driver.Start(0, Environment.ProcessId));

@@ -18,6 +18,7 @@ internal sealed record BenchOptions
     public long PoolBytes { get; init; } = 1 << 20;
     public int TableSlots { get; init; } = 16;
     public bool UsesAutoBuffers { get; init; } = true;
+    public UblkDataPath? DataPath { get; init; }
     public bool FallsBack { get; init; } = true;
     public bool CopiesWrites { get; init; } = true;
     public bool IsDirect { get; init; } = true;
@@ -62,6 +63,7 @@ internal sealed class QueueBench : IUblkQueueOwner, IDisposable
         Target = new ModelTarget(options.SizeBytes, limits, Driver, Loop);
         Pool = new PayloadPool(options.PoolBytes, table: null);
         var deviceOptions = new UblkDeviceOptions { UsesAutoBuffers = options.UsesAutoBuffers };
+        deviceOptions = deviceOptions with { DataPath = options.DataPath };
         var info = new UblkDeviceInfo
         {
             QueueCount = 1,
@@ -70,9 +72,9 @@ internal sealed class QueueBench : IUblkQueueOwner, IDisposable
             Flags = UblkSupport.WantedFlags(options.Profile.Features, deviceOptions),
         };
         Assert.Equal(0, Driver.Add(ref info));
-        bool hasAuto = info.Flags.HasFlag(UblkFeatures.AutoBufferRegistration);
+        UblkDataPath path = UblkDataPaths.ForExisting(info.Flags, deviceOptions);
         Assert.Equal(0, Driver.SetParameters(0, UblkParametersBuilder.Build(
-            limits, options.SizeBytes, options.MaxTransferBytes, hasAuto)));
+            limits, options.SizeBytes, options.MaxTransferBytes, path.Registers())));
         Assert.Equal(0, Driver.OpenDevice(0, out IUblkCharDevice? charDevice));
         _charDevice = charDevice!;
         _queueDriver = _charDevice.OpenQueue(Loop, 0, options.Depth);
@@ -80,7 +82,8 @@ internal sealed class QueueBench : IUblkQueueOwner, IDisposable
         {
             Depth = options.Depth,
             MaxTransferBytes = options.MaxTransferBytes,
-            UsesAutoBuffers = hasAuto,
+            DataPath = path,
+            HasAutoBuffers = info.Flags.HasFlag(UblkFeatures.AutoBufferRegistration),
             FallsBack = options.FallsBack,
             CopiesWrites = options.CopiesWrites,
             RequestTimeout = options.Timeout,
@@ -168,7 +171,7 @@ internal sealed class QueueBench : IUblkQueueOwner, IDisposable
     {
         _queueDriver.Dispose();
         _charDevice.Dispose();
-        Queue.ReturnWithheldPlaces();
+        Queue.Close();
     }
 
     public static byte[] Filled(byte value, int length = Block)

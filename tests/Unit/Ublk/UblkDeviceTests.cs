@@ -9,7 +9,7 @@ namespace Ublk.Tests.Unit.Ublk;
 /// <summary>A device's life from creation to removal, on every kernel.</summary>
 public sealed class UblkDeviceTests
 {
-    public static TheoryData<string> Kernels => [.. KernelProfile.Usable.Select(p => p.Name)];
+    public static TheoryData<string> Kernels => [.. KernelProfile.All.Select(p => p.Name)];
 
     [Theory]
     [MemberData(nameof(Kernels))]
@@ -18,7 +18,7 @@ public sealed class UblkDeviceTests
         await using DeviceBench bench = await DeviceBench.StartAsync(KernelProfile.Of(kernel));
         UblkDevice device = await bench.CreateAsync();
         Assert.Equal("/dev/ublkb0", device.Path);
-        Assert.Equal(kernel != "6.12", device.UsesAutoBuffers);
+        Assert.Equal(UblkDataPaths.Best(bench.Driver.Profile.Features), device.DataPath);
         Assert.Equal(UblkDeviceState.Live, bench.Driver.StateOf(0));
         Assert.Equal(UblkDeviceOptions.Mark, device.Info.ServerFlags);
         Assert.Equal(0, (await bench.RunAsync(Write, 4096, 4096, Filled(4))).Result);
@@ -210,9 +210,10 @@ public sealed class UblkDeviceTests
     }
 
     [Fact]
-    public async Task AKernelWithoutUserCopyIsTooOld()
+    public async Task AKernelThatKnowsNoneOfOurCommandsIsTooOld()
     {
         await using DeviceBench bench = await DeviceBench.StartAsync(KernelProfile.V6_4);
+        bench.Driver.Inject(FakeCommand.Add, -Errno.ENODEV);
         UblkException old = await Assert.ThrowsAsync<UblkException>(() => bench.CreateAsync());
         Assert.Equal(UblkError.KernelTooOld, old.Error);
         await bench.AssertNothingLeaksAsync();

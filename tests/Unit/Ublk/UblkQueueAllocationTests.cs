@@ -1,3 +1,4 @@
+using Ublk.Frontend.Ublk;
 using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Unit.Ublk.QueueBench;
@@ -7,16 +8,18 @@ namespace Ublk.Tests.Unit.Ublk;
 /// <summary>After warm-up a request allocates nothing, whatever way its bytes go.</summary>
 public sealed class UblkQueueAllocationTests
 {
+    public static MatrixTheoryData<UblkDataPath, bool, int> Ways =>
+        new(Enum.GetValues<UblkDataPath>(), [true, false], [0, 30]);
+
     [Theory]
-    [InlineData("7.3", true)]
-    [InlineData("7.3", false)]
-    [InlineData("6.12", true)]
-    public void NoRequestAllocates(string kernel, bool copiesWrites)
+    [MemberData(nameof(Ways))]
+    public void NoRequestAllocates(UblkDataPath path, bool copiesWrites, int timeoutSeconds)
     {
         using var bench = new QueueBench(new BenchOptions
         {
-            Profile = KernelProfile.Of(kernel),
+            DataPath = path,
             CopiesWrites = copiesWrites,
+            Timeout = TimeSpan.FromSeconds(timeoutSeconds),
         });
         FakeBlockRequest[] requests =
         [

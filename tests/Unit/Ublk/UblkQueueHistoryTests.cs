@@ -8,24 +8,25 @@ namespace Ublk.Tests.Unit.Ublk;
 
 /// <summary>
 /// Seeded random histories: client requests, completions in any order, errors, refused commits, a
-/// full table, requests that are given up, and a stop at some time.
+/// full table, requests that are given up, and a stop at some time. On every data path.
 /// </summary>
 public sealed class UblkQueueHistoryTests
 {
     private const int HistoriesPerBatch = 60;
 
-    public static TheoryData<int> Batches => [.. Enumerable.Range(0, 8)];
+    public static MatrixTheoryData<UblkDataPath, int> Batches =>
+        new(Enum.GetValues<UblkDataPath>(), Enumerable.Range(0, 4));
 
     [Theory]
     [MemberData(nameof(Batches))]
-    public void EveryRequestIsAnsweredOnceWithTheRightBytes(int batch)
+    public void EveryRequestIsAnsweredOnceWithTheRightBytes(UblkDataPath path, int batch)
     {
         for (int i = 0; i < HistoriesPerBatch; i++)
         {
             int seed = batch * HistoriesPerBatch + i;
             try
             {
-                using var history = new History(seed);
+                using var history = new History(path, seed);
                 history.Run();
             }
             catch (Exception exception)
@@ -52,13 +53,15 @@ public sealed class UblkQueueHistoryTests
         private int _refusals;
         private byte _fill;
 
-        public History(int seed)
+        public History(UblkDataPath path, int seed)
         {
             _random = new Random(seed);
             _hasLimit = _random.Next(2) == 0;
+            KernelProfile[] kernels = [.. KernelProfile.All.Where(p => p.Features.HasFlag(path.Flags()))];
             _bench = new QueueBench(new BenchOptions
             {
-                Profile = KernelProfile.Usable[_random.Next(KernelProfile.Usable.Count)],
+                Profile = kernels[_random.Next(kernels.Length)],
+                DataPath = path,
                 Depth = _random.Next(1, 25),
                 SizeBytes = RegionBytes * RegionCount,
                 TableSlots = _random.Next(1, 60),

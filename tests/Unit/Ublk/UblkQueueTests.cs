@@ -9,7 +9,7 @@ namespace Ublk.Tests.Unit.Ublk;
 /// <summary>Every operation on every kernel: right bytes, right way, right result.</summary>
 public sealed class UblkQueueTests
 {
-    public static TheoryData<string> Kernels => [.. KernelProfile.Usable.Select(p => p.Name)];
+    public static TheoryData<string> Kernels => [.. KernelProfile.All.Select(p => p.Name)];
 
     [Theory]
     [MemberData(nameof(Kernels))]
@@ -41,9 +41,9 @@ public sealed class UblkQueueTests
         Assert.Equal(1, bench.Count(UblkCounter.WriteZeroes));
         Assert.Equal(0, bench.Count(UblkCounter.Errors));
         UblkFeatures features = KernelProfile.Of(kernel).Features;
-        bool hasAuto = features.HasFlag(UblkFeatures.AutoBufferRegistration);
-        Assert.Equal(hasAuto ? 1 : 0, bench.Count(UblkCounter.ReadsIntoRequest));
-        Assert.Equal(hasAuto ? 0 : 1, bench.Count(UblkCounter.ReadsThroughMemory));
+        bool registers = features.HasFlag(UblkFeatures.SupportZeroCopy);
+        Assert.Equal(registers ? 1 : 0, bench.Count(UblkCounter.ReadsIntoRequest));
+        Assert.Equal(registers ? 0 : 1, bench.Count(UblkCounter.ReadsThroughMemory));
         Assert.Equal(1, bench.Count(UblkCounter.WritesFromCopy));
         bench.AssertEndsClean();
     }

@@ -123,7 +123,7 @@ public sealed class UblkRecoveryTests
         UblkDevice device = await UblkDevice.RecoverAsync(bench.Driver, 0, next.Loop, target,
             next.Pool, DeviceBench.Options with { UsesAutoBuffers = false }, next.Counters,
             next.Clock);
-        Assert.False(device.UsesAutoBuffers);
+        Assert.Equal(UblkDataPath.UserCopy, device.DataPath);
         await next.OnLoop(() => target.IsManual = true);
         FakeBlockRequest[] reads =
             [.. Enumerable.Range(0, 4).Select(i => bench.Driver.Submit(0, Read, i * 4096, 4096))];

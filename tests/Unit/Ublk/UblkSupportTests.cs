@@ -10,14 +10,15 @@ namespace Ublk.Tests.Unit.Ublk;
 public sealed class UblkSupportTests
 {
     [Theory]
-    [InlineData("6.4", UblkDataPath.None)]
+    [InlineData("6.4", UblkDataPath.PlainCopy)]
     [InlineData("6.12", UblkDataPath.UserCopy)]
+    [InlineData("6.15", UblkDataPath.ExplicitBuffers)]
     [InlineData("6.16", UblkDataPath.AutoBuffers)]
     [InlineData("6.18", UblkDataPath.AutoBuffers)]
     [InlineData("7.2", UblkDataPath.AutoBuffers)]
     [InlineData("7.3", UblkDataPath.AutoBuffers)]
     public void TheDataPathFollowsTheFeatures(string kernel, UblkDataPath expected) =>
-        Assert.Equal(expected, UblkSupport.DataPath(KernelProfile.Of(kernel).Features));
+        Assert.Equal(expected, UblkDataPaths.ForNew(KernelProfile.Of(kernel).Features, new()));
 
     [Fact]
     public void TheNewestKernelGrantsWhatWasSeen()
@@ -156,21 +157,24 @@ public sealed class UblkSupportTests
         string path = Path.Combine(Path.GetTempPath(), Path.GetRandomFileName());
         try
         {
-            Assert.Null(UblkCounters.Read(path));
-            using (UblkCounters counters = UblkCounters.Create(path))
+            Assert.Empty(UblkCounters.Read(path));
+            using (UblkCounters counters = UblkCounters.Create(path, loops: 3))
             {
                 counters[UblkCounter.Reads]++;
                 counters[UblkCounter.LoopAllocatedBytes] = long.MaxValue;
-                long[] values = UblkCounters.Read(path)!;
+                counters.OfLoop(1)[UblkCounter.Reads] = 7;
+                List<long[]> loops = UblkCounters.Read(path);
+                Assert.Equal([1, 7], loops.Select(loop => loop[(int)UblkCounter.Reads]));
+                long[] values = loops[0];
                 Assert.Equal(1, values[(int)UblkCounter.Reads]);
                 Assert.Equal(long.MaxValue, values[(int)UblkCounter.LoopAllocatedBytes]);
                 Assert.Equal(0, values[(int)UblkCounter.Writes]);
             }
 
             File.WriteAllBytes(path, new byte[UblkCounters.PageBytes]);
-            Assert.Null(UblkCounters.Read(path));
+            Assert.Empty(UblkCounters.Read(path));
             File.WriteAllBytes(path, new byte[7]);
-            Assert.Null(UblkCounters.Read(path));
+            Assert.Empty(UblkCounters.Read(path));
         }
         finally
         {

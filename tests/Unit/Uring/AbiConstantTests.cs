@@ -199,6 +199,8 @@ public sealed partial class AbiConstantTests
           TryStopDevice UBLK_U_CMD_TRY_STOP_DEV
           FetchRequest UBLK_U_IO_FETCH_REQ
           CommitAndFetchRequest UBLK_U_IO_COMMIT_AND_FETCH_REQ
+          RegisterBuffer UBLK_U_IO_REGISTER_IO_BUF
+          UnregisterBuffer UBLK_U_IO_UNREGISTER_IO_BUF
           NoQueue own "(__u16)-1" in the driver
           SectorBytes own the unit of the block layer, fixed for ever
           SectorShift own the unit of the block layer, fixed for ever

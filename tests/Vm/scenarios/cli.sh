@@ -19,6 +19,12 @@ expect_code 2 "$qublk" local attach "$image" --target tape
 expect_code 2 "$qublk" local attach --target null --size 1.5X
 says 'is not a valid size'
 expect_code 2 "$qublk" local attach "$image" --target null
+for clash in '--data-path auto-buffers --fetch-loops 1' '--data-path explicit-buffers --auto-buffers off' \
+    '--data-path user-copy --write-copy off' '--loops 2 --nbd /tmp/clash.sock' '--loops 0'; do
+    # shellcheck disable=SC2086
+    expect_code 2 "$qublk" local attach "$image" $clash
+    says "${clash%% *}"
+done
 expect_code 5 "$qublk" local attach /mnt/store/missing.img
 says 'truncate -s'
 expect_code 7 "$qublk" local attach /mnt/store
