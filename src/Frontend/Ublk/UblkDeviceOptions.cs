@@ -54,12 +54,18 @@ public sealed record UblkDeviceOptions
     /// <summary>How long a take-over waits for the old server to release the device.</summary>
     public TimeSpan RecoveryLimit { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>See <see cref="TargetRequests"/>.</summary>
+    public int RequiredTargetRequests => TargetRequests(1 + OtherLoops.Count, FetchLoops.Count);
+
     /// <summary>
-    /// Concurrent requests that the target must accept: one per tag, or two if requests can time out while
-    /// still in flight at the target.
+    /// Concurrent requests that the target of each loop must accept: one per tag that the loop may get, or
+    /// two if requests can time out while still in flight at the target.
     /// </summary>
-    public int RequiredTargetRequests =>
-        QueueCount * QueueDepth * (RequestTimeout > TimeSpan.Zero ? 2 : 1);
+    /// <param name="loops">Loops that serve requests.</param>
+    /// <param name="fetchLoops">Loops that fetch. If they are more, the tags are not spread evenly.</param>
+    public int TargetRequests(int loops, int fetchLoops) =>
+        (fetchLoops > loops ? QueueCount : (QueueCount + loops - 1) / loops) * QueueDepth *
+        (RequestTimeout > TimeSpan.Zero ? 2 : 1);
 
     /// <summary>Throws when a value is out of range.</summary>
     /// <exception cref="UblkException">With the value and its range.</exception>

@@ -22,7 +22,7 @@ internal sealed class DeviceOptions
         AttachOptions.Range(Timeout, value => value is >= 0 and <= 86400, "0 to 86400 seconds");
         AttachOptions.Range(Processor, value => value is null or (>= 0 and < 1024), "0 to 1023");
         AttachOptions.Range(FetchLoops, value => value is >= 0 and <= 64, "0 to 64");
-        DataPath.AcceptOnlyFromAmong([.. Enum.GetValues<UblkDataPath>().Reverse().Select(p => p.Name())]);
+        DataPath.AcceptOnlyFromAmong([.. Enum.GetValues<UblkDataPath>().Select(path => path.Name())]);
     }
 
     public Option<int> Id { get; }
@@ -40,7 +40,7 @@ internal sealed class DeviceOptions
 
     public Option<string> DataPath { get; } = new("--data-path")
     {
-        Description = "How data moves between the kernel and the server (default: the first of these that " +
+        Description = "How data moves between the kernel and the server (default: the fastest way that " +
             "the kernel has)",
     };
 

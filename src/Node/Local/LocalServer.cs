@@ -66,7 +66,7 @@ internal sealed class LocalServer : IAsyncDisposable
     public async Task<LocalDevice> AddAsync(LocalOptions options, int? recoverId)
     {
         UblkDeviceOptions shape = recoverId is { } id ? ShapeOf(id, options) : ShapeOf(options);
-        int requests = shape.RequiredTargetRequests +
+        int requests = shape.TargetRequests(options.Loops, options.FetchLoops) +
             (options.Nbd is null ? 0 : NbdService.TargetRequests);
         await _loops.ProvideAsync(options).ConfigureAwait(false);
         UblkCounters counters = UblkCounters.Create(_run.PendingCounterPath(), options.Loops);

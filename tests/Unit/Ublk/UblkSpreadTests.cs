@@ -60,6 +60,25 @@ public sealed class UblkSpreadTests : IDisposable
         }
     }
 
+    [Fact]
+    public void NoLoopGetsMoreTagsThanItsTargetTakes()
+    {
+        for (int shape = 0; shape < 8 * 8 * 8 * 8; shape++)
+        {
+            (int asked, int loops, int fetchLoops) = (1 + shape % 8, 1 + shape / 8 % 8, shape / 64 % 8);
+            var options = new UblkDeviceOptions { QueueCount = asked, QueueDepth = 5 };
+            var granted = new UblkDeviceInfo
+            {
+                QueueCount = (ushort)Math.Min(asked, 1 + shape / 512),
+                QueueDepth = 5,
+                Flags = UblkFeatures.PerIoDaemon,
+            };
+            int most = UblkQueueShare.Plan(granted, Math.Max(loops, fetchLoops)).Index()
+                .GroupBy(share => share.Index % loops).Max(loop => loop.Sum(share => share.Item.TagCount));
+            Assert.InRange(most, 1, options.TargetRequests(loops, fetchLoops));
+        }
+    }
+
     [Theory]
     [MemberData(nameof(Spreads))]
     public async Task EveryLoopServesUntilTheStop(UblkDataPath path, int queues, int loops, int fetchLoops)
