@@ -25,6 +25,7 @@ internal sealed class BulkWindow(Contention contention)
     private long _inFlight;
     private long _delays = contention.Delays;
     private long _lapsesAt;
+    private long _endedAt = long.MinValue;
     private long _pausedUntil = long.MinValue;
 
     /// <summary>Whether there is a limit.</summary>
@@ -37,7 +38,10 @@ internal sealed class BulkWindow(Contention contention)
     {
         Adapt(now);
         bool isFull = _inFlight > 0 && CostOf(Math.Min(lengthBytes, PieceBytes)) > _limit - _inFlight;
-        return isFull ? _lapsesAt : Math.Max(_pausedUntil, contention.PausedUntil);
+
+        // Pauses may follow each other without end, for example while another volume's writes stand still.
+        long pausedUntil = Math.Max(_pausedUntil, contention.PausedUntil);
+        return isFull ? _lapsesAt : Math.Min(pausedUntil, _endedAt + Contention.MaxPauseNs);
     }
 
     /// <summary>A bulk write, or a piece of one, begins.</summary>
@@ -53,6 +57,7 @@ internal sealed class BulkWindow(Contention contention)
     /// <param name="now">The clock.</param>
     public void End(long lengthBytes, long now)
     {
+        _endedAt = now;
         if (IsLimited)
         {
             _limit += Math.Min(CostOf(lengthBytes), PieceBytes) * (PieceBytes / 4) / _limit;
@@ -78,15 +83,14 @@ internal sealed class BulkWindow(Contention contention)
     private void Adapt(long now)
     {
         long delays = contention.Delays;
-
-        // Delays at a time when it had no limit and nothing in flight were caused by others.
-        if (delays != _delays && (IsLimited || _inFlight > 0))
-        {
-            Halve(delays - _delays, now);
-        }
-        else if (now >= _lapsesAt)
+        if (IsLimited && now >= _lapsesAt)
         {
             _limit = Unlimited;
+        }
+        else if (delays != _delays && (IsLimited || _inFlight > 0))
+        {
+            // With no limit and nothing in flight, the delays were caused by others.
+            Halve(delays - _delays, now);
         }
 
         _delays = delays;
@@ -94,8 +98,9 @@ internal sealed class BulkWindow(Contention contention)
 
     private void Halve(long times, long now)
     {
+        // Writes that stand still do not prolong the limit.
+        _lapsesAt = IsLimited ? Math.Max(_lapsesAt, _endedAt + LapseNs) : now + LapseNs;
         long used = IsLimited ? _limit : Math.Min(_inFlight, MaxBytes);
         _limit = Math.Max(PieceBytes, used >> (int)Math.Min(times, int.Log2(MaxPieces)));
-        _lapsesAt = now + LapseNs;
     }
 }

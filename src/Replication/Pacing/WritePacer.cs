@@ -20,8 +20,8 @@ internal interface IPacedVolume
 /// <summary>
 /// Keeps bulk writes from delaying requests that somebody waits for, in this volume or another. Once a write
 /// has its sequence, everything later queues behind it in connections and disks; so bulk writes wait here
-/// instead, and go in pieces, but only while they do delay something. A disk may reorder and split requests
-/// that are in flight, so none of this touches a promise. Without threads; no allocation per request.
+/// instead, and go in pieces, but only while they do delay something. Changes of the same bytes keep their
+/// order of arrival. Without threads; no allocation per request.
 /// </summary>
 internal sealed class WritePacer : IBlockCompletion
 {
@@ -81,6 +81,11 @@ internal sealed class WritePacer : IBlockCompletion
         }
         else
         {
+            if (request.Operation is BlockOperation.Discard or BlockOperation.WriteZeroes)
+            {
+                StartHeldBefore(request);
+            }
+
             _volume.Start(request, completion);
         }
     }
@@ -116,7 +121,7 @@ internal sealed class WritePacer : IBlockCompletion
             }
             else
             {
-                StartPiece(slot);
+                StartPiece(slot, isWhole: _isOff || !_window.IsLimited);
             }
         }
 
@@ -170,6 +175,7 @@ internal sealed class WritePacer : IBlockCompletion
             return;
         }
 
+        StartHeldBefore(write);
         BlockRequestFlags flags = isCommit ? write.Flags | BlockRequestFlags.FlushFollows : write.Flags;
         _volume.Start(write with { Flags = flags, Token = TokenOf(slot, write.LengthBytes) }, this);
     }
@@ -186,12 +192,29 @@ internal sealed class WritePacer : IBlockCompletion
         return slot;
     }
 
-    private void StartPiece(int slot)
+    // A held write may be of a client that is gone, or have timed out. It must not undo what comes later.
+    private void StartHeldBefore(in BlockRequest change)
+    {
+        bool overlaps = false;
+        foreach (int held in _held)
+        {
+            ref BlockRequest write = ref _requests[held].Request;
+            overlaps |= write.OffsetBytes < change.OffsetBytes + change.LengthBytes &&
+                change.OffsetBytes < write.OffsetBytes + write.LengthBytes;
+        }
+
+        while (overlaps && _held.TryPeek(out int slot))
+        {
+            StartPiece(slot, isWhole: true);
+        }
+    }
+
+    private void StartPiece(int slot, bool isWhole)
     {
         ref Entry entry = ref _requests[slot];
         BlockRequest whole = entry.Request;
         int start = entry.StartedBytes, length = (int)whole.LengthBytes - start;
-        length = _window.IsLimited && !_isOff ? Math.Min(length, BulkWindow.PieceBytes) : length;
+        length = isWhole ? length : Math.Min(length, BulkWindow.PieceBytes);
         entry.StartedBytes += length;
         if (entry.StartedBytes == whole.LengthBytes)
         {

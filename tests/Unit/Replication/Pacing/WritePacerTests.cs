@@ -128,6 +128,43 @@ public sealed class WritePacerTests : IBlockCompletion, IDisposable
         Assert.Equal(_block.Span[..Length], image.AsSpan(512));
     }
 
+    [Theory]
+    [InlineData(BlockOperation.Write)]
+    [InlineData(BlockOperation.Discard)]
+    [InlineData(BlockOperation.WriteZeroes)]
+    public void AHeldWriteDoesNotUndoALaterChange(BlockOperation operation)
+    {
+        PacingWorld.Volume volume = Limited();
+        volume.Pacer.Submit(new BlockRequest(BlockOperation.Write, default, 0, Mebibyte, _block, 1), this);
+        Assert.InRange(volume.Started.Sum(write => write.LengthBytes), 0, Mebibyte / 2);
+        volume.Pacer.Submit(
+            new BlockRequest(operation, default, Mebibyte - 4096, 4096, _block.Slice(0, 4096), 2), this);
+        _world.Run(PacingWorld.Second);
+        Assert.Equal(2, _answers.Count);
+        Assert.Equal((operation, 4096), (volume.Started[^1].Operation, volume.Started[^1].LengthBytes));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3600 * PacingWorld.Second)]
+    public void EndlessDelaysDoNotStopBulkWrites(long standsStillNs)
+    {
+        PacingWorld.Volume volume = _world.AddVolume(standsStillNs);
+        for (int step = 0; step < 600; step++)
+        {
+            if (step % 100 == 0)
+            {
+                volume.Pacer.Submit(
+                    new BlockRequest(BlockOperation.Write, default, 0, Mebibyte, _block, 1), this);
+            }
+
+            _world.Run(PacingWorld.Second / 200);
+            _world.Contention.OnDelayed(PacingWorld.Second, _world.Now);
+        }
+
+        Assert.InRange(volume.Started.Sum(write => write.LengthBytes), 4 * Mebibyte, 6 * Mebibyte);
+    }
+
     [Fact]
     public void APieceKeepsItsWholeBlock()
     {

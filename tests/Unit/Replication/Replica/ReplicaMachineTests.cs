@@ -172,6 +172,21 @@ public sealed class ReplicaMachineTests : IDisposable
     }
 
     [Fact]
+    public void ASyncWritesNoRecordAndAFlushRecordsWhatItAskedFor()
+    {
+        _bench.Start();
+        _bench.Write(0);
+        _bench.Write(4096);
+        (int records, long sent) = (_bench.RecordCount, _bench.SentCount);
+        _bench.Send(new Sync(new Epoch(1), new Sequence(2)));
+        Assert.Equal((records, sent + 1), (_bench.RecordCount, _bench.SentCount));
+        Assert.Equal(0ul, _bench.Machine.Durable);
+
+        _bench.Send(new Flush(new Epoch(1), new Sequence(1), default));
+        Assert.Equal((1, 1ul), (_bench.FlushedCount, _bench.Machine.Durable));
+    }
+
+    [Fact]
     public void AFailedSyncIsNeverTriedAgain()
     {
         _bench.Start();
