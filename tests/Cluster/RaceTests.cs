@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Conflicting concurrent commands: one succeeds, and the other gets an error.</summary>
+/// <summary>Concurrent commands. If they conflict, one succeeds and the other gets an error.</summary>
 public sealed class RaceTests
 {
     private const int Busy = 6;
@@ -30,6 +30,30 @@ public sealed class RaceTests
                 await cluster.DetachAndCompareAsync(cluster.Gamma, volume);
                 await cluster.Gamma.DoAsync("volume", "delete", volume, "--yes");
             }
+        });
+    }
+
+    // The cluster changes records too, for example in a failover; other commands stand in for it here.
+    [Fact]
+    public async Task ChangesThatDoNotContradictEachOtherAllSucceed()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "16M");
+            await cluster.Alpha.DoAsync("volume", "attach", "db", "--nbd");
+            for (int round = 2; round < 12; round++)
+            {
+                await Task.WhenAll(
+                    cluster.Alpha.DoAsync("volume", "resize", "db", $"{16 * round}M"),
+                    cluster.Beta.DoAsync("volume", "set", "db", "--failover", "auto"),
+                    cluster.Gamma.DoAsync("volume", "set", "db", "--failover", "auto"),
+                    cluster.Beta.DoAsync("node", "set", "gamma", "--domain", $"rack{round}"),
+                    cluster.Gamma.DoAsync("node", round % 2 == 0 ? "cordon" : "uncordon", "gamma"));
+            }
+
+            Assert.Equal(
+                (16 * 11) << 20, (await cluster.Beta.VolumeAsync("db"))?.GetProperty("sizeBytes").GetInt64());
         });
     }
 

@@ -12,6 +12,8 @@ namespace Ublk.Node.Daemon;
 /// <param name="time">Clock.</param>
 internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 {
+    private const int MaxUpdateAttempts = 20;
+
     private readonly NodeQuestions _questions = new(time);
 
     public RunningNode Node => host.Required;
@@ -85,6 +87,52 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         CommandAnswer answer = await Metadata.ExecuteAsync(command, cancellationToken).ConfigureAwait(false);
         return answer.Status == CommandStatus.Done ? answer : throw AttachmentRules.Refusal(answer);
     }
+
+    /// <summary>
+    /// Runs a command that is based on a record. The cluster changes records by itself, for example in a
+    /// failover, so after a conflict the command is built again from the newest state.
+    /// </summary>
+    /// <param name="decide">Returns the command; null if nothing is left to do.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task UpdateAsync(
+        Func<ClusterState, Task<ClusterCommand?>> decide, CancellationToken cancellationToken)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+            if (await decide(state).ConfigureAwait(false) is not { } command)
+            {
+                return;
+            }
+
+            CommandAnswer answer = await Metadata.ExecuteAsync(command, cancellationToken)
+                .ConfigureAwait(false);
+            if (answer.Status == CommandStatus.Done)
+            {
+                return;
+            }
+
+            if (answer.Status != CommandStatus.Conflict || attempt == MaxUpdateAttempts)
+            {
+                throw AttachmentRules.Refusal(answer);
+            }
+        }
+    }
+
+    /// <summary>Like UpdateAsync, for one volume: never for a later one that has the same name.</summary>
+    public Task UpdateVolumeAsync(
+        VolumeRecord volume, Func<VolumeRecord, ClusterCommand?> decide,
+        CancellationToken cancellationToken) =>
+        UpdateAsync(state => Task.FromResult(decide(NewestOf(volume, state))), cancellationToken);
+
+    /// <summary>Like UpdateAsync, for one node.</summary>
+    public Task UpdateNodeAsync(
+        string node, Func<NodeRecord, ClusterCommand?> decide, CancellationToken cancellationToken) =>
+        UpdateAsync(state => Task.FromResult(decide(NodeIn(state, node))), cancellationToken);
+
+    public static VolumeRecord NewestOf(VolumeRecord volume, ClusterState state) =>
+        state.Volume(volume.Name) is { } now && now.Id == volume.Id ? now
+        : throw new CommandException(ExitCode.NotFound, $"volume {volume.Name} was deleted meanwhile");
 
     public INodeAgent AgentOf(uint node) => Node.Agents.Of(
         Metadata.State.Node(node) ??

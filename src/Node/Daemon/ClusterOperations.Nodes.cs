@@ -33,10 +33,8 @@ internal sealed partial class ClusterOperations
     public async Task<NodeView> ChangeNodeAsync(
         string node, NodeChange change, CancellationToken cancellationToken)
     {
-        NodeRecord record = NodeIn(
-            await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false), node);
-        _ = await _cluster.ExecuteAsync(
-            new ChangeNode(record.Id, record.Version) { Domain = change.Domain }, cancellationToken)
+        await _cluster.UpdateNodeAsync(
+            node, now => new ChangeNode(now.Id, now.Version) { Domain = change.Domain }, cancellationToken)
             .ConfigureAwait(false);
         return await NodeAsync(node, cancellationToken).ConfigureAwait(false);
     }
@@ -164,15 +162,10 @@ internal sealed partial class ClusterOperations
     public Task RevokeTokenAsync(string token, CancellationToken cancellationToken) =>
         _cluster.ExecuteAsync(new RevokeToken(token), cancellationToken);
 
-    private async Task StandAsync(string node, NodeStanding standing, CancellationToken cancellationToken)
-    {
-        ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        NodeRecord record = NodeIn(state, node);
-        if (record.Standing != standing)
-        {
-            _ = await _cluster.ExecuteAsync(
-                new ChangeNode(record.Id, record.Version) { Standing = standing }, cancellationToken)
-                .ConfigureAwait(false);
-        }
-    }
+    private Task StandAsync(string node, NodeStanding standing, CancellationToken cancellationToken) =>
+        _cluster.UpdateNodeAsync(
+            node,
+            now => now.Standing == standing ? null
+                : new ChangeNode(now.Id, now.Version) { Standing = standing },
+            cancellationToken);
 }

@@ -85,8 +85,8 @@ internal sealed partial class ClusterOperations
             throw;
         }
 
-        _ = await _cluster.ExecuteAsync(
-            new ChangeVolume(volume.Name, volume.Version) { Standing = VolumeStanding.Ready },
+        await _cluster.UpdateVolumeAsync(
+            volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
             cancellationToken).ConfigureAwait(false);
         _events.Add("volume-created", volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
@@ -99,10 +99,12 @@ internal sealed partial class ClusterOperations
         VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (record.Standing != VolumeStanding.Deleting)
         {
-            _ = await _cluster.ExecuteAsync(
-                new ChangeVolume(volume, record.Version) { Standing = VolumeStanding.Deleting },
+            await _cluster.UpdateVolumeAsync(
+                record,
+                now => now.Standing == VolumeStanding.Deleting ? null
+                    : new ChangeVolume(volume, now.Version) { Standing = VolumeStanding.Deleting },
                 cancellationToken).ConfigureAwait(false);
-            record = VolumeIn(Metadata.State, volume);
+            record = NewestOf(record, Metadata.State);
         }
 
         try
@@ -119,8 +121,11 @@ internal sealed partial class ClusterOperations
                 "finishes when its node is back or has been removed from the cluster");
         }
 
-        _ = await _cluster.ExecuteAsync(new DeleteVolume(volume, record.Version), cancellationToken)
-            .ConfigureAwait(false);
+        // A second command may have finished the deletion already.
+        await _cluster.UpdateAsync(
+            state => Task.FromResult<ClusterCommand?>(state.Volume(volume) is { } now && now.Id == record.Id
+                ? new DeleteVolume(volume, now.Version) : null),
+            cancellationToken).ConfigureAwait(false);
         _events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
     }
 
@@ -202,25 +207,9 @@ internal sealed partial class ClusterOperations
         string volume, ResizeRequest request, CancellationToken cancellationToken)
     {
         VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
-        if (request.SizeBytes < record.Configuration.SizeBytes ||
-            ClusterRules.ProblemOfSize(request.SizeBytes, record.BlockBytes) is not null)
-        {
-            throw new CommandException(ExitCode.Usage,
-                ClusterRules.ProblemOfSize(request.SizeBytes, record.BlockBytes) ??
-                $"volume {volume} has {Sizes.Format(record.Configuration.SizeBytes)} and cannot shrink");
-        }
-
-        if (request.SizeBytes > record.Configuration.SizeBytes)
-        {
-            await MakeRoomAsync(record, request.SizeBytes, cancellationToken).ConfigureAwait(false);
-            ConfigurationRecord next = record.Configuration with
-            {
-                Number = record.Configuration.Number + 1, SizeBytes = request.SizeBytes,
-            };
-            _ = await _cluster.ExecuteAsync(new Configure(volume, record.Version, next), cancellationToken)
-                .ConfigureAwait(false);
-        }
-
+        await _cluster.UpdateAsync(
+            state => PrepareGrowthAsync(NewestOf(record, state), request.SizeBytes, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
         await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
@@ -232,8 +221,9 @@ internal sealed partial class ClusterOperations
         VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null })
         {
-            _ = await _cluster.ExecuteAsync(
-                new ChangeVolume(volume, record.Version)
+            await _cluster.UpdateVolumeAsync(
+                record,
+                now => new ChangeVolume(volume, now.Version)
                 {
                     Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
                     Failover = settings.Failover,
@@ -254,6 +244,29 @@ internal sealed partial class ClusterOperations
         }
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
+    }
+
+    // Returns the command that records the new size; null if the volume has that size.
+    private async Task<ClusterCommand?> PrepareGrowthAsync(
+        VolumeRecord volume, long sizeBytes, CancellationToken cancellationToken)
+    {
+        ConfigurationRecord now = volume.Configuration;
+        string? problem = ClusterRules.ProblemOfSize(sizeBytes, volume.BlockBytes) ??
+            (sizeBytes >= now.SizeBytes ? null
+            : $"volume {volume.Name} has {Sizes.Format(now.SizeBytes)} and cannot shrink");
+        if (problem is not null)
+        {
+            throw new CommandException(ExitCode.Usage, problem);
+        }
+
+        if (sizeBytes == now.SizeBytes)
+        {
+            return null;
+        }
+
+        await MakeRoomAsync(volume, sizeBytes, cancellationToken).ConfigureAwait(false);
+        return new Configure(
+            volume.Name, volume.Version, now with { Number = now.Number + 1, SizeBytes = sizeBytes });
     }
 
     // An unreachable node makes space when it returns, before its replica receives writes.
