@@ -103,6 +103,14 @@ internal sealed class Membership
         _members[place] = member;
     }
 
+    /// <summary>Frees the place of a learner that the cluster's metadata no longer lists.</summary>
+    /// <param name="place">Its place.</param>
+    public void Remove(int place)
+    {
+        _confirmed = _confirmed.Without(place);
+        _members[place] = null;
+    }
+
     /// <summary>Whether a replica that has recorded a configuration has to be told the newest one.</summary>
     /// <param name="number">What it has recorded.</param>
     public bool IsOutdated(ulong number) => number < Newest.Value && IsNamed;

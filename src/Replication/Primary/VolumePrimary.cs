@@ -216,6 +216,10 @@ public sealed partial class VolumePrimary : IVolumeEffects
     /// <param name="member">The replica's identity.</param>
     public void Add(int place, ReplicaMember member) => _membership.Add(place, member);
 
+    /// <summary>Frees the place of a learner that the cluster's metadata no longer lists.</summary>
+    /// <param name="place">Its place; it has no session.</param>
+    public void Remove(int place) => _membership.Remove(place);
+
     /// <summary>
     /// Changes the voting replicas or grows the volume while serving: one step of the procedure in rule 18.
     /// The cluster metadata has already recorded the step.

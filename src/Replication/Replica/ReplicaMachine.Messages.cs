@@ -1,5 +1,6 @@
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Replica;
@@ -226,9 +227,12 @@ public sealed partial class ReplicaMachine
         }
     }
 
+    private bool TakesOperationsOf(Epoch epoch) =>
+        epoch.Value == _promises.Current.Epoch && (IsStarted || _writes.Holds);
+
     private string? OnWrite(int session, in Write write, in IoBuffer payload)
     {
-        bool isTooOld = write.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds;
+        bool isTooOld = !TakesOperationsOf(write.Epoch);
         bool isOccupied = _writes.IsOccupied(write.Sequence.Value);
         if ((isTooOld || isOccupied) && write.Operation == Mutation.Write)
         {
@@ -254,7 +258,7 @@ public sealed partial class ReplicaMachine
 
     private string? OnFlush(int session, in Flush flush)
     {
-        if (flush.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds)
+        if (!TakesOperationsOf(flush.Epoch))
         {
             return "a flush of an epoch that has not started here";
         }
@@ -266,7 +270,7 @@ public sealed partial class ReplicaMachine
 
     private string? OnSync(int session, in Sync sync)
     {
-        if (sync.Epoch.Value != _promises.Current.Epoch || !IsStarted && !_writes.Holds)
+        if (!TakesOperationsOf(sync.Epoch))
         {
             return "a sync of an epoch that has not started here";
         }

@@ -148,6 +148,7 @@ public sealed partial class ClusterVolumeTarget
             _local!.IsOfHost = false;
         }
 
+        Primary.Remove(place);
         _places[place] = s_nobody;
         Links[place] = NoLink.Instance;
         Task gone = link is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;

@@ -152,12 +152,13 @@ internal sealed class VolumeFlushes
     }
 
     // The last replica gets as long again as the first W took, which is about what their records would cost.
+    // That time may be over when the flush arrives, if the syncs went out with its write.
     private void WatchForLateReplica()
     {
         WaitingFlush oldest = _waiting.Peek();
         if (_lateAt == Never && oldest.Through > _askedToRecord && _syncs.IsOnQuorum(oldest.Through))
         {
-            SetAlarm(_clock.Now + (_clock.Now - oldest.AskedAt));
+            SetAlarm(Math.Max(_clock.Now, _syncs.AnsweredAt + (_syncs.AnsweredAt - oldest.AskedAt)));
         }
     }
 

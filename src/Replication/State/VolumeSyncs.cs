@@ -30,6 +30,9 @@ internal sealed class VolumeSyncs(
     /// <summary>When the replicas were last asked.</summary>
     public long AskedAt { get; private set; }
 
+    /// <summary>When a replica last answered.</summary>
+    public long AnsweredAt { get; private set; }
+
     /// <summary>
     /// Whether all replicas count, so that their syncs can answer a flush. The first flush of an epoch is
     /// recorded, because claims must show that its writer has written (rule 7).
@@ -65,6 +68,7 @@ internal sealed class VolumeSyncs(
     public void OnSynced(int replica, ulong through)
     {
         replicas.ReportSynced(replica, through);
+        AnsweredAt = clock.Now;
         ulong lowest = ulong.MaxValue;
         foreach (int place in replicas.Configuration.Members)
         {

@@ -111,6 +111,9 @@ internal sealed partial class ClusterHistory
     /// <param name="count">How many.</param>
     public void Write(int block, int count = 1) => _client.Submit(BlockOperation.Write, block, count);
 
+    /// <summary>From now on, every write says that a flush follows it.</summary>
+    public void AnnounceFlushes() => _client.AnnouncesFlushes = true;
+
     /// <summary>The host writes a block, and waits for the reply.</summary>
     /// <param name="block">The block.</param>
     public void WriteDone(int block)

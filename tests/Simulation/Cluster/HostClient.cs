@@ -99,6 +99,9 @@ internal sealed class HostClient : IBlockCompletion
         Submit(new HostWish(operation, isDurable, block, count, PauseNs: 0), buffer);
     }
 
+    /// <summary>Whether every write says that a flush follows it.</summary>
+    public bool AnnouncesFlushes { get; set; }
+
     /// <summary>Does a whole workload from now on, however much is done already.</summary>
     public void GoOn()
     {
@@ -244,7 +247,7 @@ internal sealed class HostClient : IBlockCompletion
         }
 
         // The hint is mostly wrong here, which must do no harm.
-        bool isHinted = _world.Options.Workload.Operations > 0 &&
+        bool isHinted = AnnouncesFlushes || _world.Options.Workload.Operations > 0 &&
             number % 16 < (int)(_world.Options.Seed % 5);
         BlockRequestFlags flags = wish.IsDurable ? BlockRequestFlags.ForceUnitAccess
             : isHinted ? BlockRequestFlags.FlushFollows : BlockRequestFlags.None;

@@ -44,6 +44,20 @@ public sealed partial class ScheduleTests
         history.SlowSync(2, SyncMs);
     }
 
+    // The sync went out with the write. The host's pause before the flush is no time that a replica needs.
+    private static void ALateFlushWaitsForNoSlowSync(ClusterHistory history)
+    {
+        CommitOnce(history);
+        history.SlowSync(2, 5000);
+        history.AnnounceFlushes();
+        history.WriteDone(2);
+        history.Pass(20 * SyncMs);
+        long began = history.NowMs;
+        history.FlushDone();
+        ClusterHistory.Expect(history.NowMs - began <= 3 * SyncMs, "the flush waits only for the records");
+        history.SlowSync(2, SyncMs);
+    }
+
     // A learner may become a member, and claim more than the others have recorded, but less than was flushed.
     private static void ALearnerMakesFlushesRecorded(ClusterHistory history)
     {

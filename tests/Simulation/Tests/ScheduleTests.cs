@@ -112,6 +112,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 24", WhatAllHaveSyncedNeedsNoRecord),
         new("rule 24", TwoSyncsOfThreeAreNotEnough),
         new("rule 24", ALateSyncIsNotWaitedFor),
+        new("rule 24", ALateFlushWaitsForNoSlowSync),
         new("rule 24", ALearnerMakesFlushesRecorded) { World = s_spareHost },
         new("rule 24", TheFirstFlushIsRecorded),
         new("section 3", ALostClaimIsNotTheHighest),

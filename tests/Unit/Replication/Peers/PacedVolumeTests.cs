@@ -1,4 +1,5 @@
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Xunit;
 
@@ -32,12 +33,21 @@ public sealed class PacedVolumeTests
         world.AssertIdentical();
     }
 
-    [Fact]
-    public void ACommitIsAnsweredBeforeItIsRecorded()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void ACommitIsAnsweredBeforeItIsRecorded(bool hadLearner)
     {
         using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]);
         world.Attach();
         world.UntilInSync();
+        if (hadLearner)
+        {
+            world.Run(world.Volume.AddAsync(3, world.AddNode(new LoopbackNet()).Place));
+            world.Until(() => world.Volume.Status().Count(one => one.Stage == ReplicaStage.InSync) == 4);
+            world.Run(world.Volume.RemoveAsync(3));
+        }
+
         VolumeMachine machine = world.Volume.Primary.Volume!;
         world.Until(() =>
         {
@@ -49,7 +59,7 @@ public sealed class PacedVolumeTests
         });
         world.Until(() => machine.Replicas.Committed == machine.Acknowledged);
         world.Stop();
-        world.AssertIdentical();
+        world.AssertIdentical(world.Nodes[0], world.Nodes[1], world.Nodes[2]);
     }
 
     private static void WriteWhileDelaying(PeerVolume world, Contention node, int writes)
