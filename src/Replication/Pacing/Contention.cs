@@ -10,6 +10,10 @@ public sealed class Contention(bool isPaced = true)
     /// <summary>The longest pause: one stalled request must not stop the others for long.</summary>
     internal const long MaxPauseNs = 20_000_000;
 
+    // A request also loses time that no node sees: in its socket, and in a client that waits for a processor.
+    // With a factor of 2, a client on the same two processors kept half of its rate.
+    private const int PausePerLoss = 5;
+
     private readonly Lock _gate = new();
     private long _bulkBegun;
     private long _bulkEnded;
@@ -38,10 +42,7 @@ public sealed class Contention(bool isPaced = true)
 
     internal void EndBulk() => Interlocked.Increment(ref _bulkEnded);
 
-    /// <summary>
-    /// Pauses bulk writes for twice the time that they cost a request. A client that sends one request after
-    /// another so keeps two thirds of its rate, and bulk writes get about a third of the time.
-    /// </summary>
+    /// <summary>Pauses bulk writes for a multiple of the time that they cost a request.</summary>
     /// <param name="lostNs">How much longer than usual the request took.</param>
     /// <param name="now">The clock.</param>
     internal void OnDelayed(long lostNs, long now)
@@ -57,7 +58,7 @@ public sealed class Contention(bool isPaced = true)
             // writes were still in flight, it was no rest.
             long from = Math.Max(now - lostNs, _chargedUntil);
             _chargedUntil = Math.Max(now, from);
-            long until = Math.Max(from, _pausedUntil) + 3 * (_chargedUntil - from);
+            long until = Math.Max(from, _pausedUntil) + (1 + PausePerLoss) * (_chargedUntil - from);
             Volatile.Write(ref _pausedUntil, Math.Min(until, now + MaxPauseNs));
             Volatile.Write(ref _delays, _delays + 1);
         }

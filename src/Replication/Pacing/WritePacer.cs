@@ -35,6 +35,7 @@ internal sealed class WritePacer : IBlockCompletion
     private readonly SlotTable<Entry> _requests;
     private readonly Queue<int> _held;
     private UsualLatency _write;
+    private UsualLatency _durableWrite;
     private UsualLatency _flush;
     private long _arrivals;
     private int _writes;
@@ -161,9 +162,8 @@ internal sealed class WritePacer : IBlockCompletion
     {
         bool isCommit = _commits.OnWrite(write, isAlone: _writes == 0) &&
             write.LengthBytes <= LongestCommitBytes;
-        bool isDurable = (write.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
         Kind kind = isCommit ? Kind.Commit
-            : Contention.IsBulk(write.LengthBytes, others: isDurable ? 0 : _writes) ? Kind.Bulk
+            : Contention.IsBulk(write.LengthBytes, others: IsDurable(write) ? 0 : _writes) ? Kind.Bulk
             : _writes == 0 ? Kind.Lone : Kind.Other;
         _writes++;
         _arrivals++;
@@ -237,7 +237,8 @@ internal sealed class WritePacer : IBlockCompletion
     {
         long now = _volume.Now;
         bool isFlush = entry.Request.Operation == BlockOperation.Flush;
-        ref UsualLatency usual = ref isFlush ? ref _flush : ref _write;
+        ref UsualLatency usual = ref isFlush ? ref _flush
+            : ref IsDurable(entry.Request) ? ref _durableWrite : ref _write;
         long lost = usual.Add(now - entry.BeganAt, _contention.HadBulkSince(entry.Mark));
         if (lost > 0)
         {
@@ -252,6 +253,9 @@ internal sealed class WritePacer : IBlockCompletion
         _writes -= entry.Request.Operation == BlockOperation.Write ? 1 : 0;
         entry.Completion.OnBlockCompleted(entry.Request.Token, entry.Status);
     }
+
+    private static bool IsDurable(in BlockRequest write) =>
+        (write.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
 
     private static ulong TokenOf(int slot, long length) => (ulong)length << LengthShift | (uint)slot;
 

@@ -43,8 +43,8 @@ public sealed class WritePacerTests : IBlockCompletion, IDisposable
         PacedClient waiting = Client(volume, 8192, 1, commits);
         int alone = RateOf(waiting);
         PacedClient bulk = Client(isSameVolume ? volume : _world.AddVolume(), bytes, depth);
-        Assert.InRange(RateOf(waiting), alone * 6 / 10, alone);
-        Assert.InRange((long)RateOf(bulk) * bytes, PipeSpeed * 1_000_000L / 5, long.MaxValue);
+        Assert.InRange(RateOf(waiting), alone * 3 / 4, alone);
+        Assert.InRange((long)RateOf(bulk) * bytes, PipeSpeed * 1_000_000L / 6, long.MaxValue);
 
         waiting.IsStopped = true;
         Assert.InRange((long)RateOf(bulk) * bytes, PipeSpeed * 990_000L, long.MaxValue);
