@@ -80,6 +80,8 @@ internal sealed class UblkQueueSet(
     /// <summary>Requests in flight. At 0, the kernel has the commits of all that were answered.</summary>
     public async Task<int> InFlightAsync()
     {
+        // A request that a fetch loop has received counts only when it has reached its serving loop.
+        await OnEachLoopAsync(static _ => { }).ConfigureAwait(false);
         int count = 0;
         await OnEachLoopAsync(queues => count += queues.InFlightCount).ConfigureAwait(false);
         // A loop submits its commands when its next round begins.

@@ -264,6 +264,13 @@ internal sealed partial class ClusterOperations
             return null;
         }
 
+        if (now.Next is not null)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"the replicas of volume {volume.Name} are being changed; resize it when that has ended: " +
+                $"see 'qublk volume explain {volume.Name}'");
+        }
+
         await MakeRoomAsync(volume, sizeBytes, cancellationToken).ConfigureAwait(false);
         return new Configure(
             volume.Name, volume.Version, now with { Number = now.Number + 1, SizeBytes = sizeBytes });

@@ -148,7 +148,11 @@ public sealed partial class ClusterVolumeTarget
             _local!.IsOfHost = false;
         }
 
-        Primary.Remove(place);
+        if (Writer.HasBegun)
+        {
+            Primary.Remove(place);
+        }
+
         _places[place] = s_nobody;
         Links[place] = NoLink.Instance;
         Task gone = link is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;
