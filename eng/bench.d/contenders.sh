@@ -218,6 +218,8 @@ start_contenders() {
     start_quorum quorum-tls "$tls_port" "$files/copy"
     start_plain plain "$files/single"
     for name in "${contenders[@]}"; do within 20 "$name serves" nbdinfo --size "${uris[$name]}"; done
+    # Otherwise the copies are written back during the first contender's first run.
+    sync -f "$files"
 }
 
 # Sets uris[NAME-neighbour] for qublk, quorum and plain.
