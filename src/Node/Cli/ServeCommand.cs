@@ -8,6 +8,8 @@ using Ublk.Node.Daemon;
 using Ublk.Node.Daemon.Drilling;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Identity;
+using Ublk.Node.Logging;
+using Ublk.Node.Monitoring;
 using Ublk.Uring;
 
 namespace Ublk.Node.Cli;
@@ -52,6 +54,13 @@ internal static class ServeCommand
         Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
             "its certificate after two thirds of it (default: 90d)"),
         Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),
+        Setting("web", "Where to serve metrics and the status page, ADDRESS[:PORT]; on an address that " +
+            "other hosts reach, with TLS and a login (default: off; port 7453)"),
+        Setting("notify", "Webhook URLs or programs that are told of this node's events, with commas " +
+            "(default: none)"),
+        Setting("notify-severity", "The least severity of those events: note, warning or critical " +
+            "(default: warning)"),
+        Setting("telemetry", "Export metrics and traces as OTEL_ variables say: off (default) or otlp"),
     ];
 
     /// <summary>Builds the command.</summary>
@@ -114,6 +123,9 @@ internal static class ServeCommand
         var operations = new ClusterOperations(host, events, time);
         using var ending = new CancellationTokenSource();
         var drills = new DrillDesk(new DrillServices(operations, settings, around), ending.Token);
+        var load = new LoadDesk();
+        NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
+            new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
         AdminServer admin = await AdminServer.StartAsync(settings.AdminSocket,
             new AdminServices(operations, drills, audit), logs, time, CancellationToken.None)
                 .ConfigureAwait(false);
@@ -142,6 +154,7 @@ internal static class ServeCommand
             await control.DisposeAsync().ConfigureAwait(false);
             await host.StopAsync().ConfigureAwait(false);
             await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
+            await monitoring.DisposeAsync().ConfigureAwait(false);
             await audit.CloseAsync().ConfigureAwait(false);
         }
     }

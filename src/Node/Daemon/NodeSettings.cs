@@ -2,24 +2,15 @@ using System.Globalization;
 using System.Net;
 using Microsoft.Extensions.Configuration;
 using Ublk.Node.Common;
+using Ublk.Node.Contracts;
 using Ublk.Node.Control;
 using Ublk.Node.Drills;
 using Ublk.Node.Identity;
+using Ublk.Node.Logging;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
 
 namespace Ublk.Node.Daemon;
-
-/// <summary>The format of log records.</summary>
-internal enum LogFormat
-{
-    /// <summary>A human-readable line, for a terminal.</summary>
-    Text,
-    /// <summary>A line with the journal's priority before it.</summary>
-    Journal,
-    /// <summary>One JSON object per line.</summary>
-    Json,
-}
 
 /// <summary>
 /// The daemon's settings, from its configuration file (JSON), then QUBLK_ environment variables, then
@@ -82,6 +73,18 @@ internal sealed record NodeSettings
     /// <summary>The drills in which this node takes part.</summary>
     public DrillConsent Drills { get; init; }
 
+    /// <summary>Where the node serves its metrics and status page; null for nowhere.</summary>
+    public IPEndPoint? Web { get; init; }
+
+    /// <summary>Who is told of this node's events: webhooks (HTTP URLs) and programs (file URLs).</summary>
+    public IReadOnlyList<Uri> Notify { get; init; } = [];
+
+    /// <summary>The least severity of the events of which they are told.</summary>
+    public EventSeverity NotifySeverity { get; init; } = EventSeverity.Warning;
+
+    /// <summary>Whether the node exports metrics and traces over OTLP.</summary>
+    public Telemetry Telemetry { get; init; }
+
     /// <summary>Path of the admin API's socket.</summary>
     public string AdminSocket => Path.Combine(Run, "admin.sock");
 
@@ -121,8 +124,8 @@ internal sealed record NodeSettings
             Listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address"),
             Address = Parse<string?>(configuration, "address", null, TryNode, "HOST or HOST:PORT"),
             DataAddress = Parse<string?>(
-                configuration, configuration["data-address"] is null ? "data_address" : "data-address", null,
-                TryHost, "a host name or IP address without a port"),
+                configuration, Spelled(configuration, "data-address"), null, TryHost,
+                "a host name or IP address without a port"),
             Peers = Parse<string[]>(configuration, "peers", [], TryNodes,
                 "addresses with commas between them"),
             OrphanLife = Parse<TimeSpan?>(
@@ -143,6 +146,14 @@ internal sealed record NodeSettings
                 configuration, "certificates", ClusterAuthority.NodeLife, TryLife, "1m to 365d"),
             Control = ControlOf(configuration),
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
+            Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
+                $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),
+            Notify = Parse<Uri[]>(configuration, "notify", [], TryReceivers,
+                "HTTP URLs or absolute paths of existing programs, with commas between them"),
+            NotifySeverity = Parse(
+                configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
+                "note, warning or critical"),
+            Telemetry = Parse(configuration, "telemetry", Telemetry.Off, TryEnum, "off or otlp"),
         };
     }
 
@@ -159,6 +170,11 @@ internal sealed record NodeSettings
         };
     }
 
+    // The name of an environment variable cannot have a dash.
+    private static string Spelled(IConfigurationRoot configuration, string name) =>
+        configuration[name] is null ? name.Replace('-', '_') : name;
+
+    private const int WebPort = NodePorts.Default + 3;
     private const int MostLoops = 64;
     private const long MinWindowBytes = 8L << 20;
     private const long MaxWindowBytes = 1L << 30;
@@ -167,6 +183,7 @@ internal sealed record NodeSettings
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
+            "web", "notify", "notify-severity", "telemetry",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -205,6 +222,25 @@ internal sealed record NodeSettings
         bool isOne = IPAddress.TryParse(text, out IPAddress? parsed);
         address = parsed ?? IPAddress.Any;
         return isOne;
+    }
+
+    private static bool TryWeb(string text, out IPEndPoint? web)
+    {
+        bool isAddress = IPEndPoint.TryParse(text, out web) && text.AsSpan().ContainsAny('.', ':');
+        web = web is { Port: 0 } ? new IPEndPoint(web.Address, WebPort) : web;
+        return isAddress || text is "off" or "";
+    }
+
+    private static bool TryReceivers(string text, out Uri[] receivers)
+    {
+        string[] parts = [.. text.Split(',', StringSplitOptions.TrimEntries).Where(part => part != "")];
+        receivers =
+        [
+            .. parts.Select(part => Uri.TryCreate(part, UriKind.Absolute, out Uri? uri) ? uri : null)
+                .OfType<Uri>()
+                .Where(uri => uri.IsFile ? File.Exists(uri.LocalPath) : uri.Scheme is "http" or "https"),
+        ];
+        return receivers.Length == parts.Length;
     }
 
     private static bool TryPath(string text, out string path) => (path = text).Length > 0;

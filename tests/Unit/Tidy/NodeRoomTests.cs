@@ -21,18 +21,21 @@ public sealed partial class NodeRoomTests
         ["Volumes"] = ["Common", "Metadata", "Identity", "Contracts"],
         ["Peers"] = ["Common", "Metadata", "Identity", "Contracts", "Control", "Volumes"],
         ["Audit"] = ["Common", "Contracts"],
+        ["Logging"] = ["Common", "Contracts"],
         ["Drills"] =
             ["Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Audit"],
         ["Daemon"] =
         [
             "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Audit",
-            "Drills",
+            "Drills", "Logging",
         ],
+        ["Monitoring"] =
+            ["Common", "Metadata", "Identity", "Contracts", "Explain", "Audit", "Drills", "Daemon"],
         ["Local"] = ["Common"],
         ["Cli"] =
         [
             "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Daemon",
-            "Audit", "Drills", "Local",
+            "Audit", "Drills", "Logging", "Monitoring", "Local",
         ],
     };
 

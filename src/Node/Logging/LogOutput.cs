@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Console;
 
-namespace Ublk.Node.Daemon;
+namespace Ublk.Node.Logging;
 
 /// <summary>
 /// Where the daemon's log goes: standard error, each record whole, with its fields in JSON.

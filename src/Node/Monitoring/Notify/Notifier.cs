@@ -1,0 +1,6 @@
+namespace Ublk.Node.Monitoring.Notify;
+
+internal static class Notifier
+{
+    public static IAsyncDisposable? Start(MonitoringServices services) => null;
+}
