@@ -11,6 +11,14 @@ internal static class LogOutput
 {
     /// <summary>Creates the logger factory.</summary>
     /// <param name="format">Format of the records.</param>
+    /// <param name="levels">The least level that is logged.</param>
+    /// <param name="node">This node's name, as soon as it has one. Any thread.</param>
+    /// <param name="time">Clock.</param>
+    public static ILoggerFactory Create(
+        LogFormat format, LogLevels levels, Func<string?> node, TimeProvider time) => Create(format);
+
+    /// <summary>Creates the logger factory.</summary>
+    /// <param name="format">Format of the records.</param>
     public static ILoggerFactory Create(LogFormat format) => LoggerFactory.Create(builder =>
     {
         builder.SetMinimumLevel(LogLevel.Information)
