@@ -15,6 +15,12 @@ public sealed partial class Loop
     public long NowNs => _time.TimestampFrequency == NsPerSecond
         ? Timestamp : (long)((Int128)Timestamp * NsPerSecond / _time.TimestampFrequency);
 
+    /// <summary>
+    /// <see cref="NowNs"/> when this round began, so when the loop learned of what it handles now. Costs no
+    /// reading of the clock.
+    /// </summary>
+    public long RoundNs { get; private set; }
+
     /// <summary>Starts or moves a timer.</summary>
     /// <param name="timer">The timer.</param>
     /// <param name="delay">Time from now.</param>

@@ -267,6 +267,7 @@ public sealed partial class Loop : IDisposable
 
     private int Dispatch(int budget)
     {
+        RoundNs = NowNs;
         int handled = 0;
         while (handled < budget && Ring.TryReap(out CompletionEntry completion))
         {

@@ -1,15 +1,11 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
-using Ublk.Node.Audit;
 using Ublk.Node.Common;
-using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
-using Ublk.Node.Daemon.Drilling;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Identity;
 using Ublk.Node.Logging;
-using Ublk.Node.Monitoring;
 using Ublk.Uring;
 
 namespace Ublk.Node.Cli;
@@ -95,7 +91,10 @@ internal static class ServeCommand
         using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM);
         var fault = new TaskCompletionSource<Exception>(TaskCreationOptions.RunContinuationsAsynchronously);
         TimeProvider time = TimeProvider.System;
-        using ILoggerFactory logs = LogOutput.Create(settings.LogFormat);
+        var levels = new LogLevels(time);
+        NodeDirectory? opened = null;
+        using ILoggerFactory logs =
+            LogOutput.Create(settings.LogFormat, levels, () => opened?.Identity?.Name, time);
         ILogger log = logs.CreateLogger("qublk");
         if (!ServingProcess.Protect())
         {
@@ -113,26 +112,11 @@ internal static class ServeCommand
             () => NodeDirectory.Open(settings.Data),
             static failure => failure is CommandException { Code: ExitCode.Busy }, s_leavingLimit, time)
             .ConfigureAwait(false);
-        var audit = new AuditLog(directory.Root, new AuditLimits(), time)
-        {
-            OnProblem = problem => HostLog.Unaudited(log, problem),
-        };
-        var events = new RecentEvents(time, audit.Add);
-        var around = new NodeSurroundings(logs, events, audit, time, failure => fault.TrySetResult(failure));
-        var host = new NodeLifecycle(directory, settings, around);
-        var operations = new ClusterOperations(host, events, time);
-        using var ending = new CancellationTokenSource();
-        var drills = new DrillDesk(new DrillServices(operations, settings, around), ending.Token);
-        var load = new LoadDesk();
-        NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
-            new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
-        AdminServer admin = await AdminServer.StartAsync(settings.AdminSocket,
-            new AdminServices(operations, drills, audit), logs, time, CancellationToken.None)
-                .ConfigureAwait(false);
-        await host.StartAsync().ConfigureAwait(false);
-        var control = new ControlLoop(host, operations, events, time, log);
-        Task upkeep = operations.RunAsync(settings.OrphanLife, ending.Token);
-        _ = drills.ResumeAsync(host.Started);
+        opened = directory;
+        using DaemonParts parts = await DaemonParts.StartAsync(
+            directory, settings, logs, levels, time, failure => fault.TrySetResult(failure))
+            .ConfigureAwait(false);
+        NodeLifecycle host = parts.Host;
         report.Serve(() => host.Runtime?.Doing ?? "waits for 'qublk node init' or 'qublk node join'");
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
         string? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time)
@@ -145,18 +129,7 @@ internal static class ServeCommand
             return output.Fail(ExitCode.Failure, failed);
         }
 
-        return await EndAsync(signals.NextAsync(), StopAsync(), output, log).ConfigureAwait(false);
-
-        async Task StopAsync()
-        {
-            await ending.CancelAsync().ConfigureAwait(false);
-            await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await control.DisposeAsync().ConfigureAwait(false);
-            await host.StopAsync().ConfigureAwait(false);
-            await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
-            await monitoring.DisposeAsync().ConfigureAwait(false);
-            await audit.CloseAsync().ConfigureAwait(false);
-        }
+        return await EndAsync(signals.NextAsync(), parts.StopAsync(), output, log).ConfigureAwait(false);
     }
 
     private static async Task<int> EndAsync(Task<PosixSignal> again, Task stopped, Output output, ILogger log)

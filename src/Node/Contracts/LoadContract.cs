@@ -36,7 +36,7 @@ internal sealed record RequestCounters(string Kind, long Failed, long Bytes, Lat
 /// <param name="Count">How many.</param>
 internal sealed record WaitingRequests(string Reason, int Count);
 
-/// <summary>What a replica did to its image.</summary>
+/// <summary>What a replica did to its image and checksums.</summary>
 /// <param name="Volume">Name of its volume.</param>
 /// <param name="Replica">Its number.</param>
 /// <param name="ReadBytes">Bytes read, for the host, resyncs and scrubs.</param>

@@ -20,6 +20,9 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     public ClusterMetadata Metadata => Node.Metadata;
 
+    /// <inheritdoc cref="NodeQuestions.ShortLimitFor"/>
+    public TimeSpan ShortLimitFor(NodeRecord node) => _questions.ShortLimitFor(node);
+
     /// <summary>Uses the local copy, so it works even while the metadata has no majority.</summary>
     public Task<ClusterSnapshot> LookAsync(CancellationToken cancellationToken) =>
         SnapshotAsync(Metadata.State, Metadata.Leader, _ => true, Patience.Short, cancellationToken);

@@ -40,6 +40,9 @@ internal sealed class NodeQuestions(TimeProvider time)
     // The last request to each silent node. It is not repeated until it completes or times out.
     private readonly ConcurrentDictionary<uint, Task<NodeReport>> _silent = [];
 
+    /// <summary>How long a short query waits for a node.</summary>
+    public TimeSpan ShortLimitFor(NodeRecord node) => _silent.ContainsKey(node.Id) ? SilentLimit : ShortLimit;
+
     /// <summary>Asks some nodes.</summary>
     /// <param name="agents">Provides access to the nodes.</param>
     /// <param name="nodes">The nodes to query.</param>

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Audit;
 using Ublk.Node.Contracts;
+using Ublk.Node.Logging;
 
 namespace Ublk.Node.Daemon;
 
@@ -15,4 +16,7 @@ internal sealed record NodeSurroundings(
 {
     /// <summary>Handles the questions of other nodes.</summary>
     public QuestionRoutes Questions { get; init; } = new();
+
+    /// <summary>The level of the daemon's log.</summary>
+    public LogLevels Levels { get; init; } = new(Time);
 }

@@ -142,6 +142,15 @@ internal sealed class NodeReplicas
     /// <param name="state">The cluster metadata.</param>
     public NodeRoom RoomIn(ClusterState state) => _room.Read(state);
 
+    /// <summary>The counters of the replicas that are served.</summary>
+    /// <param name="state">The cluster metadata.</param>
+    public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>
+    [
+        .. state.Volumes.SelectMany(volume => volume.Replicas.Select(
+            replica => Find(new ReplicaName(volume.Id, replica.Id)) is { } served
+                ? MeterReadings.Of(volume.Name, replica.Id, served.Meter) : null)).OfType<ReplicaCounters>(),
+    ];
+
     /// <summary>The status of all replicas that are served or should be.</summary>
     /// <param name="state">The cluster metadata.</param>
     public async Task<IReadOnlyList<ReplicaStatus>> ReportAsync(ClusterState state)

@@ -31,7 +31,8 @@ internal sealed class NodeVolumes(VolumeServices host)
     /// <summary>Whether this node can create ublk devices.</summary>
     public bool HasDevices => host.Driver is not null;
 
-    private ServedVolume[] All
+    /// <summary>The attachments now.</summary>
+    public ServedVolume[] All
     {
         get
         {

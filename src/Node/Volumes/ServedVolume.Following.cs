@@ -20,6 +20,9 @@ internal sealed partial class ServedVolume
     private IReadOnlyList<ReplicaRecord> _replicas = [];
     private Task? _change;
 
+    /// <summary>Its counters; null before its writer exists.</summary>
+    public VolumeCounters? Counters => _volume is { } volume ? MeterReadings.Of(Name, volume) : null;
+
     /// <summary>The status of the attachment.</summary>
     public async Task<AttachmentReport> ReportAsync()
     {

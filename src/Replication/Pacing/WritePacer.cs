@@ -67,6 +67,9 @@ internal sealed class WritePacer : IBlockCompletion
         Commit,
     }
 
+    /// <summary>The writes that wait here, whole or in part.</summary>
+    public int HeldCount => _held.Count;
+
     /// <summary>Takes a request of the host.</summary>
     /// <param name="request">The request; the payload of a write is a block of a pool.</param>
     /// <param name="completion">Called once.</param>

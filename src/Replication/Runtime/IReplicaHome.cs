@@ -1,3 +1,5 @@
+using Ublk.Replication.Meters;
+
 namespace Ublk.Replication.Runtime;
 
 /// <summary>Callbacks from a replica's driver; called within the turn.</summary>
@@ -5,6 +7,9 @@ internal interface IReplicaHome
 {
     /// <inheritdoc cref="IReplicaImageOwner.Impairment"/>
     DiskImpairment? Impairment { get; }
+
+    /// <inheritdoc cref="IReplicaImageOwner.Meter"/>
+    DiskMeter Meter { get; }
 
     /// <summary>A read of the host has ended.</summary>
     /// <param name="driver">The replica's driver.</param>

@@ -1,3 +1,4 @@
+using Ublk.Replication.Meters;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -99,6 +100,9 @@ internal sealed class LocalReplica : IReplicaHome
 
     /// <inheritdoc/>
     public DiskImpairment? Impairment { get; set; }
+
+    /// <summary>Counts its I/O, across reopenings.</summary>
+    public DiskMeter Meter { get; } = new();
 
     /// <summary>Whether automatic reopening is suspended.</summary>
     public bool IsHeld { get; set; }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Meters;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 
@@ -21,6 +22,8 @@ internal sealed partial class ReplicaDriver
     public int FirstError { get; private set; }
 
     DiskImpairment? IReplicaImageOwner.Impairment => _home.Impairment;
+
+    DiskMeter IReplicaImageOwner.Meter => _home.Meter;
 
     /// <summary>The machine's state, for diagnosing a failure.</summary>
     public string Describe() =>

@@ -1,3 +1,4 @@
+using Ublk.Replication.Meters;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
@@ -8,6 +9,9 @@ internal interface IReplicaImageOwner
 {
     /// <summary>A drill's fault; null for none.</summary>
     DiskImpairment? Impairment { get; }
+
+    /// <summary>Counts the operations.</summary>
+    DiskMeter Meter { get; }
 
     /// <summary>An operation ended.</summary>
     /// <param name="operation">The operation; for zeros written in pieces, the remaining range.</param>
@@ -38,7 +42,11 @@ internal enum ImageAction : byte
 /// <param name="LengthBytes">Length; 0 for a sync.</param>
 /// <param name="Buffer">Bytes of a read or write.</param>
 internal readonly record struct ImageOperation(
-    ImageAction Action, ulong Name, long OffsetBytes, long LengthBytes, IoBuffer Buffer);
+    ImageAction Action, ulong Name, long OffsetBytes, long LengthBytes, IoBuffer Buffer)
+{
+    /// <summary>When it left the image's queue for the disk.</summary>
+    public long BeganAt { get; init; }
+}
 
 /// <summary>
 /// One replica's image on the loop. Runs as many operations at once as the loop has reserved, and queues the
@@ -91,8 +99,7 @@ internal sealed class ReplicaImage : IDisposable
             return;
         }
 
-        InFlightCount++;
-        Issue(operation);
+        Begin(operation);
     }
 
     /// <summary>Dequeues an operation that has not been submitted yet.</summary>
@@ -104,6 +111,12 @@ internal sealed class ReplicaImage : IDisposable
     {
         _file.Dispose();
         _zeros.Dispose();
+    }
+
+    private void Begin(in ImageOperation operation)
+    {
+        InFlightCount++;
+        Issue(operation with { BeganAt = _loop.RoundNs });
     }
 
     private void Issue(in ImageOperation operation)
@@ -194,13 +207,35 @@ internal sealed class ReplicaImage : IDisposable
         InFlightCount--;
         if (_waiting.TryDequeue(out ImageOperation next))
         {
-            InFlightCount++;
-            Issue(next);
+            Begin(next);
         }
 
+        Count(operation, result);
         bool hasBytes = operation.Action is ImageAction.Read or ImageAction.HostRead or ImageAction.Write;
         _owner.OnImageOperationEnded(
             operation, result == 0 && hasBytes ? operation.Buffer.LengthBytes : result);
+    }
+
+    private void Count(in ImageOperation operation, int result)
+    {
+        DiskMeter meter = _owner.Meter;
+        long durationNs = _loop.RoundNs - operation.BeganAt, bytes = result == 0 ? operation.LengthBytes : 0;
+        switch (operation.Action)
+        {
+            case ImageAction.Sync:
+                meter.Syncs.Add(durationNs);
+                break;
+            case ImageAction.Write:
+                meter.Transfers.Add(durationNs);
+                meter.WrittenBytes += bytes;
+                break;
+            case ImageAction.Read or ImageAction.HostRead:
+                meter.Transfers.Add(durationNs);
+                meter.ReadBytes += bytes;
+                break;
+            default:
+                break;
+        }
     }
 
     private readonly struct Ending(ReplicaImage image, ImageOperation operation) : IFileCompletion

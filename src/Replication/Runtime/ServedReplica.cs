@@ -1,3 +1,4 @@
+using Ublk.Replication.Meters;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 
@@ -106,6 +107,9 @@ public sealed class ServedReplica : IReplicaKeeper
         });
         return made.Task;
     }
+
+    /// <summary>Counts its I/O. Any thread.</summary>
+    public DiskMeter Meter => Replica.Meter;
 
     /// <summary>Subjects its image I/O to a drill's fault, until that ends. Any thread.</summary>
     /// <param name="impairment">The fault.</param>

@@ -172,6 +172,7 @@ public abstract partial class VolumeTarget
         }
 
         Turn.End();
+        Waiting = CountWaiting();
         ReportChanges();
         EndIfQuiet();
         if (!_stopped.Task.IsCompleted)

@@ -1,3 +1,4 @@
+using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
@@ -36,6 +37,7 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         _timer = new LoopTimer(OnTimer);
         _pacer = new WritePacer(this, contention, limits.MaxRequests);
         _pacerAlarm = new LoopTimer(_pacer.Pump);
+        Meter = new RequestMeter(loop, limits.MaxRequests);
         Loop = loop;
         Limits = limits;
         Links = new IReplicaLink[places];
@@ -59,6 +61,12 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         get => Volatile.Read(ref _sizeBytes);
         private protected set => Volatile.Write(ref _sizeBytes, value);
     }
+
+    /// <summary>Counts the host's requests.</summary>
+    public RequestMeter Meter { get; }
+
+    /// <summary>The unanswered requests, as of the last tick. Any thread.</summary>
+    public WaitCounts Waiting { get; private set; }
 
     /// <summary>Completes when the volume is first served. Submit no request before that.</summary>
     public Task Served => _served.Task;
@@ -98,7 +106,7 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
     /// <inheritdoc/>
     public void Submit(in BlockRequest request, IBlockCompletion completion) =>
-        _pacer.Submit(request, completion);
+        _pacer.Submit(request with { Token = Meter.Begin(request, completion) }, Meter);
 
     /// <inheritdoc/>
     public long RefreshSize() => SizeBytes;
@@ -236,6 +244,11 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
     private protected ReplicaStage StageOf(int place) =>
         IsOpen(place) ? Writer.StageOf(place) : ReplicaStage.Closed;
+
+    private WaitCounts CountWaiting() =>
+        Stage != PrimaryStage.Serving ? new WaitCounts(Recovery: Meter.InFlightCount)
+        : !IsLeased ? new WaitCounts(Quorum: Meter.InFlightCount)
+        : new WaitCounts(Meter.InFlightCount - _pacer.HeldCount, _pacer.HeldCount);
 
     private void ReportChanges()
     {

@@ -1,0 +1,70 @@
+using Microsoft.Extensions.Logging;
+using Ublk.Node.Audit;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
+using Ublk.Node.Daemon.Drilling;
+using Ublk.Node.Identity;
+using Ublk.Node.Logging;
+using Ublk.Node.Monitoring;
+
+namespace Ublk.Node.Cli;
+
+/// <summary>The parts of a running daemon, with the order in which they start and stop.</summary>
+internal sealed class DaemonParts(
+    NodeLifecycle host, AuditLog audit, AdminServer admin, NodeMonitoring monitoring, ControlLoop control,
+    Task upkeep, CancellationTokenSource ending) : IDisposable
+{
+    public NodeLifecycle Host => host;
+
+    /// <summary>Starts all parts.</summary>
+    /// <param name="directory">The daemon's data directory.</param>
+    /// <param name="settings">Its settings.</param>
+    /// <param name="logs">Its log.</param>
+    /// <param name="levels">The level of that log.</param>
+    /// <param name="time">Clock.</param>
+    /// <param name="onFault">Called on a fatal error, after which the process must exit.</param>
+    public static async Task<DaemonParts> StartAsync(
+        NodeDirectory directory, NodeSettings settings, ILoggerFactory logs, LogLevels levels,
+        TimeProvider time, Action<Exception> onFault)
+    {
+        ILogger log = logs.CreateLogger("qublk");
+        var audit = new AuditLog(directory.Root, new AuditLimits(), time)
+        {
+            OnProblem = problem => HostLog.Unaudited(log, problem),
+        };
+        var events = new RecentEvents(time, audit.Add);
+        var around = new NodeSurroundings(logs, events, audit, time, onFault) { Levels = levels };
+        var host = new NodeLifecycle(directory, settings, around);
+        var operations = new ClusterOperations(host, events, time);
+        var ending = new CancellationTokenSource();
+        var drills = new DrillDesk(new DrillServices(operations, settings, around), ending.Token);
+        var load = new LoadDesk(host, operations.Cluster, around);
+
+        // Before the node, so that a port in use stops the daemon before it has taken any volume.
+        NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
+            new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
+        AdminServer admin = await AdminServer.StartAsync(
+            settings.AdminSocket, new AdminServices(operations, drills, audit), logs, time,
+            CancellationToken.None).ConfigureAwait(false);
+        await host.StartAsync().ConfigureAwait(false);
+        var control = new ControlLoop(host, operations, events, time, log);
+        Task upkeep = Task.WhenAll(
+            operations.RunAsync(settings.OrphanLife, ending.Token), load.RunAsync(ending.Token));
+        _ = drills.ResumeAsync(host.Started);
+        return new DaemonParts(host, audit, admin, monitoring, control, upkeep, ending);
+    }
+
+    /// <summary>Finishes the requests in flight, and stops all parts.</summary>
+    public async Task StopAsync()
+    {
+        await ending.CancelAsync().ConfigureAwait(false);
+        await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await control.DisposeAsync().ConfigureAwait(false);
+        await host.StopAsync().ConfigureAwait(false);
+        await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
+        await monitoring.DisposeAsync().ConfigureAwait(false);
+        await audit.CloseAsync().ConfigureAwait(false);
+    }
+
+    public void Dispose() => ending.Dispose();
+}
