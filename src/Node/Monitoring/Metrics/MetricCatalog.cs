@@ -1,0 +1,94 @@
+using static Ublk.Node.Monitoring.Metrics.MetricKind;
+
+namespace Ublk.Node.Monitoring.Metrics;
+
+/// <summary>All metrics. Alerts and dashboards name them, so a name never changes its meaning.</summary>
+internal static class MetricCatalog
+{
+    public static Metric Requests { get; } = new(
+        "qublk_requests_total", Counter, "Requests that were answered, failed ones included.",
+        "volume", "kind");
+
+    public static Metric RequestFailures { get; } = new(
+        "qublk_request_failures_total", Counter, "Requests that were answered with an error.",
+        "volume", "kind");
+
+    public static Metric RequestBytes { get; } = new(
+        "qublk_request_bytes_total", Counter, "Bytes of the requests that succeeded.", "volume", "kind");
+
+    public static Metric RequestDuration { get; } = new(
+        "qublk_request_duration_seconds", Histogram, "Time from a request's arrival to its answer.",
+        "volume", "kind");
+
+    public static Metric RequestsWaiting { get; } = new(
+        "qublk_requests_waiting", Gauge, "Requests that are not answered yet.", "volume", "reason");
+
+    public static Metric DiskSyncDuration { get; } = new(
+        "qublk_disk_sync_duration_seconds", Histogram, "Time that a replica took to sync its image.", "node");
+
+    public static Metric DiskSize { get; } = new(
+        "qublk_disk_size_bytes", Gauge, "Size of the filesystem that holds the replicas.", "node");
+
+    public static Metric DiskFree { get; } = new(
+        "qublk_disk_free_bytes", Gauge, "Free space of that filesystem.", "node");
+
+    public static Metric DiskPromised { get; } = new(
+        "qublk_disk_promised_bytes", Gauge, "Bytes by which the node's replicas may still grow.", "node");
+
+    public static Metric CertificateExpiry { get; } = new(
+        "qublk_certificate_expiry_timestamp_seconds", Gauge, "When the node's certificate expires.", "node");
+
+    public static Metric HasLeader { get; } = new(
+        "qublk_metadata_has_leader", Gauge, "1 if the node knows a metadata leader, else 0.", "node");
+
+    public static Metric IsLeader { get; } = new(
+        "qublk_metadata_is_leader", Gauge, "1 if the node is the metadata leader, else 0.", "node");
+
+    public static Metric FailoverDuration { get; } = new(
+        "qublk_failover_duration_seconds", Histogram,
+        "Time from a lost host's last heartbeat until a volume was served again, for failovers that this " +
+        "node ordered.");
+
+    public static Metric ScrubSuccess { get; } = new(
+        "qublk_scrub_last_success_timestamp_seconds", Gauge,
+        "When the last clean scrub ended; 0 if the node knows of none.", "volume");
+
+    public static Metric DrillSuccess { get; } = new(
+        "qublk_drill_last_success_timestamp_seconds", Gauge, "When a drill last passed.", "scenario");
+
+    public static Metric Build { get; } = new(
+        "qublk_build_info", Gauge, "Always 1; the label gives the daemon's version.", "version");
+
+    public static Metric Finding { get; } = new(
+        "qublk_volume_finding", Gauge, "1 for each current finding of 'qublk volume explain'.",
+        "volume", "code", "severity");
+
+    public static Metric SpareReplicas { get; } = new(
+        "qublk_volume_spare_replicas", Gauge,
+        "How many more replicas may be lost; negative if too many are.", "volume");
+
+    public static Metric Stage { get; } = new(
+        "qublk_replica_stage", Gauge, "1 for the stage that a replica is in.",
+        "volume", "replica", "node", "stage");
+
+    public static Metric MissingBytes { get; } = new(
+        "qublk_replica_missing_bytes", Gauge, "Bytes that a resync has yet to copy to a replica.",
+        "volume", "replica", "node");
+
+    public static Metric NodeReachable { get; } = new(
+        "qublk_node_reachable", Gauge, "1 if a node answered in time, else 0.", "node");
+
+    /// <summary>What each node exports of itself.</summary>
+    public static IReadOnlyList<Metric> OfNode { get; } =
+    [
+        Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, DiskSyncDuration, DiskSize,
+        DiskFree, DiskPromised, CertificateExpiry, HasLeader, IsLeader, FailoverDuration, ScrubSuccess,
+        DrillSuccess, Build,
+    ];
+
+    /// <summary>What the metadata leader exports, and every node that knows no leader.</summary>
+    public static IReadOnlyList<Metric> OfCluster { get; } =
+        [Finding, SpareReplicas, Stage, MissingBytes, NodeReachable];
+
+    public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];
+}
