@@ -75,9 +75,11 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Starts daemons that belong to no cluster.</summary>
     /// <param name="nodes">How many.</param>
-    public static async Task<TestCluster> PrepareAsync(int nodes)
+    /// <param name="set">Configures each node.</param>
+    public static async Task<TestCluster> PrepareAsync(int nodes, Action<TestNode>? set = null)
     {
         var cluster = new TestCluster(nodes, isApart: false);
+        cluster.Nodes.ToList().ForEach(node => set?.Invoke(node));
         await cluster.GuardAsync(() => Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync())));
         return cluster;
     }
