@@ -31,7 +31,12 @@ internal sealed class ClusterSnapshot
     private readonly Dictionary<(uint Node, ReplicaName Replica), ReplicaStatus> _statuses = [];
     private readonly Dictionary<uint, int> _replicaCounts;
     private readonly Dictionary<uint, int> _attachmentCounts;
+    private readonly Dictionary<uint, NodeRecord> _members;
+
+    // The node whose reports in the dictionaries above do not count.
+    private readonly uint? _lost;
     private IReadOnlyList<NodeView>? _nodes;
+    private ILookup<string, string>? _notes;
 
     /// <summary>Combines the metadata and the reports.</summary>
     /// <param name="known">This node's local knowledge.</param>
@@ -57,6 +62,20 @@ internal sealed class ClusterSnapshot
             .CountBy(replica => replica.Node).ToDictionary();
         _attachmentCounts = State.Volumes.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
             .CountBy(attachment => attachment.Node).ToDictionary();
+        _members = State.Nodes.Where(node => node.Standing != NodeStanding.Removed)
+            .ToDictionary(node => node.Id);
+    }
+
+    // Shares the dictionaries: 'drill plan' makes one such snapshot for each node.
+    private ClusterSnapshot(ClusterSnapshot whole, ClusterKnowledge known, uint lost)
+    {
+        (_known, _lost) = (known, lost);
+        _answers = whole._answers with
+        {
+            Reports = whole._answers.Reports.Where(pair => pair.Key != lost).ToDictionary(),
+        };
+        (_attachments, _statuses, _members) = (whole._attachments, whole._statuses, whole._members);
+        (_replicaCounts, _attachmentCounts) = (whole._replicaCounts, whole._attachmentCounts);
     }
 
     /// <summary>The cluster's metadata.</summary>
@@ -80,14 +99,26 @@ internal sealed class ClusterSnapshot
 
     /// <summary>The attached node's report on a volume; null if it is detached or not reported.</summary>
     /// <param name="volume">The volume.</param>
-    public AttachmentReport? AttachmentOf(VolumeRecord volume) => volume.Attachment is { } attachment
-        ? _attachments.GetValueOrDefault((attachment.Node, volume.Name)) : null;
+    public AttachmentReport? AttachmentOf(VolumeRecord volume)
+    {
+        AttachmentReport? report = volume.Attachment is { } attachment && attachment.Node != _lost
+            ? _attachments.GetValueOrDefault((attachment.Node, volume.Name)) : null;
+        return report is null || _lost is null ? report : report with
+        {
+            Places =
+            [
+                .. report.Places.Select(place =>
+                    volume.Replicas.Any(replica => replica.Node == _lost && replica.Place == place.Place)
+                    ? new PlaceReport(place.Place, ReplicaStage.Closed, null, null) : place),
+            ],
+        };
+    }
 
     /// <summary>The report on a replica from its own node; null if there is none.</summary>
     /// <param name="volume">The volume.</param>
     /// <param name="replica">The replica.</param>
-    public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) =>
-        _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id)));
+    public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) => replica.Node == _lost ? null
+        : _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id)));
 
     /// <summary>How many replicas of a group are reachable and open.</summary>
     public int OpenIn(VolumeRecord volume, GroupRecord group) => volume.Replicas.Count(
@@ -164,24 +195,9 @@ internal sealed class ClusterSnapshot
     /// <param name="leader">The metadata leader then; null for none.</param>
     public ClusterSnapshot Without(uint lost, uint? leader)
     {
-        AttachmentReport Cut(AttachmentReport report) => report with
-        {
-            Places =
-            [
-                .. report.Places.Select(place => State.Volume(report.Volume)?.Replicas
-                    .Any(replica => replica.Node == lost && replica.Place == place.Place) == true
-                    ? new PlaceReport(place.Place, ReplicaStage.Closed, null, null) : place),
-            ],
-        };
-        NodeRecord? next = leader is { } id ? State.Node(id) : null;
+        NodeRecord? next = leader is { } id ? MemberOf(id) : null;
         return new ClusterSnapshot(
-            _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self },
-            _answers with
-            {
-                Reports = _answers.Reports.Where(pair => pair.Key != lost).ToDictionary(
-                    pair => pair.Key,
-                    pair => pair.Value with { Attachments = [.. pair.Value.Attachments.Select(Cut)] }),
-            });
+            this, _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self }, lost);
     }
 
     /// <summary>All that is known of a volume.</summary>
@@ -198,12 +214,19 @@ internal sealed class ClusterSnapshot
         WithoutDevices =
             Nodes.Where(node => ReportOf(node.Id)?.HasDevices == false).Select(node => node.Name),
         Writer = WriterOf(volume),
-        HasLostIt = LossOf(volume, State.Nodes.FirstOrDefault(node => node.Name == _known.Self)) is not null,
+        HasLostIt = LossOf(volume, Self) is not null,
         Replicas = [.. volume.Replicas.Select(replica => FactsOf(volume, replica))],
-        Control = _answers.Reports.Values.SelectMany(report => report.Control ?? [])
-            .FirstOrDefault(note => note.Subject == volume.Name)?.Text,
+        Control = Notes[volume.Name].FirstOrDefault(),
         Now = _known.Now,
     };
+
+    private NodeRecord? Self => field ??= State.Nodes.FirstOrDefault(node => node.Name == _known.Self);
+
+    private ILookup<string, string> Notes => _notes ??= _answers.Reports.Values
+        .SelectMany(report => report.Control ?? [])
+        .ToLookup(note => note.Subject, note => note.Text, StringComparer.Ordinal);
+
+    private NodeRecord? MemberOf(uint node) => _members.GetValueOrDefault(node);
 
     // A node that lost the volume has no writer, but the metadata may still list the attachment.
     private WriterFacts? WriterOf(VolumeRecord volume) =>
@@ -222,7 +245,7 @@ internal sealed class ClusterSnapshot
             },
             LacksLease = report.LacksLease,
         }
-        : volume.Attachment is { } attachment && LossOf(volume, State.Node(attachment.Node)) is { } loss
+        : volume.Attachment is { } attachment && LossOf(volume, MemberOf(attachment.Node)) is { } loss
         ? new WriterFacts { Stage = PrimaryStage.Ended, Epoch = attachment.Epoch, Problem = loss }
         : null;
 
@@ -258,7 +281,7 @@ internal sealed class ClusterSnapshot
         return new ReplicaView
         {
             Id = replica.Id,
-            Node = State.Node(replica.Node)?.Name ?? $"{replica.Node}",
+            Node = MemberOf(replica.Node)?.Name ?? $"{replica.Node}",
             Decides = configuration.HasVoter(replica.Id),
             Stage = place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
                 : status is not null && volume.Attachment is null ? ReplicaStage.Open : null),
@@ -284,7 +307,7 @@ internal sealed class ClusterSnapshot
         AttachmentReport? report = AttachmentOf(volume);
         return new AttachmentView
         {
-            Node = State.Node(attachment.Node)?.Name ?? $"{attachment.Node}",
+            Node = MemberOf(attachment.Node)?.Name ?? $"{attachment.Node}",
             Epoch = report?.Epoch ?? attachment.Epoch,
             Stage = report?.Stage,
             Device = report?.Device,

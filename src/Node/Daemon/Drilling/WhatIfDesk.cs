@@ -31,29 +31,38 @@ internal sealed class WhatIfDesk
             .ConfigureAwait(false);
     }
 
-    private async Task<WhatIfView> AnswerAsync(WhatIfOrder order, CancellationToken cancellationToken)
+    /// <summary>What the loss of a node would do to the volumes.</summary>
+    /// <param name="now">The cluster.</param>
+    /// <param name="without">The node; null for each in turn.</param>
+    /// <param name="forecastOf">What the controller would do without a node.</param>
+    public static WhatIfView Answer(
+        ClusterSnapshot now, uint? without, Func<uint, FailoverForecast> forecastOf)
     {
-        ClusterSnapshot now = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
-        uint[] voters = [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)];
-        VolumeFacts[] volumes =
+        VolumeFate[] volumes =
         [
-            .. now.State.Volumes.Where(volume => !DrillVolume.Is(volume)).Select(now.FactsOf),
+            .. now.State.Volumes.Where(volume => !DrillVolume.Is(volume))
+                .Select(volume => new VolumeFate(now.FactsOf(volume))),
         ];
         NodeLossView[] losses =
         [
-            .. now.Nodes.Where(node => order.Without is null || node.Id == order.Without).Select(node =>
+            .. now.Nodes.Where(node => without is null || node.Id == without).Select(node =>
             {
-                FailoverForecast forecast = _cluster.Node.Control.Forecast(now.State, voters, node.Id);
-                ClusterSnapshot then = now.Without(node.Id, forecast.Leader);
+                FailoverForecast forecast = forecastOf(node.Id);
+                Func<VolumeRecord, VolumeFacts> then = now.Without(node.Id, forecast.Leader).FactsOf;
                 return new NodeLossView(node.Name, forecast.Leader is not null,
                 [
-                    .. volumes.Select(
-                        facts => VolumeFate.Of(facts, then.FactsOf(facts.Record), node.Id, forecast))
-                        .OfType<VolumeFateView>(),
+                    .. volumes.Select(one => one.Without(node.Id, then, forecast)).OfType<VolumeFateView>(),
                 ]);
             }),
         ];
         return new WhatIfView(
             losses.SelectMany(loss => loss.Volumes).All(fate => fate.Outcome != WhatIfOutcome.Stops), losses);
+    }
+
+    private async Task<WhatIfView> AnswerAsync(WhatIfOrder order, CancellationToken cancellationToken)
+    {
+        ClusterSnapshot now = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
+        uint[] voters = [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)];
+        return Answer(now, order.Without, lost => _cluster.Node.Control.Forecast(now.State, voters, lost));
     }
 }

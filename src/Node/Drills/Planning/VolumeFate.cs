@@ -8,37 +8,53 @@ namespace Ublk.Node.Drills.Planning;
 /// <summary>
 /// Says what a volume comes to, from the controller's forecast and the explainer's findings.
 /// </summary>
-internal static class VolumeFate
+/// <param name="before">The volume now.</param>
+internal sealed class VolumeFate(VolumeFacts before)
 {
+    /// <summary>How the fate of a volume begins that needs no further loss to stop.</summary>
+    public const string StandsStill = "stands still already";
+
+    public const string CannotAttach = "is detached, and could not be attached";
+
     // From the controller's decision to the first write on the new host.
     private const int AttachMs = 1000;
 
-    /// <summary>The fate of a volume; null if the node means nothing to it.</summary>
-    /// <param name="before">The volume now.</param>
-    /// <param name="after">The volume with the node unreachable.</param>
+    private readonly VolumeSituation _now = new(before);
+    private bool? _isServed;
+    private VolumeFateView? _standstill;
+
+    private bool IsServed => _isServed ??= _now is { Phase: VolumePhase.Serving, CanServe: true };
+
+    /// <summary>The volume's fate; null if the node means nothing to it.</summary>
     /// <param name="lost">The node.</param>
+    /// <param name="factsWithout">Gives the facts with the node unreachable, if they are needed.</param>
     /// <param name="forecast">What the controller would do.</param>
-    public static VolumeFateView? Of(
-        VolumeFacts before, VolumeFacts after, uint lost, FailoverForecast forecast)
+    public VolumeFateView? Without(
+        uint lost, Func<VolumeRecord, VolumeFacts> factsWithout, FailoverForecast forecast)
     {
-        (VolumeRecord volume, VolumeSituation then) = (before.Record, new VolumeSituation(after));
-        bool isStored = volume.Replicas.Any(replica => replica.Node == lost);
-        if (volume.Standing != VolumeStanding.Ready || volume.Attachment is not { } attachment)
+        VolumeRecord volume = before.Record;
+        AttachmentRecord? attachment = volume.Standing == VolumeStanding.Ready ? volume.Attachment : null;
+        if (attachment is not null && !IsServed)
         {
-            return !isStored ? null : new VolumeFateView(volume.Name, WhatIfOutcome.Detached,
-                then.CanRecover ? "is detached, and could be attached"
-                    : "is detached, and could not be attached");
+            return _standstill ??= Stops(before, StandsStill);
         }
 
-        var now = new VolumeSituation(before);
-        if (now is not { Phase: VolumePhase.Serving, CanServe: true })
+        if (attachment?.Node != lost && volume.Replicas.All(replica => replica.Node != lost))
         {
-            return Stops(before, "stands still already");
+            return null;
+        }
+
+        VolumeFacts after = factsWithout(volume);
+        var then = new VolumeSituation(after);
+        if (attachment is null)
+        {
+            return new VolumeFateView(volume.Name, WhatIfOutcome.Detached,
+                then.CanRecover ? "is detached, and could be attached" : CannotAttach);
         }
 
         if (attachment.Node != lost)
         {
-            return !isStored ? null : !then.CanServe ? Stops(after, "stops")
+            return !then.CanServe ? Stops(after, "stops")
                 : new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable, then.Spare < 0
                     ? "stays writable, more slowly until a resync ends" : "stays writable");
         }
@@ -49,8 +65,8 @@ internal static class VolumeFate
         }
 
         // The controller counts replicas whose node is there; a writer needs them to have the data too.
-        if (!then.CanRecover || now.Replicas.Any(replica =>
-            replica.NodeView?.Id == lost && NextLoss.OfService(now, replica) == LossOutcome.StandsStill))
+        if (!then.CanRecover || _now.Replicas.Any(replica =>
+            replica.NodeView?.Id == lost && NextLoss.OfService(_now, replica) == LossOutcome.StandsStill))
         {
             return new VolumeFateView(volume.Name, WhatIfOutcome.Stops,
                 "stops: the other replicas are not in sync, so the node that takes over could not write")
