@@ -89,6 +89,12 @@ internal sealed partial class ClusterMetadata
             ending.ThrowIfCancellationRequested();
         }
 
+        if (!hasFollowed && !IsVoter)
+        {
+            // Nobody knows a leader, so the one that was heard of last leads no more.
+            _heard = _heard with { Leader = null };
+        }
+
         return hasFollowed;
     }
 
