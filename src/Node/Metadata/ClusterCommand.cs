@@ -28,6 +28,8 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(EndJobStep), "end-job-step")]
 [JsonDerivedType(typeof(AcceptLoss), "accept-loss")]
 [JsonDerivedType(typeof(ReplaceNode), "replace-node")]
+[JsonDerivedType(typeof(AddLogin), "add-login")]
+[JsonDerivedType(typeof(RevokeLogin), "revoke-login")]
 internal abstract record ClusterCommand;
 
 /// <summary>The first command: the cluster, and its first node.</summary>
@@ -248,6 +250,14 @@ internal sealed record ReplaceNode(AdmitNode Admit, IReadOnlyList<JobStep> Steps
     /// <summary>The title of the job.</summary>
     public static string TitleOf(string node) => $"replacement of node {node}";
 }
+
+/// <summary>Adds a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>
+/// <param name="Login">The login.</param>
+internal sealed record AddLogin(LoginRecord Login) : ClusterCommand;
+
+/// <summary>Revokes a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>
+/// <param name="Login">Its name.</param>
+internal sealed record RevokeLogin(string Login) : ClusterCommand;
 
 /// <summary>How a command ended.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<CommandStatus>))]

@@ -40,6 +40,8 @@ internal static partial class ClusterMachine
                 EndJobStep end => Apply(state, end),
                 AcceptLoss loss => Apply(state, loss),
                 ReplaceNode replace => Apply(state, replace),
+                AddLogin add => Apply(state, add),
+                RevokeLogin revoke => Apply(state, revoke),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is { } changed

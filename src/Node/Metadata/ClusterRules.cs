@@ -26,7 +26,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = JobsLevel;
+    public const int Level = LoginsLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -39,6 +39,12 @@ internal static class ClusterRules
 
     /// <summary>Level of jobs, <see cref="AcceptLoss"/>, replaced nodes and changed addresses.</summary>
     public const int JobsLevel = 4;
+
+    /// <summary>Level of <see cref="AddLogin"/> and <see cref="RevokeLogin"/>.</summary>
+    public const int LoginsLevel = 5;
+
+    /// <summary>Maximum number of logins at once.</summary>
+    public const int MaxLogins = 1000;
 
     /// <summary>Ended jobs that the metadata keeps.</summary>
     public const int KeptJobs = 100;

@@ -107,6 +107,14 @@ internal sealed record AuthorityRecord(string CertificatePem, string KeyPem);
 /// <param name="UsesLeft">Nodes that it still admits; 0 for none.</param>
 internal sealed record TokenRecord(string Id, string SecretHash, long ExpiresAtMs, int UsesLeft);
 
+/// <summary>A login that may read metrics and the status page. Only its holder knows the password.</summary>
+/// <param name="Name">Its unique name.</param>
+/// <param name="PasswordHash">
+/// SHA-256 of the password, 64 hexadecimal digits. Every node has it, because every node checks passwords.
+/// </param>
+/// <param name="CreatedAtMs">When it was created, as Unix time in milliseconds.</param>
+internal sealed record LoginRecord(string Name, string PasswordHash, long CreatedAtMs);
+
 /// <summary>A replica of a volume.</summary>
 /// <param name="Id">Its number within the volume, never given out twice.</param>
 /// <param name="Incarnation">The incarnation of its store, 32 hexadecimal digits.</param>
@@ -288,6 +296,14 @@ internal sealed record ClusterState
     [JsonPropertyName("jobs")]
     public IReadOnlyList<JobRecord>? RecordedJobs { get; init; }
 
+    /// <summary>Sorted by name.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<LoginRecord> Logins => RecordedLogins ?? [];
+
+    /// <summary>The logins as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("logins")]
+    public IReadOnlyList<LoginRecord>? RecordedLogins { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
@@ -301,4 +317,7 @@ internal sealed record ClusterState
 
     /// <summary>A volume by its name; null if there is none.</summary>
     public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
+
+    /// <summary>A login by its name; null if there is none.</summary>
+    public LoginRecord? Login(string name) => Logins.FirstOrDefault(login => login.Name == name);
 }

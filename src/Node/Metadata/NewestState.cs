@@ -26,7 +26,9 @@ internal sealed class NewestState(ClusterState first)
                 return false;
             }
 
-            if (state.Revision < now.Revision || (state.Revision == now.Revision && !isWhole))
+            // An older release drops the logins from a state that it stores or passes on.
+            bool hasMore = isWhole || state.Logins.Count > now.Logins.Count;
+            if (state.Revision < now.Revision || (state.Revision == now.Revision && !hasMore))
             {
                 return true;
             }
