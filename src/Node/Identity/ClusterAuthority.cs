@@ -15,6 +15,11 @@ internal sealed class ClusterAuthority : IDisposable
     /// <summary>Default lifetime of a node certificate; it is renewed long before it expires.</summary>
     public static readonly TimeSpan NodeLife = TimeSpan.FromDays(90);
 
+    /// <summary>
+    /// The second name in every node's certificate. Prometheus verifies all targets of a job with one name.
+    /// </summary>
+    public const string SharedName = "qublk";
+
     private const string NamePrefix = "node-";
     private const string ServerUse = "1.3.6.1.5.5.7.3.1"; // RFC 5280, section 4.2.1.12.
     private const string ClientUse = "1.3.6.1.5.5.7.3.2";
@@ -116,7 +121,8 @@ internal sealed class ClusterAuthority : IDisposable
         var certificate = new CertificateRequest(
             new X500DistinguishedName($"CN={name}"), key, HashAlgorithmName.SHA256);
         var names = new SubjectAlternativeNameBuilder();
-        names.AddDnsName(name);
+        names.AddDnsName(name); // Nodes read only the first name.
+        names.AddDnsName(SharedName);
         certificate.CertificateExtensions.Add(names.Build());
         certificate.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
         certificate.CertificateExtensions.Add(new X509KeyUsageExtension(

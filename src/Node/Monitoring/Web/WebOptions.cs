@@ -1,0 +1,33 @@
+using System.Net;
+using System.Net.Security;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Monitoring.Web;
+
+/// <summary>What a node shows to clients on other hosts, and whom it lets in.</summary>
+/// <param name="Certificate">Its certificate now.</param>
+/// <param name="State">Its own copy of the metadata, with the logins.</param>
+internal sealed record WebCredentials(SslStreamCertificateContext Certificate, ClusterState State);
+
+/// <summary>Where the web listener runs, and what a client may cost it.</summary>
+/// <param name="Listen">Its address.</param>
+/// <param name="Credentials">
+/// Asked for each connection and request; gives null while the node belongs to no cluster. Null for plain
+/// HTTP without logins.
+/// </param>
+internal sealed record WebOptions(IPEndPoint Listen, Func<WebCredentials?>? Credentials)
+{
+    public int MaxConnections { get; init; } = 256;
+
+    /// <summary>So that one host cannot lock out the others.</summary>
+    public int MaxConnectionsOfHost { get; init; } = 64;
+
+    /// <summary>Time for the TLS handshake, and again for the headers of a request.</summary>
+    public TimeSpan RequestLimit { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>Time for making a reply, and for the client to take it.</summary>
+    public TimeSpan ReplyLimit { get; init; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>Longer than the usual minute between scrapes, which then need no handshake.</summary>
+    public TimeSpan IdleLimit { get; init; } = TimeSpan.FromSeconds(75);
+}
