@@ -83,6 +83,16 @@ internal sealed partial class AdminClient : IClusterOperations, IDisposable
     public Task RevokeTokenAsync(string token, CancellationToken cancellationToken) =>
         _connection.DeleteAsync($"tokens/{RequestRules.Token(token)}", cancellationToken);
 
+    public Task<LoginView> CreateLoginAsync(LoginRequest request, CancellationToken cancellationToken) =>
+        PostAsync("logins", RequestRules.Checked(request), s_json.LoginRequest, s_json.LoginView,
+            cancellationToken);
+
+    public Task<IReadOnlyList<LoginView>> LoginsAsync(CancellationToken cancellationToken) =>
+        GetAsync("logins", s_json.IReadOnlyListLoginView, cancellationToken);
+
+    public Task RevokeLoginAsync(string login, CancellationToken cancellationToken) =>
+        _connection.DeleteAsync($"logins/{RequestRules.Login(login)}", cancellationToken);
+
     public Task<IReadOnlyList<VolumeView>> VolumesAsync(CancellationToken cancellationToken) =>
         GetAsync("volumes", s_json.IReadOnlyListVolumeView, cancellationToken);
 

@@ -44,8 +44,9 @@ internal sealed class DaemonParts(
         NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
             new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
         AdminServer admin = await AdminServer.StartAsync(
-            settings.AdminSocket, new AdminServices(operations, drills, audit), logs, time,
-            CancellationToken.None).ConfigureAwait(false);
+            settings.AdminSocket, new AdminServices(
+                operations, drills, new MonitorDesk(operations.Cluster, load, around), audit),
+            logs, time, CancellationToken.None).ConfigureAwait(false);
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
         Task upkeep = Task.WhenAll(

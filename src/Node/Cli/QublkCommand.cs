@@ -4,6 +4,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
+using Ublk.Node.Cli.Top;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
 
@@ -27,8 +28,11 @@ internal sealed class QublkCommand
             ClusterCommands.Cluster(),
             new NodeCommands(_names).Build(),
             TokenCommands.Build(),
+            LoginCommands.Build(),
             new VolumeCommands(_names).Build(),
             new EventsCommand(_names).Build(),
+            new TopCommand().Build(),
+            LogCommands.Build(_names),
             DrillCommands.Build(_names),
             new BenchCommand(_names).Build(),
             ClusterCommands.Job(),

@@ -25,7 +25,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<NodeStanding>), typeof(WordConverter<VolumeStanding>),
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
-        typeof(WordConverter<WhatIfOutcome>),
+        typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -60,6 +60,12 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(ProbeResult))]
 [JsonSerializable(typeof(DrillsView))]
 [JsonSerializable(typeof(FilePart))]
+[JsonSerializable(typeof(LoginRequest))]
+[JsonSerializable(typeof(LoadView))]
+[JsonSerializable(typeof(LogChange))]
+[JsonSerializable(typeof(LogView))]
+[JsonSerializable(typeof(Nothing))]
+[JsonSerializable(typeof(IReadOnlyList<LoginView>))]
 [JsonSerializable(typeof(IReadOnlyList<ReplicaMoveView>))]
 [JsonSerializable(typeof(IReadOnlyList<TokenView>))]
 [JsonSerializable(typeof(IReadOnlyList<NodeView>))]

@@ -56,6 +56,12 @@ internal interface IClusterOperations
 
     Task RevokeTokenAsync(string token, CancellationToken cancellationToken);
 
+    Task<LoginView> CreateLoginAsync(LoginRequest request, CancellationToken cancellationToken);
+
+    Task<IReadOnlyList<LoginView>> LoginsAsync(CancellationToken cancellationToken);
+
+    Task RevokeLoginAsync(string login, CancellationToken cancellationToken);
+
     Task<IReadOnlyList<VolumeView>> VolumesAsync(CancellationToken cancellationToken);
 
     Task<VolumeView> VolumeAsync(string volume, CancellationToken cancellationToken);

@@ -23,6 +23,9 @@ internal static class RequestRules
     /// <summary>The name of a node.</summary>
     public static string Node(string? name) => Name("node", name);
 
+    /// <summary>The name of a login.</summary>
+    public static string Login(string? name) => Name("login", name);
+
     /// <summary>The name of a token.</summary>
     public static string Token(string? id) =>
         id is { Length: TokenIdLength } && id.All(char.IsAsciiHexDigitLower) ? id
@@ -98,6 +101,28 @@ internal static class RequestRules
         InRange("ttlSeconds", request.TtlSeconds, 1, (long)MaxTtl.TotalSeconds);
         InRange("uses", request.Uses, 1, ClusterRules.MaxTokenUses);
         return request;
+    }
+
+    public static LoginRequest Checked(LoginRequest request)
+    {
+        Login(request.Name);
+        return request;
+    }
+
+    public static LogChange Checked(LogChange change)
+    {
+        // The JSON reader takes a list of words, and combines their bits.
+        if (!Enum.IsDefined(change.Level))
+        {
+            throw Wrong($"level: use {ValueWords.Of(typeof(LogThreshold))}");
+        }
+
+        if (change.ForSeconds is { } seconds)
+        {
+            InRange("forSeconds", seconds, 1, LogChange.MaxSeconds);
+        }
+
+        return change;
     }
 
     public static VolumeRequest Checked(VolumeRequest request)

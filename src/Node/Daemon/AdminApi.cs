@@ -29,10 +29,12 @@ internal static class AdminApi
         AdminRoute.Post("/v1/balance", Accepted, s_json.JobView,
             call => call.Operations.BalanceAsync(call.Ended)),
         .. Tokens(),
+        .. Logins(),
         .. Volumes(),
         .. VolumeOrders(),
         .. Replicas(),
         .. DrillApi.Routes(),
+        .. MonitorApi.Routes(),
         AdminRoute.Get("/v1/jobs/{id}", s_json.JobView,
             call => call.Operations.JobAsync(call.Job, call.After ?? 0, call.Stopping)) with
         {
@@ -83,6 +85,16 @@ internal static class AdminApi
             (call, request) => call.Operations.CreateTokenAsync(request, call.Ended)),
         AdminRoute.Delete("/v1/tokens/{id}",
             call => call.Operations.RevokeTokenAsync(call.Token, call.Ended)),
+    ];
+
+    private static IEnumerable<AdminRoute> Logins() =>
+    [
+        AdminRoute.Get("/v1/logins", s_json.IReadOnlyListLoginView,
+            call => call.Operations.LoginsAsync(call.Ended)),
+        WithBody("/v1/logins", Created, s_json.LoginRequest, RequestRules.Checked, s_json.LoginView,
+            (call, request) => call.Operations.CreateLoginAsync(request, call.Ended)),
+        AdminRoute.Delete("/v1/logins/{login}",
+            call => call.Operations.RevokeLoginAsync(call.Login, call.Ended)),
     ];
 
     private static IEnumerable<AdminRoute> Volumes() =>

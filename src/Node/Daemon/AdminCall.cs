@@ -28,6 +28,8 @@ internal sealed class AdminCall(
 
     public IDrillOperations Drills => services.Drills;
 
+    public IMonitorOperations Monitor => services.Monitor;
+
     /// <summary>Who sent the request.</summary>
     public Caller Caller => RequestAudit.CallerOf(context);
 
@@ -45,6 +47,9 @@ internal sealed class AdminCall(
 
     /// <summary>The token that the path names.</summary>
     public string Token => RequestRules.Token(PathValue("id"));
+
+    /// <summary>The login that the path names.</summary>
+    public string Login => RequestRules.Login(PathValue("login"));
 
     /// <summary>The replica that the path names.</summary>
     public uint Replica => RequestRules.Replica(PathValue("id"));

@@ -6,5 +6,7 @@ namespace Ublk.Node.Daemon;
 /// <summary>What answers the admin API.</summary>
 /// <param name="Operations">Executes requests about nodes and volumes.</param>
 /// <param name="Drills">Executes requests about drills and audit logs.</param>
+/// <param name="Monitor">Executes requests about load and log levels.</param>
 /// <param name="Audit">Records the requests that change something.</param>
-internal sealed record AdminServices(IClusterOperations Operations, IDrillOperations Drills, AuditLog Audit);
+internal sealed record AdminServices(
+    IClusterOperations Operations, IDrillOperations Drills, IMonitorOperations Monitor, AuditLog Audit);

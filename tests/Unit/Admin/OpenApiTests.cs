@@ -89,6 +89,9 @@ public sealed class OpenApiTests
             AdminJson.Default.ReplicaMoveView, AdminJson.Default.AuditRecord, AdminJson.Default.AuditHead,
             AdminJson.Default.NodeLossView, AdminJson.Default.VolumeFateView, AdminJson.Default.Precheck,
             AdminJson.Default.AffectedVolume, AdminJson.Default.SurveyedReplica,
+            AdminJson.Default.NodeCounters, AdminJson.Default.VolumeCounters, AdminJson.Default.Latencies,
+            AdminJson.Default.RequestCounters, AdminJson.Default.WaitingRequests,
+            AdminJson.Default.ReplicaCounters,
         ];
         var described = new SortedSet<string>(StringComparer.Ordinal);
         foreach (JsonTypeInfo record in records.DistinctBy(type => type.Type))
@@ -133,6 +136,7 @@ public sealed class OpenApiTests
         Same<DrillStage>();
         Same<Verdict>();
         Same<WhatIfOutcome>();
+        Same<LogThreshold>();
 
         Stages<PrimaryStage>("AttachmentView");
         Stages<ReplicaStage>("ReplicaView");
@@ -154,6 +158,12 @@ public sealed class OpenApiTests
         Assert.Equal(new TokenRequest().TtlSeconds, Default("TokenRequest", "ttlSeconds").GetInt64());
         Assert.Equal(new TokenRequest().Uses, Default("TokenRequest", "uses").GetInt32());
     }
+
+    [Fact]
+    public void BucketsAreThoseOfTheProgram() => Assert.EndsWith(
+        $": {string.Join(", ", Latencies.BoundsSeconds.Select(bound => $"{bound:0.######}"))}.",
+        Schema(nameof(Latencies)).GetProperty("properties").GetProperty("counts").GetProperty("description")
+            .GetString(), StringComparison.Ordinal);
 
     private static JsonElement Read()
     {
@@ -200,7 +210,7 @@ public sealed class OpenApiTests
             : plain == typeof(bool) ? "boolean"
             : plain == typeof(double) ? "number"
             : plain.IsPrimitive ? "integer"
-            : plain == typeof(IReadOnlyList<string>) ? "array"
+            : plain == typeof(IReadOnlyList<string>) || plain == typeof(IReadOnlyList<long>) ? "array"
             : plain.IsGenericType ? $"list of {Reference(plain.GetGenericArguments()[0])}"
             : Reference(plain);
         return isRequest && property.IsGetNullable ? $"{name} or null" : name;
