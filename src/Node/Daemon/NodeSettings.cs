@@ -148,8 +148,7 @@ internal sealed record NodeSettings
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
             Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
                 $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),
-            Notify = Parse<Uri[]>(configuration, "notify", [], TryReceivers,
-                "HTTP URLs or absolute paths of existing programs, with commas between them"),
+            Notify = Parse<Uri[]>(configuration, "notify", [], TryReceivers, "receivers"),
             NotifySeverity = Parse(
                 configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
                 "note, warning or critical"),
@@ -226,21 +225,25 @@ internal sealed record NodeSettings
 
     private static bool TryWeb(string text, out IPEndPoint? web)
     {
+        // A number alone would pass as an address.
+        text = text.Replace("localhost", "127.0.0.1", StringComparison.Ordinal);
         bool isAddress = IPEndPoint.TryParse(text, out web) && text.AsSpan().ContainsAny('.', ':');
         web = web is { Port: 0 } ? new IPEndPoint(web.Address, WebPort) : web;
         return isAddress || text is "off" or "";
     }
 
+    // The error does not repeat the text: the URL of a webhook is often a secret.
     private static bool TryReceivers(string text, out Uri[] receivers)
     {
-        string[] parts = [.. text.Split(',', StringSplitOptions.TrimEntries).Where(part => part != "")];
         receivers =
         [
-            .. parts.Select(part => Uri.TryCreate(part, UriKind.Absolute, out Uri? uri) ? uri : null)
-                .OfType<Uri>()
-                .Where(uri => uri.IsFile ? File.Exists(uri.LocalPath) : uri.Scheme is "http" or "https"),
+            .. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(
+                (part, index) => Uri.TryCreate(part, UriKind.Absolute, out Uri? uri) &&
+                    (uri.IsFile ? File.Exists(uri.LocalPath) : uri.Scheme is "http" or "https") ? uri
+                    : throw new CommandException(ExitCode.Usage, $"notify: receiver {index + 1} is not an " +
+                        "HTTP URL or the absolute path of an existing program; write %2C for a comma")),
         ];
-        return receivers.Length == parts.Length;
+        return true;
     }
 
     private static bool TryPath(string text, out string path) => (path = text).Length > 0;
