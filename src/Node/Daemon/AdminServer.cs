@@ -1,6 +1,8 @@
+using System.Diagnostics;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
@@ -18,6 +20,10 @@ internal sealed class AdminServer
     // A longer request is cut off without a reply.
     private const long MaxReadBytes = 16L << 20;
 
+    // Commands repeat these while they wait or watch, so they have no spans.
+    private static readonly string[] s_polled =
+        ["/v1/jobs/{id}", "/v1/events", "/v1/load", "/v1/drills/{drill}", "/v1/nodes/{name}/audit"];
+
     private readonly WebApplication _host;
     private readonly AdminServices _services;
     private readonly TimeProvider _time;
@@ -34,7 +40,7 @@ internal sealed class AdminServer
     /// <summary>Starts the server.</summary>
     /// <param name="socketPath">Path of the socket; a stale socket is replaced.</param>
     /// <param name="services">Executes requests.</param>
-    /// <param name="logs">Where warnings and errors go.</param>
+    /// <param name="logs">The daemon's log.</param>
     /// <param name="time">Clock.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="CommandException">The path is in use, or is not valid for a socket.</exception>
@@ -88,8 +94,8 @@ internal sealed class AdminServer
 
     private void Map()
     {
-        _host.Use((context, next) => GuardAsync(context, next));
-        foreach (AdminRoute route in AdminApi.Routes(ProblemOf))
+        _host.Use((context, next) => ObserveAsync(context, next));
+        foreach (AdminRoute route in AdminApi.Routes(failure => ProblemOf(failure, volume: null)))
         {
             RequestDelegate answer = context => AnswerAsync(context, route);
             _host.MapMethods(route.Path, [route.Method], answer);
@@ -128,8 +134,25 @@ internal sealed class AdminServer
         }
     }
 
-    // However a request fails, the client gets a reply with a message.
-    private async Task GuardAsync(HttpContext context, RequestDelegate next)
+    private async Task ObserveAsync(HttpContext context, RequestDelegate next)
+    {
+        long start = _time.GetTimestamp();
+        string? route = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
+        using Activity? span = route is null || s_polled.Contains(route, StringComparer.Ordinal) ? null
+            : Spans.Answer(context.Request, route)?.SetTag(Spans.Volume, VolumeOf(context));
+        string? problem = await GuardAsync(context, next).ConfigureAwait(false);
+        span?.SetTag("http.response.status_code", context.Response.StatusCode).Fail(problem);
+        AdminLog.Answered(
+            _logger, $"{context.Request.Method} {context.Request.Path}", VolumeOf(context),
+            context.Response.StatusCode, _time.GetElapsedTime(start), problem);
+    }
+
+    private static string? VolumeOf(HttpContext context) =>
+        context.Request.Path.StartsWithSegments("/v1/volumes", StringComparison.Ordinal)
+            ? context.Request.RouteValues["name"] as string : null;
+
+    // However a request fails, the client gets a reply with a message. Returns that message.
+    private async Task<string?> GuardAsync(HttpContext context, RequestDelegate next)
     {
         HttpResponse response = context.Response;
         Problem? problem;
@@ -141,19 +164,21 @@ internal sealed class AdminServer
         catch (Exception failure) when (
             !response.HasStarted && !context.RequestAborted.IsCancellationRequested)
         {
-            problem = ProblemOf(failure);
+            problem = ProblemOf(failure, VolumeOf(context));
         }
         catch (OperationCanceledException)
         {
             // The client has disconnected, or shutdown interrupted a reply that had started.
             context.Abort();
-            return;
+            return "interrupted";
         }
 
         if (problem is not null && !response.HasStarted)
         {
             await AdminCall.AnswerAsync(response, problem).ConfigureAwait(false);
         }
+
+        return problem?.Detail;
     }
 
     private static Problem? ProblemOf(HttpContext context)
@@ -170,7 +195,7 @@ internal sealed class AdminServer
         };
     }
 
-    private Problem ProblemOf(Exception failure)
+    private Problem ProblemOf(Exception failure, string? volume)
     {
         if (Problems.Of(failure) is { } problem)
         {
@@ -184,7 +209,7 @@ internal sealed class AdminServer
                 "the daemon is being stopped; try again when it is back", ExitCode.Failure);
         }
 
-        _logger.LogError(failure, "A request to the admin API failed because of a defect of this program");
+        AdminLog.Failed(_logger, volume, failure);
         return Problems.Of(StatusCodes.Status500InternalServerError,
             $"a defect of this program ({failure.GetType().Name}); see the daemon's log", ExitCode.Failure);
     }

@@ -1,3 +1,6 @@
+using System.Diagnostics;
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 
@@ -17,6 +20,8 @@ internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps 
 
     // When each unfinished change was first seen; null once it has had its job.
     private Dictionary<(string Volume, ulong Configuration), long?> _unfinished = [];
+
+    private ILogger Log => cluster.Node.Services.Log;
 
     /// <summary>Runs until it is cancelled.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -41,17 +46,25 @@ internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps 
     // Ends with an exception if the leadership or the metadata is lost. The step is then run again.
     private async Task RunAsync(ulong id, CancellationToken ending)
     {
+        using Activity? span = Spans.Begin("job")
+            ?.SetTag("qublk.job.id", (long)id).SetTag("qublk.job.title", board.Find(id)?.Title);
         try
         {
             while (board.Find(id) is { } job && board.IsDueHere(job))
             {
                 var work = new JobWork(
-                    (step, part) => cluster.Node.Agent.Jobs[id] = new(id, About(job, step), part),
+                    (step, part) => Say(job, step, part),
                     () => board.Find(id) is { } now && now.Ended == job.Ended && board.IsDueHere(now),
                     time, ending);
-                await board.EndAsync(await StepAsync(job, work).ConfigureAwait(false), ending)
-                    .ConfigureAwait(false);
+                EndJobStep end = await StepAsync(job, work).ConfigureAwait(false);
+                span.Fail(end.ExitCode == 0 ? null : end.Result);
+                await board.EndAsync(end, ending).ConfigureAwait(false);
             }
+        }
+        catch (Exception failure)
+        {
+            span.Fail($"interrupted: {failure.Message}");
+            throw;
         }
         finally
         {
@@ -61,13 +74,25 @@ internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps 
 
     private async Task<EndJobStep> StepAsync(JobRecord job, JobWork work)
     {
+        string? volume = VolumeOf(job);
+        string kind = JsonNamingPolicy.KebabCaseLower.ConvertName(job.Steps[0].Kind.ToString());
+        using Activity? span = Spans.Within(kind)?.SetTag(Spans.Volume, volume);
+        JobLog.Step(Log, job, volume, $"{kind} begins");
         try
         {
-            return new EndJobStep(
-                job.Id, job.Ended, await steps.RunAsync(job.Steps[0], work).ConfigureAwait(false), 0);
+            string result = await steps.RunAsync(job.Steps[0], work).ConfigureAwait(false);
+            JobLog.Step(Log, job, volume, $"done: {result}");
+            return new EndJobStep(job.Id, job.Ended, result, 0);
         }
-        catch (Exception failure) when (failure is not (OperationCanceledException or MetadataException))
+        catch (Exception failure)
         {
+            span.Fail(failure.Message);
+            JobLog.Step(Log, job, volume, $"not done: {failure.Message}");
+            if (failure is OperationCanceledException or MetadataException)
+            {
+                throw;
+            }
+
             work.ThrowIfEnded();
             return new EndJobStep(
                 job.Id, job.Ended, About(job, failure.Message),
@@ -75,9 +100,22 @@ internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps 
         }
     }
 
+    private void Say(JobRecord job, string text, double? part)
+    {
+        string step = About(job, text);
+        if (cluster.Node.Agent.Jobs.GetValueOrDefault(job.Id)?.Step != step)
+        {
+            JobLog.Step(Log, job, VolumeOf(job), text);
+        }
+
+        cluster.Node.Agent.Jobs[job.Id] = new(job.Id, step, part);
+    }
+
     private string About(JobRecord job, string text) =>
-        cluster.Metadata.State.Volumes.FirstOrDefault(one => one.Id == job.Steps[0].Volume) is { } volume &&
-        volume.Name != job.Subject ? $"volume {volume.Name}: {text}" : text;
+        VolumeOf(job) is { } volume && volume != job.Subject ? $"volume {volume}: {text}" : text;
+
+    private string? VolumeOf(JobRecord job) =>
+        cluster.Metadata.State.Volumes.FirstOrDefault(one => one.Id == job.Steps[0].Volume)?.Name;
 
     // A resize or a new write quorum is recorded as a configuration, which the writer applies. A detached
     // volume has no writer if the daemon that was asked has died, or keeps its temporary one.

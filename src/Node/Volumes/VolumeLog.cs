@@ -21,9 +21,9 @@ internal static partial class VolumeLog
     [LoggerMessage(1, LogLevel.Information, "volume {Volume}: {Kind}: {Text}")]
     public static partial void Said(ILogger log, string volume, string kind, string text);
 
-    [LoggerMessage(2, LogLevel.Warning, "volume {Volume}: {Text}")]
+    [LoggerMessage(2, LogLevel.Warning, "volume {Volume}: {Text}", EventName = "VolumeWarning")]
     public static partial void Warned(ILogger log, string volume, string text);
 
-    [LoggerMessage(3, LogLevel.Error, "volume {Volume} failed unexpectedly")]
+    [LoggerMessage(3, LogLevel.Error, "volume {Volume} failed unexpectedly", EventName = "VolumeFailed")]
     public static partial void Failed(ILogger log, string volume, Exception failure);
 }

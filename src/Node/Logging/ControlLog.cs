@@ -1,0 +1,14 @@
+using Microsoft.Extensions.Logging;
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Logging;
+
+/// <summary>Log messages of the controller.</summary>
+internal static class ControlLog
+{
+    public static void Noted(ILogger log, ControlNote note) => LogValues.Log(
+        log, LogLevel.Information, new EventId(40, nameof(Noted)), $"{note.Kind}: {note.Text}", failure: null,
+        new("Kind", note.Kind), new("Text", note.Text),
+        new(note.Kind.StartsWith("node-", StringComparison.Ordinal) ? "Peer" : "Volume", note.Subject),
+        new(LogValues.Template, "{Kind}: {Text}"));
+}
