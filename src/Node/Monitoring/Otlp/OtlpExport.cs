@@ -1,8 +1,115 @@
+using Microsoft.Extensions.Logging;
+using OpenTelemetry.Resources;
+using OpenTelemetry.Trace;
+using Ublk.Node.Common;
+using Ublk.Node.Daemon;
+using Ublk.Node.Identity;
 using Ublk.Node.Monitoring.Metrics;
 
 namespace Ublk.Node.Monitoring.Otlp;
 
-internal static class OtlpExport
+/// <summary>Sends metrics and traces to an OpenTelemetry collector, once the daemon has a node.</summary>
+internal sealed class OtlpExport : IAsyncDisposable
 {
-    public static IAsyncDisposable? Start(MonitoringServices services, MetricSource metrics) => null;
+    // What the last spans may add to the daemon's stop.
+    private const int FlushLimitMs = 1000;
+
+    private readonly CancellationTokenSource _ending = new();
+    private readonly MonitoringServices _services;
+    private readonly OtlpSettings _settings;
+    private readonly HttpClient? _metricsHttp;
+    private readonly HttpClient? _tracesHttp;
+    private readonly ILogger _log;
+    private readonly Task _running;
+    private TracerProvider? _traces;
+
+    private OtlpExport(MonitoringServices services, MetricSource metrics, OtlpSettings settings)
+    {
+        (_services, _settings) = (services, settings);
+        _log = services.Surroundings.Logs.CreateLogger("qublk");
+        _metricsHttp = settings.Metrics is null ? null : OtlpHttp.ClientOf(settings.Metrics);
+        _tracesHttp = settings.Traces is null ? null : OtlpHttp.ClientOf(settings.Traces);
+        _running = RunAsync(metrics, _ending.Token);
+    }
+
+    private TimeProvider Time => _services.Surroundings.Time;
+
+    /// <summary>Starts the export; null if the settings ask for none.</summary>
+    /// <exception cref="CommandException">An OTEL_ variable is wrong.</exception>
+    public static IAsyncDisposable? Start(MonitoringServices services, MetricSource metrics) =>
+        services.Settings.Telemetry == Telemetry.Off ? null
+        : new OtlpExport(services, metrics, OtlpSettings.Read(Environment.GetEnvironmentVariable));
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync().ConfigureAwait(false);
+        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _ = await Task.Run(() => _traces?.Shutdown(FlushLimitMs)).ConfigureAwait(false);
+        _traces?.Dispose();
+        _tracesHttp?.Dispose();
+        _metricsHttp?.Dispose();
+        _ending.Dispose();
+    }
+
+    // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, and win.
+    private static ResourceBuilder ResourceOf(NodeIdentity node) => ResourceBuilder.CreateEmpty()
+        .AddService("qublk", serviceVersion: ProgramVersion.Text, serviceInstanceId: node.Name)
+        .AddAttributes(
+        [
+            new("qublk.node", node.Name), new("qublk.cluster", node.Cluster),
+            new("host.name", Environment.MachineName),
+        ])
+        .AddEnvironmentVariableDetector();
+
+    private async Task RunAsync(MetricSource metrics, CancellationToken ending)
+    {
+        DateTimeOffset start = Time.GetUtcNow();
+        await _services.Host.Started.WaitAsync(ending).ConfigureAwait(false);
+        ResourceBuilder resource = ResourceOf(_services.Host.Required.Identity);
+        if (_settings.Traces is { } traces)
+        {
+            _traces = TraceExport.Start(
+                traces, _tracesHttp!, resource, new ExportHealth(_log, "traces", traces));
+        }
+
+        if (_settings.Metrics is { } target)
+        {
+            var encoder = new MetricEncoder(
+                [.. resource.Build().Attributes.Select(
+                    pair => KeyValuePair.Create(pair.Key, $"{pair.Value}"))],
+                start);
+            var sender = new MetricSender(target, _metricsHttp!);
+            var health = new ExportHealth(_log, "metrics", target);
+            using var timer = new PeriodicTimer(_settings.Interval, Time);
+            do
+            {
+                health.Note(await ExportAsync(metrics, encoder, sender, ending).ConfigureAwait(false));
+            }
+            while (await timer.WaitForNextTickAsync(ending).ConfigureAwait(false));
+        }
+    }
+
+    // Nothing is kept for a second try: the next reading includes all that this one has counted.
+    private async Task<string?> ExportAsync(
+        MetricSource metrics, MetricEncoder encoder, MetricSender sender, CancellationToken ending)
+    {
+        try
+        {
+            IReadOnlyList<Sample> samples =
+                await metrics.ReadAsync(ending).WaitAsync(ending).ConfigureAwait(false);
+            foreach (byte[] request in encoder.Encode(samples, Time.GetUtcNow()))
+            {
+                if (await sender.SendAsync(request, ending).ConfigureAwait(false) is { } problem)
+                {
+                    return problem;
+                }
+            }
+
+            return null;
+        }
+        catch (Exception failure) when (!ending.IsCancellationRequested)
+        {
+            return failure.Message;
+        }
+    }
 }
