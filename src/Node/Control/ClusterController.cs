@@ -161,7 +161,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null,
             Reason = $"node {host} was silent",
             NowMs = moment.UnixMs,
-        });
+        })
+        {
+            HeardMs = _watch.HeardMs(attachment.Node),
+        };
     }
 
     // The volume's host is reachable, so its replicas can be repaired.

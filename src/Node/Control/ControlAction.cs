@@ -13,7 +13,11 @@ internal abstract record ControlAction(string Volume, string Reason);
 /// <param name="Reason">The human-readable reason.</param>
 /// <param name="Command">The metadata command; it names the epoch it is based on.</param>
 internal sealed record TakeOverAction(string Volume, string Reason, AttachVolume Command)
-    : ControlAction(Volume, Reason);
+    : ControlAction(Volume, Reason)
+{
+    /// <summary>When the lost host was last heard, by the controller's clock.</summary>
+    public long HeardMs { get; init; }
+}
 
 /// <summary>Drop a non-voting replica from the metadata.</summary>
 /// <param name="Volume">Name of the volume.</param>

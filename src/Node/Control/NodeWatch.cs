@@ -11,6 +11,8 @@ namespace Ublk.Node.Control;
 /// <param name="options">Timeouts.</param>
 internal sealed class NodeWatch(uint self, ControlOptions options)
 {
+    private const long Never = long.MinValue / 2;
+
     private readonly SortedDictionary<uint, Seen> _nodes = [];
     private long _beganMs = -1;
     private long _lastMs;
@@ -106,6 +108,11 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     /// <param name="node">Its number.</param>
     public Heartbeat? BeatOf(uint node) => _nodes.GetValueOrDefault(node)?.Beat;
 
+    /// <summary>When any node last heard a node; if none has, when this one began to listen.</summary>
+    /// <param name="node">Its number.</param>
+    public long HeardMs(uint node) => _nodes.GetValueOrDefault(node) is { HeardMs: > Never } seen
+        ? seen.HeardMs : _beganMs;
+
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
     /// <param name="node">Its number.</param>
     /// <param name="nowMs">The current time.</param>
@@ -176,10 +183,10 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         public Heartbeat? Beat { get; set; }
 
         /// <summary>When it was heard here.</summary>
-        public long DirectMs { get; set; } = long.MinValue / 2;
+        public long DirectMs { get; set; } = Never;
 
         /// <summary>When any node last heard it, as far as is known.</summary>
-        public long HeardMs { get; set; } = long.MinValue / 2;
+        public long HeardMs { get; set; } = Never;
 
         public long AliveSinceMs { get; set; }
     }

@@ -37,7 +37,11 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
-    private long NowMs => (long)time.GetElapsedTime(_begin).TotalMilliseconds;
+    /// <summary>The failovers that this node has ordered.</summary>
+    public FailoverTimes Failovers { get; } = new();
+
+    /// <summary>The controller's clock.</summary>
+    public long NowMs => (long)time.GetElapsedTime(_begin).TotalMilliseconds;
 
     /// <summary>Records a heartbeat.</summary>
     /// <param name="beat">The heartbeat.</param>

@@ -30,6 +30,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     private readonly CancellationTokenSource _ending = new();
     private readonly Dictionary<string, Task> _telling = new(StringComparer.Ordinal);
     private readonly Task _running;
+    private Task _timing = Task.CompletedTask;
     private (ClusterState? State, IReadOnlyList<string>? Voters, uint[] Nodes) _keepers = (null, null, []);
 
     /// <summary>Starts the loop.</summary>
@@ -93,6 +94,11 @@ internal sealed class ControlLoop : IAsyncDisposable
                 Act(node);
             }
 
+            if (node.Control.Failovers.IsAnyOpen && _timing.IsCompleted)
+            {
+                _timing = TimeFailoversAsync(node);
+            }
+
             // Only right after a heartbeat, because a new period starts the timer anew.
             TimeSpan period = node.Control.IsAlert ? s_look : s_period;
             if (isDue && period != timer.Period &&
@@ -153,6 +159,20 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
+    // Asks the new hosts, because their heartbeats tell of a served volume up to seconds later.
+    private async Task TimeFailoversAsync(RunningNode node)
+    {
+        ClusterState state = node.Metadata.State;
+        IReadOnlyList<VolumeRecord> volumes = node.Control.Failovers.OpenIn(state);
+        ClusterSnapshot hosts = await _operations.Cluster.SnapshotAsync(
+            state, node.Metadata.Leader, one => volumes.Any(volume => volume.Attachment!.Node == one.Id),
+            Patience.Short, CancellationToken.None).ConfigureAwait(false);
+        foreach (VolumeRecord volume in volumes)
+        {
+            node.Control.Failovers.See(volume, hosts.AttachmentOf(volume), node.Control.NowMs);
+        }
+    }
+
     // The voters' node numbers, cached: both arguments stay the same objects until they change.
     private uint[] KeepersOf(ClusterState state, IReadOnlyList<string> voters)
     {
@@ -192,6 +212,10 @@ internal sealed class ControlLoop : IAsyncDisposable
             string text = $"{action.Reason}; the action failed and will be retried: {problem}";
             _events.Add("control-failed", action.Volume, text);
             ControlLog.Noted(_log, "control-failed", text);
+        }
+        else if (action is TakeOverAction taken && node.Metadata.State.Volume(taken.Volume) is { } volume)
+        {
+            node.Control.Failovers.Begin(volume.Id, taken.HeardMs);
         }
     }
 

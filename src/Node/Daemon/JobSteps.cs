@@ -101,8 +101,15 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
             AttachmentReport? writer = snapshot.AttachmentOf(volume);
             if (writer is { Stage: PrimaryStage.Serving, Scrub: { IsRunning: false } scrub })
             {
-                return scrub.IsClean ? scrub.Result! : throw new CommandException(
-                    ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
+                if (!scrub.IsClean)
+                {
+                    throw new CommandException(
+                        ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
+                }
+
+                await SuccessBook.TellScrubAsync(cluster.Node, volume, time.GetUtcNow())
+                    .ConfigureAwait(false);
+                return scrub.Result!;
             }
 
             // Its replicas get some time to return, so that all are compared.

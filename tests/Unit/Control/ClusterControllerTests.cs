@@ -1,6 +1,7 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Control;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
 using Ublk.Tests.Unit.Metadata;
 using Xunit;
 
@@ -43,6 +44,38 @@ public sealed class ClusterControllerTests
         Assert.Equal("node c was silent", Attachment.Reason);
         Assert.Empty(Pass(5000, 1, 2).Actions);
         Assert.Contains(Pass(1000, 1, 2, 3).Notes, note => note.Kind == "node-heard");
+    }
+
+    [Fact]
+    public void AFailoverLastsFromTheLastHeartbeatUntilClientsAreServed()
+    {
+        _ = Pass(5000, 1, 2, 3);
+        long heardMs = _nowMs - 100;
+        var taken = (TakeOverAction)Assert.Single(Pass(2000, 1, 2).Actions);
+        _cluster.Done(taken.Command);
+        VolumeRecord volume = _cluster.State.Volume("v")!;
+        var times = new FailoverTimes();
+        times.Begin(volume.Id, taken.HeardMs);
+        times.Begin(volume.Id, _nowMs); // The new host is lost too.
+        var served = new AttachmentReport
+        {
+            Volume = "v", Epoch = 17, Stage = PrimaryStage.Serving, Configuration = 1, IsSettled = true,
+            SizeBytes = 1, Places = [], Device = "/dev/ublkb0", Nbd = "nbd://a.example/v",
+        };
+        times.See(volume, null, heardMs + 2100);
+        times.See(volume, served with { Stage = PrimaryStage.Claiming }, heardMs + 2200);
+        times.See(volume, served with { Device = null }, heardMs + 2300);
+        times.See(volume, served with { Nbd = null }, heardMs + 2400);
+        Assert.Equal([volume], times.OpenIn(_cluster.State));
+        times.See(volume, served, heardMs + 2500);
+        times.See(volume, served, heardMs + 2600);
+        Assert.Equal((1, 2.5, false), (times.Durations.Count(), times.Durations.SumSeconds, times.IsAnyOpen));
+
+        // One that ends in a detach is forgotten.
+        times.Begin(volume.Id, _nowMs);
+        _cluster.Done(new DetachVolume("v", Attachment.Epoch));
+        Assert.Empty(times.OpenIn(_cluster.State));
+        Assert.Equal((1, false), (times.Durations.Count(), times.IsAnyOpen));
     }
 
     [Fact]

@@ -129,6 +129,12 @@ internal sealed class DrillClosing(DrillServices services, OpenDrill drill)
             using X509Certificate2 signer = own.LoadCertificate();
             stored = "has SHA-256 " +
                 services.Files.Reports.Save(report, history, events, signer, own.LoadAuthority());
+            if (report.Verdict == Verdict.Pass)
+            {
+                await SuccessBook.TellDrillAsync(services.Cluster.Node, report.Scenario, report.EndedAt)
+                    .ConfigureAwait(false);
+            }
+
             return report;
         }
         finally

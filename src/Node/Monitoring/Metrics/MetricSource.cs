@@ -1,9 +1,61 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
+using Ublk.Node.Metadata;
+
 namespace Ublk.Node.Monitoring.Metrics;
 
-/// <summary>Reads the series that this node exports, to Prometheus and over OTLP alike.</summary>
-internal sealed class MetricSource(MonitoringServices services)
+/// <summary>Reads the series that this node exports, to Prometheus and over OTLP alike. Any thread.</summary>
+internal sealed class MetricSource
 {
+    private readonly MonitoringServices _services;
+    private readonly SuccessBook _successes;
+    private readonly SharedReading<IReadOnlyList<Sample>> _reading;
+    private readonly SyncTotal _syncs = new();
+
+    /// <summary>Creates the source, and sets the handler for other nodes' news of successes.</summary>
+    public MetricSource(MonitoringServices services)
+    {
+        _services = services;
+        _successes = new SuccessBook(services.Settings.Data);
+        _reading = new(TakeAsync, TimeSpan.FromMilliseconds(500), services.Surroundings.Time);
+        services.Surroundings.Questions.MapOrder(SuccessBook.Question, news =>
+            Task.Run(() => _successes.Add(news, services.Host.Required.Metadata.State)));
+    }
+
     /// <summary>Every series that exists now.</summary>
     public Task<IReadOnlyList<Sample>> ReadAsync(CancellationToken cancellationToken) =>
-        Task.FromResult<IReadOnlyList<Sample>>(services is null ? [] : []);
+        _reading.ReadAsync(cancellationToken);
+
+    private async Task<IReadOnlyList<Sample>> TakeAsync()
+    {
+        var build = new Sample(MetricCatalog.Build, [ProgramVersion.Text], 1);
+        if (_services.Host.Runtime is not { } node)
+        {
+            return [build];
+        }
+
+        // Only the leader asks the others, so that the cost grows with the nodes and not with their square.
+        (ClusterState state, string? leader) = (node.Metadata.State, node.Metadata.Leader);
+        bool leads = leader == node.Metadata.Address;
+        bool speaksForAll = leads || leader is null;
+        ClusterSnapshot snapshot = await _services.Operations.Cluster.SnapshotAsync(
+            state, leader, asked => speaksForAll || asked.Id == node.Identity.Node, Patience.Short,
+            CancellationToken.None).ConfigureAwait(false);
+        NodeCounters counters = _services.Load.Own();
+        string[] self = [node.Identity.Name];
+        return
+        [
+            build,
+            new(MetricCatalog.HasLeader, self, leader is null ? 0 : 1),
+            new(MetricCatalog.IsLeader, self, leads ? 1 : 0),
+            new(MetricCatalog.CertificateExpiry, self, node.Credentials.Life.EndsAt.ToUnixTimeSeconds()),
+            new(MetricCatalog.FailoverDuration, [], 0, node.Control.Failovers.Durations),
+            new(MetricCatalog.DiskSyncDuration, self, 0, _syncs.With(counters.Replicas)),
+            .. NodeSamples.OfDisk(self, snapshot.ReportOf(node.Identity.Node)),
+            .. NodeSamples.OfSuccesses(_successes.Known, state, node.Identity.Node),
+            .. counters.Volumes.SelectMany(NodeSamples.OfRequests),
+            .. speaksForAll ? ClusterSamples.Of(snapshot) : [],
+        ];
+    }
 }

@@ -2,7 +2,18 @@ using Ublk.Node.Monitoring.Web;
 
 namespace Ublk.Node.Monitoring.Metrics;
 
+/// <summary>The path that Prometheus scrapes.</summary>
 internal static class MetricsRoute
 {
-    public static IEnumerable<WebRoute> Of(MetricSource source) => [];
+    public static IEnumerable<WebRoute> Of(MetricSource source) =>
+    [
+        new("/metrics", async context =>
+        {
+            IReadOnlyList<Sample> samples =
+                await source.ReadAsync(context.RequestAborted).ConfigureAwait(false);
+            context.Response.ContentType = PrometheusText.ContentType;
+            await PrometheusText.WriteAsync(samples, context.Response.Body, context.RequestAborted)
+                .ConfigureAwait(false);
+        }),
+    ];
 }

@@ -1,0 +1,52 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
+using Ublk.Node.Explain;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Store;
+
+namespace Ublk.Node.Monitoring.Metrics;
+
+/// <summary>Turns a look at the whole cluster into samples.</summary>
+internal static class ClusterSamples
+{
+    public static IEnumerable<Sample> Of(ClusterSnapshot snapshot) => snapshot.Nodes
+        .Select(node => new Sample(MetricCatalog.NodeReachable, [node.Name], node.IsReachable ? 1 : 0))
+        .Concat(snapshot.State.Volumes.SelectMany(volume => Of(snapshot.FactsOf(volume))));
+
+    public static IEnumerable<Sample> Of(VolumeFacts facts)
+    {
+        string volume = facts.Record.Name;
+        foreach ((string code, string severity) in VolumeExplainer.Explain(facts)
+            .Select(finding => (finding.Code, finding.Severity)).Distinct())
+        {
+            yield return new(MetricCatalog.Finding, [volume, code, severity], 1);
+        }
+
+        if (facts.Record.Standing == VolumeStanding.Ready)
+        {
+            yield return new(MetricCatalog.SpareReplicas, [volume], SpareOf(new VolumeSituation(facts)));
+        }
+
+        foreach (ReplicaView replica in facts.View.Replicas)
+        {
+            string[] labels = [volume, $"{replica.Id}", replica.Node];
+            yield return new(MetricCatalog.Stage, [.. labels, ValueWords.Of(replica.Stage)], 1);
+            if (replica.MissingRegions is { } regions)
+            {
+                yield return new(MetricCatalog.MissingBytes, labels,
+                    Math.Min(regions * StoreFormat.RegionBytes, facts.View.SizeBytes));
+            }
+        }
+    }
+
+    // A served volume needs W replicas in sync in each group. Any other needs what it takes to attach it:
+    // promises, and one of the three ways of VolumeSituation.CanRecover to find the writes.
+    private static int SpareOf(VolumeSituation s) => s.Phase == VolumePhase.Serving ? s.Spare : Math.Min(
+        s.Groups.Min(group => group.Answering - group.PromiseQuorum),
+        ((int[])
+        [
+            s.Groups.Min(group => group.Sound - group.RecoveryQuorum),
+            s.Groups.Min(group => group.Answering - group.Replicas),
+            s.Groups.Min(group => group.Voided - group.WriteQuorum),
+        ]).Max());
+}

@@ -1,0 +1,152 @@
+using System.Globalization;
+using Ublk.Node.Monitoring.Metrics;
+using Ublk.Tests.Cluster.Findings;
+using Xunit;
+using Series = System.Collections.Generic.Dictionary<string, double>;
+
+namespace Ublk.Tests.Cluster.Monitoring;
+
+/// <summary>What real daemons say at /metrics.</summary>
+public sealed class MetricsTests : IDisposable
+{
+    private const string Scrubbed = "qublk_scrub_last_success_timestamp_seconds{volume=db}";
+    private const string Drilled = "qublk_drill_last_success_timestamp_seconds{scenario=metadata-restore}";
+
+    private readonly HttpClient _web = new(new SocketsHttpHandler { UseProxy = false });
+
+    public void Dispose() => _web.Dispose();
+
+    [Fact]
+    public async Task TheyFollowAVolumeThroughItsLife()
+    {
+        TestPrometheus.SkipUnlessInstalled();
+        await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
+            (node.Settings["web"], node.Settings["drills"]) = ($"{node.Address}:7453", "volume"));
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.ServeAsync("db");
+            await RequestsAreCountedAsync(alpha);
+            double before = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+            await UntilAsync(alpha, series => series[Scrubbed] == 0 && !series.ContainsKey(Drilled));
+            await alpha.DoAsync("volume", "scrub", "db");
+            await alpha.DoAsync("drill", "run", "metadata-restore");
+            Series first = await UntilAsync(alpha, series => series[Scrubbed] > 0 && series[Drilled] > 0);
+            Assert.InRange(first[Scrubbed], before, first[Drilled]);
+            Assert.InRange(first[Drilled], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
+            await PromtoolAcceptsEveryMetricAsync(cluster);
+            await TheLeaderFreezesWithTheVolumeAsync(cluster);
+
+            // The times outlast the move, a restart, and the node that ran the scrub and the drill.
+            await cluster.Beta.KillAsync();
+            await cluster.Beta.StartAsync();
+            await UntilAsync(cluster.Beta, series =>
+                series[Scrubbed] == first[Scrubbed] && series[Drilled] == first[Drilled]);
+
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            await alpha.DoAsync("volume", "detach", "db");
+            await alpha.DoAsync("volume", "delete", "db", "--yes");
+            await Task.WhenAll(cluster.Nodes.Select(node => UntilAsync(node, series =>
+                !series.Keys.Any(name => name.Contains("volume=", StringComparison.Ordinal)))));
+            await alpha.CreateAsync("db");
+            await Task.WhenAll(cluster.Nodes.Select(node => UntilAsync(node, all => all[Scrubbed] == 0)));
+        });
+    }
+
+    private async Task RequestsAreCountedAsync(TestNode host)
+    {
+        using NbdClient client = await NbdClient.ConnectAsync(host.SocketOf("db"), "db", default);
+        for (int i = 0; i < 7; i++)
+        {
+            Assert.Equal(0u, await client.WriteAsync(i << 20, new byte[8192], isFua: false));
+        }
+
+        Assert.Equal(0u, await client.FlushAsync());
+        Assert.Equal(0u, await client.ReadAsync(0, new byte[4096]));
+        Series series = await UntilAsync(host, all => all["qublk_requests_total{volume=db,kind=read}"] > 0);
+        Assert.Equal(7, series["qublk_requests_total{volume=db,kind=write}"]);
+        Assert.Equal(7 * 8192, series["qublk_request_bytes_total{volume=db,kind=write}"]);
+        Assert.Equal(7, series["qublk_request_duration_seconds_bucket{volume=db,kind=write,le=+Inf}"]);
+        Assert.Equal(1, series["qublk_requests_total{volume=db,kind=flush}"]);
+        Assert.Equal(4096, series["qublk_request_bytes_total{volume=db,kind=read}"]);
+        await UntilAsync(host, all => all["qublk_disk_sync_duration_seconds_count{node=alpha}"] > 0 &&
+            all["qublk_disk_promised_bytes{node=alpha}"] is > 50 << 20 and < 64 << 20);
+    }
+
+    private async Task PromtoolAcceptsEveryMetricAsync(TestCluster cluster)
+    {
+        string all = "";
+        foreach (TestNode node in cluster.Nodes)
+        {
+            string text = await ScrapeAsync(node), file = $"{node.Log}.metrics";
+            all += text;
+            await File.WriteAllTextAsync(file, text);
+            (await Qublk.ProgramAsync(
+                new Dictionary<string, string>(StringComparer.Ordinal),
+                "sh", "-c", "promtool check metrics <\"$0\"", file)).Done();
+
+            // Only the leader speaks for the cluster.
+            Series series = Parse(text);
+            Assert.Equal(
+                series[$"qublk_metadata_is_leader{{node={node.Name}}}"] == 1 ||
+                series[$"qublk_metadata_has_leader{{node={node.Name}}}"] == 0,
+                series.ContainsKey("qublk_volume_spare_replicas{volume=db}"));
+        }
+
+        Assert.All(MetricCatalog.All, metric => Assert.Contains($"# TYPE {metric.Name} ", all));
+    }
+
+    // A frozen daemon accepts connections and never answers, so a scrape that waited for it would not end.
+    private async Task TheLeaderFreezesWithTheVolumeAsync(TestCluster cluster)
+    {
+        const string Failovers = "qublk_failover_duration_seconds";
+        await cluster.Alpha.DoAsync("volume", "set", "db", "--failover", "auto");
+        long began = System.Diagnostics.Stopwatch.GetTimestamp();
+        cluster.Alpha.Freeze();
+        TestNode[] others = [cluster.Beta, cluster.Gamma];
+        await UntilAnyAsync(others, series =>
+            series["qublk_node_reachable{node=alpha}"] == 0 &&
+            series["qublk_volume_spare_replicas{volume=db}"] == 0 &&
+            series["qublk_volume_finding{volume=db,code=quorum-just-met,severity=warning}"] == 1 &&
+            series["qublk_replica_stage{volume=db,replica=1,node=alpha,stage=closed}"] == 1);
+        Series timed = await UntilAnyAsync(others, series => series[$"{Failovers}_count"] == 1);
+
+        // A host must be silent for 1.8 s. Its last heartbeat came somewhat before it froze.
+        double seconds = System.Diagnostics.Stopwatch.GetElapsedTime(began).TotalSeconds;
+        Assert.InRange(timed[$"{Failovers}_sum"], 1.8, seconds + 5);
+        TestContext.Current.TestOutputHelper?.WriteLine($"failover: {timed[$"{Failovers}_sum"]} s");
+        cluster.Alpha.Thaw();
+    }
+
+    private static Series Parse(string text) => text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+        .Where(line => line[0] != '#').Select(line => line.Replace("\"", "", StringComparison.Ordinal))
+        .ToDictionary(
+            line => line[..line.LastIndexOf(' ')],
+            line => double.Parse(line.AsSpan(line.LastIndexOf(' ')), CultureInfo.InvariantCulture),
+            StringComparer.Ordinal);
+
+    private Task<string> ScrapeAsync(TestNode node) =>
+        _web.GetStringAsync($"http://{node.Settings["web"]}/metrics");
+
+    private Task<Series> UntilAsync(TestNode node, Func<Series, bool> isSo) => UntilAnyAsync([node], isSo);
+
+    // A series that the condition names may be missing so far.
+    private async Task<Series> UntilAnyAsync(TestNode[] nodes, Func<Series, bool> isSo)
+    {
+        (int turn, string text) = (0, "");
+        await Wait.UntilAsync(
+            async () =>
+            {
+                try
+                {
+                    return isSo(Parse(text = await ScrapeAsync(nodes[turn++ % nodes.Length])));
+                }
+                catch (KeyNotFoundException)
+                {
+                    return false;
+                }
+            },
+            () => $"the metrics are not as expected:\n{text}");
+        return Parse(text);
+    }
+}
