@@ -36,7 +36,6 @@ internal sealed class ClusterSnapshot
     // The node whose reports in the dictionaries above do not count.
     private readonly uint? _lost;
     private IReadOnlyList<NodeView>? _nodes;
-    private ILookup<string, string>? _notes;
 
     /// <summary>Combines the metadata and the reports.</summary>
     /// <param name="known">This node's local knowledge.</param>
@@ -162,8 +161,21 @@ internal sealed class ClusterSnapshot
     /// <summary>A volume.</summary>
     public VolumeView ViewOf(VolumeRecord volume)
     {
+        VolumeFacts facts = FactsOf(volume);
+        var situation = new VolumeSituation(facts);
+        return facts.View with
+        {
+            Health = VolumeHealth.Of(situation),
+            NextLoss = situation.NextLoss is { } next ? ValueWords.Of(next.Outcome) : null,
+            Outlook = Outlook.Of(situation),
+        };
+    }
+
+    // A view without what is concluded from it.
+    private VolumeView BareViewOf(VolumeRecord volume)
+    {
         ConfigurationRecord configuration = volume.Configuration;
-        var view = new VolumeView
+        return new VolumeView
         {
             Name = volume.Name,
             Id = volume.Id,
@@ -181,13 +193,6 @@ internal sealed class ClusterSnapshot
             Replicas = [.. volume.Replicas.Select(replica => ViewOf(volume, replica))],
             Attachment = AttachmentViewOf(volume),
         };
-        var situation = new VolumeSituation(FactsOf(volume, view));
-        return view with
-        {
-            Health = VolumeHealth.Of(situation),
-            NextLoss = situation.NextLoss is { } next ? ValueWords.Of(next.Outcome) : null,
-            Outlook = Outlook.Of(situation),
-        };
     }
 
     /// <summary>The cluster as it would be seen after the loss of a node.</summary>
@@ -200,8 +205,8 @@ internal sealed class ClusterSnapshot
             this, _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self }, lost);
     }
 
-    /// <summary>All that is known of a volume.</summary>
-    public VolumeFacts FactsOf(VolumeRecord volume) => FactsOf(volume, ViewOf(volume));
+    /// <summary>All that is known of a volume; its view has no health or outlook.</summary>
+    public VolumeFacts FactsOf(VolumeRecord volume) => FactsOf(volume, BareViewOf(volume));
 
     /// <summary>The same, for a caller that has the volume's view.</summary>
     public VolumeFacts FactsOf(VolumeRecord volume, VolumeView view) => new()
@@ -222,7 +227,7 @@ internal sealed class ClusterSnapshot
 
     private NodeRecord? Self => field ??= State.Nodes.FirstOrDefault(node => node.Name == _known.Self);
 
-    private ILookup<string, string> Notes => _notes ??= _answers.Reports.Values
+    private ILookup<string, string> Notes => field ??= _answers.Reports.Values
         .SelectMany(report => report.Control ?? [])
         .ToLookup(note => note.Subject, note => note.Text, StringComparer.Ordinal);
 

@@ -113,9 +113,8 @@ internal sealed class VolumeSituation
     public NextLoss? NextLoss => field ??= NextLoss.Of(this);
 
     /// <summary>The nodes of the volume's replicas, and the node it is attached to.</summary>
-    public IEnumerable<NodeView> Nodes => Facts.Nodes.Where(node =>
-        node.Standing != NodeStanding.Removed && (node.Name == AttachedNode ||
-        Replicas.Any(replica => replica.Node == node.Name)));
+    public IReadOnlyList<NodeView> Nodes => field ??= [.. Facts.Nodes.Where(node =>
+        node.Standing != NodeStanding.Removed && (node.Name == AttachedNode || HasReplicaOn(node.Name)))];
 
     /// <summary>Finds a node by name; null if the cluster has no such node.</summary>
     public NodeView? Node(string? name) => Facts.Nodes.FirstOrDefault(
@@ -136,7 +135,7 @@ internal sealed class VolumeSituation
     /// <param name="isWanted">Filters the candidates.</param>
     public string? NodeForReplica(Func<NodeView, bool> isWanted) => Facts.Nodes
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
-            Replicas.All(replica => replica.Node != node.Name) && isWanted(node))
+            !HasReplicaOn(node.Name) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
 
     /// <summary>Whether a replacement has a place: a free node, or a replica that was begun.</summary>
@@ -169,6 +168,20 @@ internal sealed class VolumeSituation
         .OrderBy(replica => !replica.IsNodeReachable ? 0 : replica.IsOpen ? 1
             : replica.Fault == ReplicaFault.None ? 2 : 3)
         .FirstOrDefault();
+
+    // Asked for each node of the cluster, so it allocates nothing.
+    private bool HasReplicaOn(string node)
+    {
+        for (int i = 0; i < Replicas.Count; i++)
+        {
+            if (Replicas[i].Node == node)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     private string NameOf(uint node) =>
         Facts.Nodes.FirstOrDefault(other => other.Id == node)?.Name ?? $"number {node}";

@@ -1,8 +1,91 @@
+using System.Globalization;
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.AspNetCore.Http;
+using Ublk.Node.Common;
 using Ublk.Node.Monitoring.Web;
 
 namespace Ublk.Node.Monitoring.Page;
 
+/// <summary>The paths of the status page: its files, its data, and the reports of drills.</summary>
 internal static class PageRoutes
 {
-    public static IEnumerable<WebRoute> Of(MonitoringServices services) => [];
+    private const int UsualRows = 25;
+    private const int MostRows = 500;
+    private const int LongestFilter = 200;
+    private const int LargestReportBytes = 16 << 20;
+
+    // A report is a file from any node's disk. It gets an origin of its own, and may run and load nothing.
+    private const string ReportPolicy =
+        "sandbox; default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
+
+    public static IEnumerable<WebRoute> Of(MonitoringServices services) =>
+        Of(new NodePageSource(services), services.Surroundings.Time);
+
+    public static IEnumerable<WebRoute> Of(IPageSource source, TimeProvider time)
+    {
+        var desk = new PageDesk(source, time);
+        PageJson json = PageJson.Default;
+        return
+        [
+            new("/", context => PageAssets.WriteAsync(context, "index.html")),
+            new("/page/{file}", context => PageAssets.WriteAsync(context, PartOf(context, "file"))),
+            new("/data/answer", context => WriteAnswerAsync(context, desk)),
+            new("/data/cluster", context => WriteAsync(
+                context, desk.ClusterAsync(FilterOf(context), RowsOf(context)), json.ClusterPage)),
+            new("/data/load", context => WriteAsync(
+                context, desk.PlotAsync($"{context.Request.Query["volume"]}"), json.Plot)),
+            new("/data/events", context => WriteAsync(context, desk.EventsAsync(), json.EventsPage)),
+            new("/data/drills", context => WriteAsync(context, desk.DrillsAsync(), json.DrillsView)),
+            new("/drills/{drill}", context => WriteReportAsync(context, source)),
+        ];
+    }
+
+    private static string PartOf(HttpContext context, string name) => $"{context.Request.RouteValues[name]}";
+
+    private static string FilterOf(HttpContext context) =>
+        $"{context.Request.Query["filter"]}" is { Length: <= LongestFilter } filter ? filter
+        : throw new CommandException(ExitCode.Usage, $"a filter has at most {LongestFilter} characters");
+
+    private static int RowsOf(HttpContext context)
+    {
+        string text = $"{context.Request.Query["rows"]}";
+        return text.Length == 0 ? UsualRows
+            : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int rows) &&
+                rows <= MostRows ? rows
+            : throw new CommandException(ExitCode.Usage, $"rows must be a number from 0 to {MostRows}");
+    }
+
+    // With the age, the browser knows how old a yes is without trusting this host's clock.
+    private static Task WriteAnswerAsync(HttpContext context, PageDesk desk)
+    {
+        (Task<LossAnswer> reading, TimeSpan age) = desk.Answer();
+        context.Response.Headers["Qublk-Age-Ms"] = $"{Math.Ceiling(age.TotalMilliseconds)}";
+        return WriteAsync(context, reading, PageJson.Default.LossAnswer);
+    }
+
+    private static async Task WriteAsync<T>(HttpContext context, Task<T> reading, JsonTypeInfo<T> type)
+    {
+        T value = await reading.WaitAsync(context.RequestAborted).ConfigureAwait(false);
+        await context.Response.WriteAsJsonAsync(value, type, contentType: null, context.RequestAborted)
+            .ConfigureAwait(false);
+    }
+
+    private static async Task WriteReportAsync(HttpContext context, IPageSource source)
+    {
+        string drill = PartOf(context, "drill");
+        using var page = new MemoryStream();
+        while (await source.ReportAsync(drill, (int)page.Length).ConfigureAwait(false) is [_, ..] part)
+        {
+            await page.WriteAsync(part, context.RequestAborted).ConfigureAwait(false);
+            if (page.Length > LargestReportBytes)
+            {
+                throw new CommandException(ExitCode.BadImage, $"the report of drill {drill} is too large " +
+                    $"to show; save it: qublk drill report {drill} --html FILE");
+            }
+        }
+
+        context.Response.Headers.ContentSecurityPolicy = ReportPolicy;
+        context.Response.ContentType = "text/html; charset=utf-8";
+        await context.Response.Body.WriteAsync(page.ToArray(), context.RequestAborted).ConfigureAwait(false);
+    }
 }

@@ -1,0 +1,86 @@
+import { h } from './dom.js';
+import { bytes, count, time } from './format.js';
+import { button, icon, prose, status } from './parts.js';
+
+// With more nodes than this, those without trouble shrink to tiles.
+const mostCards = 8;
+const soonMs = 14 * 86400e3;
+
+/** What is wrong with a node, most severe first. The limits are those of the volumes' findings. */
+function troublesOf(node) {
+  return [
+    !node.isReachable && ['critical', 'does not answer'],
+    node.freeBytes < node.totalBytes / 10 && ['warning', 'disk nearly full'],
+    node.certificateProblem && ['warning', 'certificate not renewed'],
+    new Date(node.certificateExpiresAt) - Date.now() < soonMs &&
+      ['warning', `certificate ends ${time(node.certificateExpiresAt)}`],
+    node.standing !== 'active' && ['note', node.standing],
+  ].filter(Boolean);
+}
+
+export function nodeCounts({ nodes, leader }) {
+  const silent = nodes.filter(node => !node.isReachable).length;
+  return [
+    status('good', `${nodes.length - silent} up`),
+    silent > 0 && status('critical', `${silent} not answering`),
+    !leader && status('warning', 'no metadata leader'),
+  ];
+}
+
+export function nodesView({ nodes }, answer, { showsAllNodes }) {
+  const rank = node => ({ critical: 0, warning: 1, note: 2 })[troublesOf(node)[0]?.[0]] ?? 3;
+  const isLarge = nodes.length > mostCards;
+  const sorted = isLarge ? [...nodes].sort((one, other) => rank(one) - rank(other)) : nodes;
+  const cards = !isLarge || showsAllNodes ? sorted
+    : sorted.filter(node => rank(node) < 3).slice(0, mostCards);
+  const tiles = sorted.slice(cards.length);
+  const losses = new Map(answer.nodes.map(loss => [loss.node, loss]));
+  return [
+    cards.length > 0 &&
+      h('ul', { key: 'cards', class: 'nodes' }, cards.map(node => card(node, losses.get(node.name)))),
+    tiles.length > 0 && h('ul', { key: 'tiles', class: 'tiles' }, tiles.map(tile)),
+    isLarge && button('nodes', '', { class: 'more' },
+      showsAllNodes ? 'Show less' : 'Show details of all nodes'),
+  ];
+}
+
+function tile(node) {
+  const [tone, text] = troublesOf(node)[0] ?? ['good', 'up'];
+  return h('li', { key: node.id }, button('filter', `node:${node.name}`,
+    { class: 'card', 'aria-label': `${node.name}, ${text}: show its volumes` }, icon(tone), node.name));
+}
+
+function card(node, loss) {
+  const troubles = troublesOf(node);
+  const [tone, text] = troubles[0] ?? ['good', 'up'];
+  const role = node.isLeader ? 'metadata leader' : node.isVoter && 'metadata voter';
+  return h('li', { key: node.id, class: `card node ${tone}`, 'data-node': node.name },
+    h('div', { class: 'title' }, h('h3', {}, node.name), status(tone, text)),
+    troubles.slice(1).map(more => h('p', { key: 'trouble' }, status(...more))),
+    h('p', { class: 'dim' }, [node.address, node.domain, role].filter(Boolean).join(' · ')),
+    h('p', {}, button('filter', `node:${node.name}`, { class: 'link', title: 'Show these volumes' },
+      `${count(node.replicas, 'replica')}, serves ${count(node.attachments, 'volume')}`)),
+    node.isReachable ? [
+      h('progress', {
+        max: node.totalBytes, value: node.totalBytes - node.freeBytes,
+        'aria-label': `Used disk of ${node.name}`,
+      }),
+      h('p', { key: 'disk', class: 'dim' }, `${bytes(node.freeBytes)} free of ${bytes(node.totalBytes)}`,
+        node.promisedBytes > 0 && `, ${bytes(node.promisedBytes)} promised`),
+      h('p', { key: 'loss' }, h('span', { class: 'dim' }, 'If lost: '), lossText(loss)),
+    ] : node.problem && h('p', { key: 'problem' }, prose(node.problem)));
+}
+
+function lossText(loss) {
+  if (!loss) {
+    return 'unknown';
+  }
+
+  const effects = [
+    loss.stops > 0 && `${count(loss.stops, 'volume')} ${loss.stops === 1 ? 'stops' : 'stop'}`,
+    loss.failsOver > 0 &&
+      `${count(loss.failsOver, 'volume')} ${loss.failsOver === 1 ? 'fails' : 'fail'} over`,
+    !loss.keepsMetadata && 'no metadata majority',
+  ].filter(Boolean).join(', ');
+  return loss.stops > 0 ? h('b', {}, effects) : effects || 'no volume stops';
+}

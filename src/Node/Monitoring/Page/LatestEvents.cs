@@ -1,0 +1,87 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Monitoring.Page;
+
+/// <summary>
+/// Follows the ends of all audit logs. What a node has said stays when it dies. One call at a time.
+/// </summary>
+/// <param name="read">Reads a node's audit log.</param>
+/// <param name="time">Clock.</param>
+internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> read, TimeProvider time)
+{
+    /// <summary>How many events are kept of each node, and shown of all together.</summary>
+    public const int Kept = 200;
+
+    // A late answer is not lost: the next call finds it.
+    private static readonly TimeSpan s_patience = TimeSpan.FromMilliseconds(500);
+
+    private Dictionary<uint, Tail> _tails = [];
+
+    /// <summary>The latest events of these nodes, newest first.</summary>
+    public async Task<EventsPage> ReadAsync(IReadOnlyList<NodeView> nodes)
+    {
+        _tails = nodes.ToDictionary(node => node.Id, node => _tails.GetValueOrDefault(node.Id) ?? new Tail());
+        Task[] asked = [.. nodes.Where(node => node.IsReachable).Select(node =>
+        {
+            Tail tail = _tails[node.Id];
+            return tail.Fetch = tail.Fetch.IsCompleted ? FetchAsync(node.Name, tail) : tail.Fetch;
+        })];
+        await Task.WhenAll(asked).WaitAsync(s_patience, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return new EventsPage(
+            [
+                .. _tails.Values.SelectMany(tail => tail.Records).OrderByDescending(record => record.At)
+                    .ThenByDescending(record => record.Seq).Take(Kept).Select(EventRow.Of),
+            ],
+            [.. nodes.Where(IsMissing).Select(node => node.Name)]);
+
+        bool IsMissing(NodeView node) => !node.IsReachable ||
+            _tails[node.Id].Fetch is not { IsCompletedSuccessfully: true } || _tails[node.Id].HasFailed;
+    }
+
+    private async Task FetchAsync(string node, Tail tail)
+    {
+        try
+        {
+            // The head first: it costs the node no reading, and most of the time nothing is new.
+            ulong head = (await read(node, new AuditRequest(ulong.MaxValue)).ConfigureAwait(false)).Head.Seq;
+            ulong known = tail.Records is [.., { } last] && last.Seq <= head ? last.Seq : 0;
+            if (known < head)
+            {
+                var request = new AuditRequest(Math.Max(known, head - Math.Min(head, Kept)));
+                AuditPage page = await read(node, request).ConfigureAwait(false);
+                tail.Records = [.. (known == 0 ? [] : tail.Records).Concat(page.Records).TakeLast(Kept)];
+            }
+
+            tail.HasFailed = false;
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            tail.HasFailed = true;
+        }
+    }
+
+    private sealed class Tail
+    {
+        public AuditRecord[] Records { get; set; } = [];
+
+        public bool HasFailed { get; set; }
+
+        public Task Fetch { get; set; } = Task.CompletedTask;
+    }
+}
+
+/// <summary>The latest events of the cluster.</summary>
+/// <param name="Events">Newest first.</param>
+/// <param name="Missing">The nodes whose newest events may be missing.</param>
+internal sealed record EventsPage(IReadOnlyList<EventRow> Events, IReadOnlyList<string> Missing);
+
+/// <summary>What the page shows of a record of an audit log.</summary>
+internal sealed record EventRow(
+    string Node, ulong Seq, DateTimeOffset At, string Severity, string Text, string? By)
+{
+    public static EventRow Of(AuditRecord record) => new(
+        record.Node, record.Seq, record.At, ValueWords.Of(EventKinds.SeverityOf(record.Kind)), record.Text,
+        record.Uid is { } uid ? $"{new Caller(uid, record.Login)}" : null);
+}

@@ -1,0 +1,130 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills.Planning;
+using Ublk.Node.Explain;
+
+namespace Ublk.Node.Monitoring.Page;
+
+/// <summary>The page's first line: whether any one node may be lost. It sums up 'qublk drill plan'.</summary>
+/// <param name="Word">yes, no or unknown.</param>
+/// <param name="Because">The reason in a clause; null for yes.</param>
+/// <param name="Remarks">What else an operator should know, in sentences.</param>
+internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<string> Remarks)
+{
+    private const int ShownRisks = 3;
+    private const int ShownNames = 3;
+
+    /// <summary>The first few reasons for a no.</summary>
+    public IReadOnlyList<LossRisk> Risks { get; init; } = [];
+
+    /// <summary>What the loss of each node would do.</summary>
+    public IReadOnlyList<NodeLoss> Nodes { get; init; } = [];
+
+    public static LossAnswer Of(WhatIfView plan)
+    {
+        (string Node, VolumeFateView Fate)[] fates =
+            [.. plan.Losses.SelectMany(loss => loss.Volumes.Select(fate => (loss.Node, fate)))];
+        NodeLoss[] nodes =
+        [
+            .. plan.Losses.Select(loss => new NodeLoss(
+                loss.Node, loss.Volumes.Count(WouldStop),
+                loss.Volumes.Count(fate => fate.Outcome == WhatIfOutcome.FailsOver), loss.KeepsMetadata)),
+        ];
+        if (plan.IsSafe)
+        {
+            return new LossAnswer("yes", null, [Comfort(fates), .. Caveats(nodes, fates)]) { Nodes = nodes };
+        }
+
+        // One risk for each volume, and first those that need no further loss.
+        IGrouping<string, (string Node, VolumeFateView Fate)>[] stops =
+        [
+            .. fates.Where(one => one.Fate.Outcome == WhatIfOutcome.Stops)
+                .GroupBy(one => one.Fate.Volume, StringComparer.Ordinal)
+                .OrderBy(volume => WouldStop(volume.First().Fate))
+                .ThenBy(volume => volume.Key, StringComparer.Ordinal),
+        ];
+        string[] standing =
+            [.. stops.Where(volume => !WouldStop(volume.First().Fate)).Select(volume => volume.Key)];
+        string because = standing.Length > 0
+            ? $"{Volumes(standing)} {(standing.Length == 1 ? "stands" : "stand")} still already"
+            : $"{Volumes([.. stops.Select(volume => volume.Key)])} would stop without " +
+                AnyOf(nodes.Where(node => node.Stops > 0).Select(node => node.Node));
+        string[] more = stops.Length <= ShownRisks ? []
+            : [$"'qublk drill plan' lists {Phrase.Count(stops.Length - ShownRisks, "more volume")}."];
+        return new LossAnswer("no", because, [.. more, .. Caveats(nodes, fates)])
+        {
+            Risks = [.. stops.Take(ShownRisks).Select(RiskOf)], Nodes = nodes,
+        };
+    }
+
+    /// <summary>The answer if there is no plan.</summary>
+    /// <param name="code">The exit code of 'qublk drill plan'.</param>
+    /// <param name="message">Its error: the cause, and after a semicolon the advice.</param>
+    public static LossAnswer Without(ExitCode code, string message)
+    {
+        // Without a leader that answers, nothing fails over. Other errors say nothing about the cluster.
+        string[] parts = message.Split("; ", 2);
+        return new LossAnswer(code == ExitCode.TimedOut ? "no" : "unknown", parts[0],
+            parts is [_, { Length: > 0 } advice] ? [$"{char.ToUpperInvariant(advice[0])}{advice[1..]}"] : []);
+    }
+
+    private static bool WouldStop(VolumeFateView fate) => fate.Outcome == WhatIfOutcome.Stops &&
+        !fate.Text.StartsWith(VolumeFate.StandsStill, StringComparison.Ordinal);
+
+    private static LossRisk RiskOf(IEnumerable<(string Node, VolumeFateView Fate)> losses)
+    {
+        VolumeFateView fate = losses.First().Fate;
+        string[] others = [.. losses.Skip(1).Select(loss => loss.Node)];
+        return new LossRisk(fate.Volume, fate.Command, !WouldStop(fate) ? $"Volume {fate.Volume} {fate.Text}"
+            : $"Without node {losses.First().Node}, volume {fate.Volume} {fate.Text.TrimEnd('.')}." +
+                (others.Length == 0 ? "" : $" It also stops without {AnyOf(others)}."));
+    }
+
+    private static string Comfort((string Node, VolumeFateView Fate)[] fates) =>
+        fates.Max(one => one.Fate.PauseSeconds) is { } seconds
+            ? $"Every attached volume would stay writable, or fail over by itself in about {seconds} s."
+            : "No volume is attached, so none would stop.";
+
+    private static IEnumerable<string> Caveats(NodeLoss[] nodes, (string Node, VolumeFateView Fate)[] fates)
+    {
+        string[] needed = [.. nodes.Where(node => !node.KeepsMetadata).Select(node => node.Node)];
+        if (needed.Length > 0)
+        {
+            yield return $"Without {AnyOf(needed)} the metadata would have no majority: nothing could be " +
+                "attached, moved or created.";
+        }
+
+        string[] stranded =
+        [
+            .. fates.Where(one => one.Fate.Text == VolumeFate.CannotAttach).Select(one => one.Fate.Volume)
+                .Distinct(StringComparer.Ordinal),
+        ];
+        if (stranded.Length > 0)
+        {
+            yield return $"After the loss of a node with a replica, {Volumes(stranded, "detached ")} could " +
+                "not be attached.";
+        }
+    }
+
+    private static string Volumes(string[] names, string kind = "") =>
+        names.Length == 1 ? $"{kind}volume {names[0]}" : $"{names.Length} {kind}volumes";
+
+    private static string AnyOf(IEnumerable<string> nodes)
+    {
+        string[] names = [.. nodes];
+        return names.Length <= ShownNames ? $"node {Phrase.Or(names)}" : $"one of {names.Length} nodes";
+    }
+}
+
+/// <summary>Why a volume would stop, or has stopped.</summary>
+/// <param name="Volume">Its name.</param>
+/// <param name="Command">What prevents or ends that; null for no command.</param>
+/// <param name="Text">The reason, in sentences.</param>
+internal sealed record LossRisk(string Volume, string? Command, string Text);
+
+/// <summary>What the loss of one node would do.</summary>
+/// <param name="Node">Its name.</param>
+/// <param name="Stops">How many volumes that are served now would stop.</param>
+/// <param name="FailsOver">How many would move to another node by themselves.</param>
+/// <param name="KeepsMetadata">Whether the metadata would keep its majority.</param>
+internal sealed record NodeLoss(string Node, int Stops, int FailsOver, bool KeepsMetadata);

@@ -1,0 +1,33 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
+using Ublk.Node.Drills;
+using Ublk.Node.Drills.Reports;
+
+namespace Ublk.Node.Monitoring.Page;
+
+/// <summary>The status page's facts, from a running daemon.</summary>
+internal sealed class NodePageSource(MonitoringServices services) : IPageSource
+{
+    public async Task<(ClusterSnapshot Snapshot, ClusterView View)> LookAsync()
+    {
+        ClusterSnapshot snapshot =
+            await services.Operations.Cluster.LookAsync(CancellationToken.None).ConfigureAwait(false);
+        return (snapshot, services.Operations.ViewOf(snapshot));
+    }
+
+    public Task<WhatIfView> PlanAsync(CancellationToken cancellationToken) =>
+        services.Drills.PlanAsync(without: null, cancellationToken);
+
+    public Task<IReadOnlyList<LoadStep>> HistoryAsync(string? volume) =>
+        services.Load.HistoryAsync(volume, CancellationToken.None);
+
+    public Task<AuditPage> AuditAsync(string node, AuditRequest request) =>
+        services.Drills.AuditAsync(node, request, CancellationToken.None);
+
+    public Task<DrillsView> DrillsAsync() => services.Drills.ListAsync(CancellationToken.None);
+
+    public async Task<byte[]> ReportAsync(string drill, int offset) => Convert.FromBase64String(
+        (await services.Drills.ReadAsync(
+            DrillRules.Id(drill), ReportStore.Page, (ulong)offset, CancellationToken.None)
+            .ConfigureAwait(false)).Base64);
+}

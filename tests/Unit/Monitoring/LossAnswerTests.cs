@@ -1,0 +1,65 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Drills.Planning;
+using Ublk.Node.Monitoring.Page;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Monitoring;
+
+/// <summary>The first line of the status page.</summary>
+public sealed class LossAnswerTests
+{
+    [Fact]
+    public void AHealthyClusterMayLoseAnyNode()
+    {
+        var answer = LossAnswer.Of(new LargeCluster(10, 5, hasTrouble: false).Plan());
+        Assert.Equal(("yes", null), (answer.Word, answer.Because));
+        Assert.Equal(
+            ["Every attached volume would stay writable, or fail over by itself in about 3 s."],
+            answer.Remarks);
+        Assert.All(answer.Nodes, node => Assert.Equal((0, 2), (node.Stops, node.FailsOver)));
+    }
+
+    [Fact]
+    public void VolumesThatStandStillComeFirst()
+    {
+        var answer = LossAnswer.Of(new LargeCluster().Plan());
+        Assert.Equal(("no", "3 volumes stand still already"), (answer.Word, answer.Because));
+        Assert.Equal(["vol-0016", "vol-0216", "vol-0516"], answer.Risks.Select(risk => risk.Volume));
+        Assert.Equal(0, answer.Nodes.Single(node => node.Node == LargeCluster.DeadNode).Stops);
+    }
+
+    [Fact]
+    public void ANoNamesTheVolumeTheNodesAndTheCommand()
+    {
+        var stops = new VolumeFateView("db", WhatIfOutcome.Stops, "stops: no quorum") { Command = "mend" };
+        var answer = LossAnswer.Of(new WhatIfView(IsSafe: false,
+            [new("alpha", true, [stops]), new("beta", true, []), new("gamma", true, [stops])]));
+        Assert.Equal("volume db would stop without node alpha or gamma", answer.Because);
+        Assert.Equal(
+            new LossRisk("db", "mend",
+                "Without node alpha, volume db stops: no quorum. It also stops without node gamma."),
+            Assert.Single(answer.Risks));
+    }
+
+    [Fact]
+    public void AYesSaysWhatThePlanDoesNotCount()
+    {
+        var detached = new VolumeFateView("db", WhatIfOutcome.Detached, VolumeFate.CannotAttach);
+        var answer = LossAnswer.Of(new WhatIfView(IsSafe: true, [new("alpha", false, [detached])]));
+        Assert.Equal("yes", answer.Word);
+        Assert.Collection(answer.Remarks,
+            remark => Assert.StartsWith("No volume is attached", remark),
+            remark => Assert.StartsWith("Without node alpha the metadata would have no majority", remark),
+            remark => Assert.EndsWith("detached volume db could not be attached.", remark));
+    }
+
+    [Fact]
+    public void WithoutAPlanItIsNeverYes()
+    {
+        var answer = LossAnswer.Without(ExitCode.TimedOut, "there is no leader; see 'qublk node list'");
+        Assert.Equal(("no", "there is no leader"), (answer.Word, answer.Because));
+        Assert.Equal(["See 'qublk node list'"], answer.Remarks);
+        Assert.Equal("unknown", LossAnswer.Without(ExitCode.NotFound, "the leader is too old").Word);
+    }
+}
