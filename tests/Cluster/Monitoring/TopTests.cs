@@ -43,7 +43,9 @@ public sealed class TopTests
             await terminal.ResizeAsync(100, 24);
             await terminal.TypeAsync("C-z");
             await terminal.UntilAsync($"(?s)Stopped.*{Restored}");
-            await terminal.TypeAsync("fg", "Enter");
+
+            // The modes of a stopped job are the shell's to reset. This one does not, so Enter ends no line.
+            await terminal.TypeAsync("fg", "C-j");
             await terminal.UntilAsync("alternate 1, cursor 0");
             await terminal.TypeAsync("n");
             await terminal.UntilAsync(@"\[name\]");
