@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using System.Text.RegularExpressions;
 using Ublk.Wire.Security;
 using Xunit;
 
@@ -17,6 +18,7 @@ public sealed class AccessTests
     [Fact]
     public async Task ALoginOpensEveryNodeUntilItIsRevoked()
     {
+        TestPrometheus.SkipUnlessInstalled();
         await using TestCluster cluster = await TestCluster.StartAsync(
             nodes: 4, strangers: 1, set: node => node.Settings["web"] = $"0.0.0.0:{FreePort()}");
         await cluster.GuardAsync(async () =>
@@ -34,6 +36,7 @@ public sealed class AccessTests
             (await delta.AskAsync("login", "create", "guest")).Refused(Busy, "already exists");
             await Task.WhenAll(
                 cluster.Nodes.Select(node => web.UntilAsync(node, revoked, HttpStatusCode.OK)));
+            await ScrapeAsync(cluster, kept.Split(':')[1]);
             await cluster.Alpha.DoAsync("login", "revoke", "guest");
             await Task.WhenAll(
                 cluster.Nodes.Select(node => web.UntilAsync(node, revoked, HttpStatusCode.Unauthorized)));
@@ -67,6 +70,21 @@ public sealed class AccessTests
 
     private static async Task<string> CreateAsync(TestNode node, string login) =>
         $"{login}:{(await node.DoAsync("login", "create", login)).Output.Trim()}";
+
+    // A real Prometheus verifies all nodes with the one job that is shipped.
+    private static async Task ScrapeAsync(TestCluster cluster, string password)
+    {
+        string passwordFile = Path.Combine(cluster.Alpha.Run, "password");
+        await File.WriteAllTextAsync(passwordFile, $"{password}\n");
+        string shipped = await File.ReadAllTextAsync(Path.Combine(TestPrometheus.Shipped, "prometheus.yml"));
+        string job = shipped[shipped.IndexOf("scrape_configs:", StringComparison.Ordinal)..]
+            .Replace("qublk-authority.pem", Path.Combine(cluster.Gamma.Data, "authority.pem"))
+            .Replace("qublk-password", passwordFile);
+        string targets = string.Join(", ", cluster.Nodes.Select(node => $"'{TargetOf(node)}'"));
+        await using var prometheus = new TestPrometheus(
+            cluster, Regex.Replace(job, @"targets: \[.*\]", $"targets: [{targets}]"));
+        await prometheus.UntilAsync("up == 1", found => found.Length == cluster.Nodes.Count);
+    }
 
     // The audit log has the request, and no file has the password.
     private static void AssertNotStored(TestCluster cluster, string password)
