@@ -22,7 +22,11 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
 
     private readonly AuditSegments _segments = new(Path.Combine(Path.GetFullPath(data), "audit"));
     private readonly Channel<Waiting> _waiting = Channel.CreateBounded<Waiting>(MostWaiting);
-    private volatile AuditHead _head = AuditChain.Start;
+    private readonly TaskCompletionSource<AuditHead> _found =
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private TaskCompletionSource _grown = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile AuditTail? _tail;
     private volatile string? _problem;
     private volatile Task? _writing;
     private (string Name, ulong Nonce) _node;
@@ -33,7 +37,13 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         new("v1/audit/read", AuditJson.Default.AuditRequest, AuditJson.Default.AuditPage);
 
     /// <summary>The last durable record.</summary>
-    public AuditHead Head => _head;
+    public AuditHead Head => _tail?.Head ?? AuditChain.Start;
+
+    /// <summary>The last record of the daemon's earlier runs, once the log is open.</summary>
+    public Task<AuditHead> Found => _found.Task;
+
+    /// <summary>Completes when more records are durable. Take it before reading.</summary>
+    public Task Grown => Volatile.Read(ref _grown).Task;
 
     /// <summary>Why the last write failed; null if it succeeded.</summary>
     public string? Problem => _problem;
@@ -86,7 +96,9 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     }
 
     /// <summary>Reads durable records. Blocks.</summary>
-    public AuditPage Read(AuditRequest request) => _segments.Read(request, _head);
+    public AuditPage Read(AuditRequest request) => _tail is { } tail
+        ? tail.Read(request) ?? _segments.Read(request, tail.Head)
+        : _segments.Read(request, _segments.ReadHead()); // Other nodes ask before the log is open.
 
     private AuditRecord RecordOf(string kind, string subject, string text) => new()
     {
@@ -124,8 +136,8 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
             try
             {
                 // First, so that a log that cannot be written can still be read.
-                _head = writer?.Head ?? _segments.ReadHead();
-                Write(writer ??= new AuditWriter(_segments, _head, limits), batch);
+                _tail = writer is null ? FindTail() : _tail;
+                Write(writer ??= new AuditWriter(_segments, Head, limits), batch);
                 _problem = null;
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
@@ -147,6 +159,20 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         writer?.Dispose();
     }
 
+    private AuditTail FindTail()
+    {
+        (AuditHead head, string? kind) = _segments.ReadLast();
+        if (_found.TrySetResult(head) && kind is not (null or "daemon-stopped"))
+        {
+            // A quick restart is over before any other node notices it.
+            Add("daemon-died", _node.Name,
+                $"the daemon of node {_node.Name} did not stop in order: it crashed or was killed, or its " +
+                "host went down; it runs again; see 'journalctl -u qublk' there");
+        }
+
+        return new AuditTail(head, []);
+    }
+
     private void Write(AuditWriter writer, List<Waiting> batch)
     {
         int dropped = Volatile.Read(ref _dropped);
@@ -155,10 +181,12 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
             dropped == 0 ? null : $"up to {dropped} records could not be written",
             writer.Rotate() is { } last ? AuditChain.RemovalUpTo(last) : null,
         ];
-        writer.Append(losses.OfType<string>().Select(loss => RecordOf("audit-dropped", _node.Name, loss))
+        List<AuditRecord> stored = writer.Append(losses.OfType<string>()
+            .Select(loss => RecordOf("audit-dropped", _node.Name, loss))
             .Concat(batch.Select(one => one.Record))
             .Select(record => record with { Node = _node.Name, DaemonNonce = _node.Nonce }));
-        _head = writer.Head;
+        _tail = _tail!.With(stored, writer.Head);
+        Interlocked.Exchange(ref _grown, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
         _ = Interlocked.Add(ref _dropped, -dropped);
     }
 

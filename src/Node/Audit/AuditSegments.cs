@@ -30,18 +30,21 @@ internal sealed class AuditSegments(string directory)
     public string PathOf(ulong first) => Path.Combine(directory, $"{first:D12}{Extension}");
 
     /// <summary>The last whole record.</summary>
-    public AuditHead ReadHead()
+    public AuditHead ReadHead() => ReadLast().Head;
+
+    /// <summary>The last whole record, and its kind; null for an empty log.</summary>
+    public (AuditHead Head, string? Kind) ReadLast()
     {
         // Only the end of a file can be torn, and parsing all of it would take long.
         foreach (string line in Firsts.Reverse().SelectMany(first => LinesOf(first).TakeLast(100).Reverse()))
         {
             if (AuditChain.Read(line) is { } record)
             {
-                return AuditChain.HeadOf(record, line);
+                return (AuditChain.HeadOf(record, line), record.Kind);
             }
         }
 
-        return AuditChain.Start;
+        return (AuditChain.Start, null);
     }
 
     /// <summary>The next records up to a head, which is durable.</summary>

@@ -39,19 +39,22 @@ internal sealed class AuditWriter : IDisposable
     public AuditHead Head { get; private set; }
 
     /// <summary>Numbers, chains, writes and syncs records.</summary>
-    public void Append(IEnumerable<AuditRecord> records)
+    /// <returns>The records as they are stored.</returns>
+    public List<AuditRecord> Append(IEnumerable<AuditRecord> records)
     {
         // A torn line is ended and stays: truncating the file would free the space that is reserved.
         byte[] last = [(byte)'\n'];
         _ = Check(_length == 0 ? 0 : _file.ReadAt(last, _length - 1));
         var text = new StringBuilder(last[0] == '\n' ? "" : "\n");
         AuditHead head = Head;
+        List<AuditRecord> stored = [];
         foreach (AuditRecord record in records)
         {
             AuditRecord chained = record with { Seq = head.Seq + 1, PreviousSha256 = head.Sha256 };
             string line = AuditChain.LineOf(chained);
             head = AuditChain.HeadOf(chained, line);
             _ = text.Append(line).Append('\n');
+            stored.Add(chained);
         }
 
         for (Span<byte> rest = Encoding.UTF8.GetBytes(text.ToString()); !rest.IsEmpty;)
@@ -66,6 +69,7 @@ internal sealed class AuditWriter : IDisposable
             : _file.ReserveAhead(_length, _limits.ReserveBytes);
         _ = Check(_file.Sync());
         Head = head;
+        return stored;
     }
 
     /// <summary>Begins a new file if it is time and there is room for one.</summary>

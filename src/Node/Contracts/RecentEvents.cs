@@ -18,11 +18,16 @@ internal sealed class RecentEvents(TimeProvider time, Action<string, string, str
     /// <param name="kind">Identifies the kind, in kebab-case.</param>
     /// <param name="subject">The volume or node it is about.</param>
     /// <param name="text">Human-readable description.</param>
-    public void Add(string kind, string subject, string text)
+    /// <param name="isKept">False for what every node sees and another one puts into its audit log.</param>
+    public void Add(string kind, string subject, string text, bool isKept = true)
     {
         lock (_lock)
         {
-            keep?.Invoke(kind, subject, text);
+            if (isKept)
+            {
+                keep?.Invoke(kind, subject, text);
+            }
+
             _events.Enqueue(new EventView(++_last, time.GetUtcNow(), kind, subject, text));
             if (_events.Count > Kept)
             {

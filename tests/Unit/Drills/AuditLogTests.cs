@@ -95,6 +95,30 @@ public sealed class AuditLogTests : IDisposable
         Assert.Equal("up to 2 records could not be written", log.Read(new()).Records[0].Text);
     }
 
+    [Fact]
+    public async Task ALogThatIsNotOpenYetHasItsRecords()
+    {
+        await (await WriteAsync(3)).CloseAsync();
+        var starting = new AuditLog(_temp.Root, new AuditLimits(), TimeProvider.System);
+        Assert.Equal(5, starting.Read(new()).Records.Count);
+    }
+
+    [Fact]
+    public async Task TheNewestRecordsInMemoryAreThoseOfTheFiles()
+    {
+        AuditLog log = await WriteAsync(0);
+        for (int i = 0; i < 300; i++)
+        {
+            log.Add("kind", "v", $"record {i}");
+        }
+
+        await log.CloseAsync();
+        for (ulong after = 0; after <= log.Head.Seq + 1; after++)
+        {
+            Assert.Equal(Segments.Read(new(after), log.Head).Records, log.Read(new(after)).Records);
+        }
+    }
+
     private async Task<AuditLog> WriteAsync(int count, AuditLimits? limits = null)
     {
         var log = new AuditLog(_temp.Root, limits ?? new AuditLimits(), TimeProvider.System);

@@ -1,6 +1,70 @@
+using Microsoft.Extensions.Logging;
+using Ublk.Node.Common;
+using Ublk.Node.Daemon;
+
 namespace Ublk.Node.Monitoring.Notify;
 
+/// <summary>Runs a <see cref="Courier"/> for each receiver of the setting <c>notify</c>.</summary>
 internal static class Notifier
 {
-    public static IAsyncDisposable? Start(MonitoringServices services) => null;
+    public static IAsyncDisposable Start(MonitoringServices services) =>
+        new Errand(ending => RunAsync(services, ending), services.Surroundings.Time);
+
+    private static async Task RunAsync(MonitoringServices services, CancellationToken ending)
+    {
+        await services.Host.Started.WaitAsync(ending).ConfigureAwait(false);
+        (RunningNode node, NodeSurroundings around) = (services.Host.Required, services.Surroundings);
+        var shared = new CourierServices(
+            node.Identity.Cluster, node.Identity.Name, services.Settings.NotifySeverity, around.Audit,
+            around.Events, around.Logs.CreateLogger("qublk"), around.Time);
+        string directory = Path.Combine(node.Directory.Root, "notify");
+        Route[] routes =
+        [
+            .. services.Settings.Notify
+                .Select((uri, index) => new Route(uri, index, new PositionFile(directory, uri)))
+                .DistinctBy(route => route.Position.Path, StringComparer.Ordinal),
+        ];
+        ForgetOthers(directory, routes, shared.Log);
+        await Task.WhenAll(routes.Select(route => Task.Run(() => ServeAsync(route, shared, ending), ending)))
+            .ConfigureAwait(false);
+    }
+
+    private static async Task ServeAsync(Route route, CourierServices shared, CancellationToken ending)
+    {
+        string name = Receivers.NameOf(route.Uri, route.Index);
+        using IReceiver receiver = Receivers.Open(route.Uri, shared.Time);
+        while (true)
+        {
+            try
+            {
+                await new Courier(name, receiver, route.Position, shared).RunAsync(ending)
+                    .ConfigureAwait(false);
+            }
+            catch (Exception failure) when (!ending.IsCancellationRequested)
+            {
+                // Neither may this end the daemon, nor may notifications end silently.
+                NotifyLog.Failed(shared.Log, $"the delivery to {name}", failure);
+                await Task.Delay(TimeSpan.FromMinutes(1), shared.Time, ending).ConfigureAwait(false);
+            }
+        }
+    }
+
+    // A receiver that is set again months later must not get those months.
+    private static void ForgetOthers(string directory, Route[] routes, ILogger log)
+    {
+        try
+        {
+            foreach (string path in (Directory.Exists(directory) ? Directory.GetFiles(directory) : [])
+                .Except(routes.Select(route => route.Position.Path), StringComparer.Ordinal))
+            {
+                File.Delete(path);
+            }
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            NotifyLog.Unstored(log, "a former receiver", failure.Message);
+        }
+    }
+
+    private sealed record Route(Uri Uri, int Index, PositionFile Position);
 }

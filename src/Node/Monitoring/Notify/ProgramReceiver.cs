@@ -1,0 +1,130 @@
+using System.ComponentModel;
+using System.Diagnostics;
+
+namespace Ublk.Node.Monitoring.Notify;
+
+/// <summary>Runs a program for each event.</summary>
+/// <param name="program">Its path.</param>
+/// <param name="limit">After this time, it and its children are killed.</param>
+/// <param name="time">Clock.</param>
+internal sealed class ProgramReceiver(string program, TimeSpan limit, TimeProvider time) : IReceiver
+{
+    private const int MostSaid = 400;
+
+    // A child that the program leaves behind may keep its output open for ever.
+    private static readonly TimeSpan s_lastWords = TimeSpan.FromMilliseconds(200);
+
+    public async Task<Delivery> SendAsync(Notice notice, CancellationToken cancellationToken)
+    {
+        using var process = new Process { StartInfo = StartOf(notice) };
+        try
+        {
+            _ = process.Start();
+        }
+        catch (Win32Exception failure)
+        {
+            return new Delivery(DeliveryOutcome.Absent,
+                $"it cannot be run: {new Win32Exception(failure.NativeErrorCode).Message}");
+        }
+
+        using var over = new CancellationTokenSource();
+        Task<string> output = DrainAsync(process.StandardOutput, over.Token);
+        Task<string> error = DrainAsync(process.StandardError, over.Token);
+        Task fed = FeedAsync(process.StandardInput.BaseStream, notice.ToJson(), over.Token);
+        await process.WaitForExitAsync(CancellationToken.None).WaitAsync(limit, time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        int? code = process.HasExited ? process.ExitCode : Kill(process);
+        Task pipes = Task.WhenAll(output, error, fed);
+        await pipes.WaitAsync(s_lastWords, time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await over.CancelAsync().ConfigureAwait(false);
+        await pipes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (code is not { } exit)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            return new Delivery(DeliveryOutcome.Failed, $"it was killed after {limit.TotalSeconds} s");
+        }
+
+        string said = $"{await output.ConfigureAwait(false)} {await error.ConfigureAwait(false)}";
+        return new Delivery(RetryRules.OutcomeOfExit(exit), $"exit code {exit}")
+        {
+            Said = string.IsNullOrWhiteSpace(said) ? null : said.ReplaceLineEndings(" ").Trim(),
+        };
+    }
+
+    public void Dispose()
+    {
+        // Nothing lasts from one event to the next.
+    }
+
+    private static int? Kill(Process process)
+    {
+        try
+        {
+            process.Kill(entireProcessTree: true);
+        }
+        catch (Exception failure) when (failure is AggregateException or Win32Exception)
+        {
+            // It has become another user's process.
+        }
+
+        return null;
+    }
+
+    // Keeps only the end, however much the program writes.
+    private static async Task<string> DrainAsync(StreamReader reader, CancellationToken over)
+    {
+        string last = "";
+        char[] part = new char[MostSaid];
+        try
+        {
+            for (int count; (count = await reader.ReadAsync(part, over).ConfigureAwait(false)) > 0;)
+            {
+                last = string.Concat(
+                    last.AsSpan(Math.Max(0, last.Length + count - MostSaid)), part.AsSpan(0, count));
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // See s_lastWords.
+        }
+
+        reader.Dispose();
+        return last;
+    }
+
+    // Fails if the program ends without reading, which it may.
+    private static async Task FeedAsync(Stream input, byte[] json, CancellationToken over)
+    {
+        await using (input.ConfigureAwait(false))
+        {
+            await input.WriteAsync(json, over).ConfigureAwait(false);
+        }
+    }
+
+    private ProcessStartInfo StartOf(Notice notice)
+    {
+        var start = new ProcessStartInfo(program)
+        {
+            UseShellExecute = false,
+            RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
+            Environment =
+            {
+                ["QUBLK_EVENT_ID"] = notice.Id, ["QUBLK_EVENT_SEVERITY"] = notice.Severity,
+                ["QUBLK_EVENT_KIND"] = notice.Kind, ["QUBLK_EVENT_ENDS"] = notice.Ends ?? "",
+                ["QUBLK_EVENT_SUBJECT"] = notice.Subject, ["QUBLK_EVENT_NODE"] = notice.Node,
+                ["QUBLK_EVENT_TEXT"] = notice.Text, ["QUBLK_EVENT_AT"] = $"{notice.At:O}",
+            },
+        };
+
+        // The daemon's credentials for other receivers, and its line to the service manager.
+        foreach (string name in start.Environment.Keys.Where(name => name is "NOTIFY_SOCKET" ||
+            name.Equals("QUBLK_NOTIFY", StringComparison.OrdinalIgnoreCase) ||
+            name.StartsWith("OTEL_", StringComparison.Ordinal)).ToArray())
+        {
+            _ = start.Environment.Remove(name);
+        }
+
+        return start;
+    }
+}

@@ -1,0 +1,51 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Monitoring.Troubles;
+
+/// <summary>The troubles that every node could see, and which node tells of them.</summary>
+internal static class ClusterTroubles
+{
+    /// <summary>
+    /// A volume whose host is silent, and that the cluster may not move. The leader tells, as it does of
+    /// the node.
+    /// </summary>
+    /// <param name="state">The cluster.</param>
+    /// <param name="silent">The names of the silent nodes; empty unless this node leads.</param>
+    /// <param name="heard">The numbers of the nodes whose heartbeats arrive here.</param>
+    public static IEnumerable<Sighting> OfHosts(ClusterState state, string[] silent, uint[] heard)
+    {
+        foreach (VolumeRecord volume in state.Volumes.Where(volume => !DrillVolume.Is(volume)))
+        {
+            var trouble = new Trouble("host-silent", volume.Name);
+            NodeRecord? host = volume.Attachment is { } there ? state.Node(there.Node) : null;
+            yield return host is null ? new Sighting(trouble, false, $"volume {volume.Name} is detached")
+                : heard.Contains(host.Id)
+                ? new Sighting(trouble, false, $"volume {volume.Name} is on node {host.Name}, which answers")
+                : volume is { Failover: FailoverPolicy.Manual, Attachment.IsTemporary: false } &&
+                    silent.Contains(host.Name, StringComparer.Ordinal)
+                ? new Sighting(trouble, true,
+                    $"node {host.Name}, which has volume {volume.Name}, is silent, and failover is manual; " +
+                    VolumeTroubles.Advice(volume))
+                : new Sighting(trouble, null);
+        }
+    }
+
+    /// <summary>Without a leader, the first of the nodes that reach each other tells.</summary>
+    /// <param name="self">This node.</param>
+    /// <param name="leader">The leader's name; null for none.</param>
+    /// <param name="nodes">The nodes as this one sees them; empty if it has not asked.</param>
+    public static Sighting OfLeader(string self, string? leader, IReadOnlyList<NodeView> nodes)
+    {
+        var trouble = new Trouble("metadata-no-leader", self);
+        string away = string.Join(", ", nodes.Where(node => !node.IsReachable && node.Name != self)
+            .Select(node => node.Name).DefaultIfEmpty("none"));
+        return leader is not null
+            ? new Sighting(trouble, false, $"the metadata has a leader again: node {leader}")
+            : nodes.FirstOrDefault(node => node.IsReachable || node.Name == self)?.Name != self
+            ? new Sighting(trouble, null)
+            : new Sighting(trouble, true,
+                $"node {self} finds no leader of the metadata, so no volume can fail over or be changed; " +
+                $"nodes that do not answer: {away}; see 'qublk status'");
+    }
+}

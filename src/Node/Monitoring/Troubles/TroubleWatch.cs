@@ -1,0 +1,138 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.Extensions.Logging;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
+using Ublk.Node.Metadata;
+using Ublk.Node.Monitoring.Notify;
+
+namespace Ublk.Node.Monitoring.Troubles;
+
+/// <summary>Looks at this node now and then, and makes events of the troubles that are states.</summary>
+internal sealed class TroubleWatch(MonitoringServices services)
+{
+    // Two such looks outlast the restart of a daemon, a failover's wait for the lease, and an election.
+    private static readonly TimeSpan s_volumePeriod = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_diskPeriod = TimeSpan.FromSeconds(10);
+
+    private readonly ILogger _log = services.Surroundings.Logs.CreateLogger("qublk");
+
+    private RunningNode Node => services.Host.Required;
+
+    public static IAsyncDisposable Start(MonitoringServices services) =>
+        new Errand(new TroubleWatch(services).RunAsync, services.Surroundings.Time);
+
+    private async Task RunAsync(CancellationToken ending)
+    {
+        await services.Host.Started.WaitAsync(ending).ConfigureAwait(false);
+
+        // Apart, because a disk that hangs stops the second.
+        await Task.WhenAll(
+            WatchAsync("volumes", s_volumePeriod, looks: 2, LookAtVolumesAsync, ending),
+            WatchAsync("disk", s_diskPeriod, looks: 1, LookAtDiskAsync, ending)).ConfigureAwait(false);
+    }
+
+    private async Task WatchAsync(
+        string name, TimeSpan period, int looks, Func<Trouble[], Task<List<Sighting>>> look,
+        CancellationToken ending)
+    {
+        // In the run directory: it outlasts the daemon, and has room when the disk has none.
+        string path = Path.Combine(services.Settings.Run, $"troubles-{name}.json");
+        Trouble[] open = Load(path);
+        var book = new TroubleBook(looks, open);
+        using var timer = new PeriodicTimer(period, services.Surroundings.Time);
+        while (await timer.WaitForNextTickAsync(ending).ConfigureAwait(false))
+        {
+            try
+            {
+                List<Sighting> sightings = await look(open).WaitAsync(ending).ConfigureAwait(false);
+                foreach (ControlNote note in book.See(sightings))
+                {
+                    _log.Tell(services.Surroundings.Events, note.Kind, note.Subject, note.Text);
+                }
+
+                (Trouble[] before, open) = (open, book.Open);
+                if (!before.SequenceEqual(open))
+                {
+                    WholeFile.Write(path, JsonSerializer.Serialize(open, TroubleJson.Default.TroubleArray));
+                }
+            }
+            catch (Exception failure) when (!ending.IsCancellationRequested)
+            {
+                // The next look may succeed.
+                NotifyLog.Failed(_log, $"the look at the {name}", failure);
+            }
+        }
+    }
+
+    private static Trouble[] Load(string path)
+    {
+        try
+        {
+            return [.. JsonSerializer.Deserialize(File.ReadAllBytes(path), TroubleJson.Default.TroubleArray)
+                ?.Where(trouble => trouble is { Kind: not null, Subject: not null }) ?? []];
+        }
+        catch (Exception failure) when (failure is JsonException || ExitCodes.Of(failure) is not null)
+        {
+            // Troubles that last are told once more.
+            return [];
+        }
+    }
+
+    private async Task<List<Sighting>> LookAtVolumesAsync(Trouble[] open)
+    {
+        RunningNode node = Node;
+        ClusterState state = node.Metadata.State;
+        ILookup<string, AttachmentReport> writers = (await node.Volumes.ReportAsync().ConfigureAwait(false))
+            .ToLookup(report => report.Volume, StringComparer.Ordinal);
+        string[] silent =
+            [.. node.Control.Notes.Where(note => note.Kind == "node-silent").Select(note => note.Subject)];
+        uint[] heard = [.. node.Control.Heard().Where(one => one.AgeMs < services.Settings.Control.SilenceMs)
+            .Select(one => one.Node)];
+        string? leader = node.Metadata.Leader is not { } address ? null
+            : state.Nodes.FirstOrDefault(one => one.Address == address)?.Name ?? address;
+
+        // The other nodes are asked only while it matters which of them tells.
+        bool asks = leader is null && state.Node(node.Identity.Node) is not null &&
+            !open.Any(trouble => trouble.Kind == "metadata-no-leader");
+        IReadOnlyList<NodeView> nodes = !asks ? []
+            : await services.Operations.NodesAsync(CancellationToken.None).ConfigureAwait(false);
+        return
+        [
+            ClusterTroubles.OfLeader(node.Identity.Name, leader, nodes),
+            .. silent.Length + open.Length == 0 ? [] : ClusterTroubles.OfHosts(state, silent, heard),
+            .. state.Volumes.Where(one => one.Attachment?.Node == node.Identity.Node && IsWatched(one))
+                .SelectMany(one => VolumeTroubles.Of(state, one, writers[one.Name].FirstOrDefault())),
+            .. VolumeTroubles.OfReplaced(state, open),
+        ];
+    }
+
+    private async Task<List<Sighting>> LookAtDiskAsync(Trouble[] open)
+    {
+        RunningNode node = Node;
+        ClusterState state = node.Metadata.State;
+        IReadOnlyList<ReplicaStatus> replicas = await node.Services.Replicas.ReportAsync(state)
+            .ConfigureAwait(false);
+        var disk = new DriveInfo(node.Directory.Root);
+        string name = node.Identity.Name;
+        return
+        [
+            .. DiskTroubles.OfSpace(name, disk.AvailableFreeSpace, disk.TotalSize, replicas),
+            .. from volume in state.Volumes.Where(IsWatched)
+               join replica in replicas on volume.Id equals replica.Name.Volume
+               where volume.Configuration.HasVoter(replica.Name.Replica)
+               from sighting in DiskTroubles.OfReplica(name, volume, replica)
+               select sighting,
+            .. VolumeTroubles.OfReplaced(state, open),
+        ];
+    }
+
+    // A drill harms its own volume on purpose.
+    private static bool IsWatched(VolumeRecord volume) =>
+        volume.Standing == VolumeStanding.Ready && !DrillVolume.Is(volume);
+}
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(Trouble[]))]
+internal sealed partial class TroubleJson : JsonSerializerContext;
