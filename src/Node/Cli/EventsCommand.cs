@@ -1,5 +1,5 @@
 using System.CommandLine;
-using System.Text.Json;
+using Ublk.Node.Audit;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 
@@ -8,8 +8,6 @@ namespace Ublk.Node.Cli;
 /// <summary>The verb <c>events</c>: this daemon's new events, or the audit logs of all nodes.</summary>
 internal sealed class EventsCommand(CompletionNames names)
 {
-    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
-
     private readonly Option<ulong?> _after = new("--after")
     {
         Description = "Start after this event of this daemon (default: new events only)", HelpName = "ID",
@@ -17,22 +15,44 @@ internal sealed class EventsCommand(CompletionNames names)
 
     private readonly Option<long> _since = new("--since")
     {
-        Description = "Print the audit logs of all nodes from this long ago, such as 2h, and end",
+        Description = "Print the events of all nodes from this long ago, such as 2h",
         HelpName = "DURATION", CustomParser = ArgumentParsers.Duration,
     };
 
     private readonly Option<bool> _follow = new("--follow")
     {
-        Description = "Keep printing what the audit logs of all nodes get, until Ctrl-C",
+        Description = "Keep printing the events of all nodes, until Ctrl-C",
     };
 
     private readonly Option<string?> _node = names.NodeOption("With --since or --follow: this node only");
 
-    public Command Build() => new Command("events",
-        "Print events as they happen, until Ctrl-C, or those of the past; with --json, one object per line")
+    private readonly Option<string?> _volume = new("--volume")
     {
-        _after, _since, _follow, _node,
-    }.AsksDaemon().Runs(async session =>
+        Description = "Only events about this volume", HelpName = "NAME",
+    };
+
+    private readonly Option<EventSeverity?> _severity = AdminVerb.WordOption<EventSeverity>(
+        "--severity", "Only events that are at least this severe, and those that end them (default: note)");
+
+    /// <summary>The time some seconds ago, but not before 1970.</summary>
+    public static DateTimeOffset Ago(long seconds, TimeProvider time)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        return now.AddSeconds(-Math.Min(seconds, now.ToUnixTimeSeconds()));
+    }
+
+    public Command Build()
+    {
+        _volume.CompletionSources.Add(_ => names.Volumes);
+        return new Command("events",
+            "Print events as they happen, until Ctrl-C, or those of the past; with --json, one object per " +
+            "line")
+        {
+            _after, _since, _follow, _node, _volume, _severity, EventsTestCommand.Build(),
+        }.AsksDaemon().Runs(RunAsync);
+    }
+
+    private async Task<int> RunAsync(AdminSession session)
     {
         bool isAudit = session.Value(_since) > 0 || session.Value(_follow);
         if (isAudit ? session.Value(_after) is not null : session.Value(_node) is not null)
@@ -42,91 +62,57 @@ internal sealed class EventsCommand(CompletionNames names)
                 : "--node needs --since or --follow");
         }
 
+        // The volume need not exist: its events outlast it.
+        var filter = new EventFilter(
+            session.Value(_severity) ?? EventSeverity.Note,
+            session.Value(_volume) is { } volume ? RequestRules.Volume(volume) : null);
         try
         {
-            return await (isAudit ? PrintAuditAsync(session) : PrintLiveAsync(session)).ConfigureAwait(false);
+            return await (isAudit ? PrintAuditAsync(session, filter) : PrintLiveAsync(session, filter))
+                .ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
         {
             // Cancellation is the normal way to end this command.
             return (int)ExitCode.Success;
         }
-    });
+    }
 
-    private async Task<int> PrintLiveAsync(AdminSession session)
+    private async Task<int> PrintLiveAsync(AdminSession session, EventFilter filter)
     {
-        await foreach (EventView happened in session.Cluster.EventsAsync(session.Value(_after), session.Ended)
+        await foreach (EventView one in session.Cluster.EventsAsync(session.Value(_after), session.Ended)
             .ConfigureAwait(false))
         {
-            session.Output.Text(session.Output.IsJson
-                ? JsonSerializer.Serialize(happened, AdminJson.Line.EventView) : AdminTables.Line(happened));
+            if (filter.Passes(one.Kind, one.Subject, one.Text))
+            {
+                session.Output.Text(session.Output.IsJson ? EventLines.Json(one) : EventLines.Text(one));
+            }
         }
 
         return (int)ExitCode.Success;
     }
 
-    private async Task<int> PrintAuditAsync(AdminSession session)
+    private async Task<int> PrintAuditAsync(AdminSession session, EventFilter filter)
     {
-        DateTimeOffset now = session.Around.Time.GetUtcNow();
-        DateTimeOffset since = now.AddSeconds(-Math.Min(session.Value(_since), now.ToUnixTimeSeconds()));
-        IEnumerable<NodeView> nodes = session.Value(_node) is { } name
-            ? [await session.Cluster.NodeAsync(name, session.Ended).ConfigureAwait(false)]
-            : await session.Cluster.NodesAsync(session.Ended).ConfigureAwait(false);
-        Cursor[] logs = [.. nodes.Select(node => new Cursor(session, node.Name, since))];
-        while (true)
+        DateTimeOffset since = Ago(session.Value(_since), session.Around.Time);
+        var logs = new AuditMerge(
+            ended => NodesAsync(session, ended), session.Cluster.AuditAsync, session.Output.Remark,
+            session.Around.Time);
+        await foreach (AuditRecord one in (session.Value(_follow)
+            ? logs.FollowAsync(since, session.Ended) : logs.ReadAsync(since, session.Ended))
+            .ConfigureAwait(false))
         {
-            await Task.WhenAll(logs.Select(log => log.FetchAsync())).ConfigureAwait(false);
-            while (logs.Where(log => log.Records.Count > 0).MinBy(log => log.Records.Peek().At) is { } next)
+            if (filter.Passes(one.Kind, one.Subject, one.Text))
             {
-                Print(session.Output, next.Records.Dequeue());
-                await (next is { Records.Count: 0, HasMore: true } ? next.FetchAsync() : Task.CompletedTask)
-                    .ConfigureAwait(false);
-            }
-
-            if (!session.Value(_follow))
-            {
-                return (int)(logs.Select(log => log.Failure).Max() ?? ExitCode.Success);
-            }
-
-            await Task.Delay(s_look, session.Around.Time, session.Ended).ConfigureAwait(false);
-        }
-    }
-
-    private static void Print(Output output, AuditRecord record) => output.Text(output.IsJson
-        ? JsonSerializer.Serialize(record, AdminJson.Line.AuditRecord)
-        : $"{record.At:u}  {record.Node,-12} {record.Subject,-16} " +
-        string.Concat(record.Text.Select(one => char.IsControl(one) ? ' ' : one)) +
-        (record.Uid is { } uid ? $" (by {new Caller(uid, record.Login)})" : ""));
-
-    // The unprinted records of one node.
-    private sealed class Cursor(AdminSession session, string node, DateTimeOffset since)
-    {
-        private ulong _known;
-
-        public Queue<AuditRecord> Records { get; private set; } = [];
-
-        public bool HasMore { get; private set; }
-
-        public ExitCode? Failure { get; private set; }
-
-        public async Task FetchAsync()
-        {
-            try
-            {
-                AuditPage page = await session.Cluster
-                    .AuditAsync(node, new AuditRequest(_known, since), session.Ended).ConfigureAwait(false);
-                (Records, HasMore, Failure) = (new(page.Records), page.HasMore, null);
-                _known = page.HasMore ? page.Records[^1].Seq : Math.Max(_known, page.Head.Seq);
-            }
-            catch (CommandException failure)
-            {
-                if (Failure is null)
-                {
-                    session.Output.Remark($"the events of node {node} are missing: {failure.Message}");
-                }
-
-                (HasMore, Failure) = (false, failure.Code);
+                session.Output.Text(session.Output.IsJson ? EventLines.Json(one) : EventLines.Text(one));
             }
         }
+
+        return (int)logs.Outcome;
     }
+
+    private async Task<IEnumerable<string>> NodesAsync(AdminSession session, CancellationToken ended) =>
+        session.Value(_node) is { } name
+            ? [(await session.Cluster.NodeAsync(name, ended).ConfigureAwait(false)).Name]
+            : (await session.Cluster.NodesAsync(ended).ConfigureAwait(false)).Select(node => node.Name);
 }
