@@ -4,6 +4,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
+using Ublk.Node.Cli.Support;
 using Ublk.Node.Cli.Top;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
@@ -42,6 +43,7 @@ internal sealed class QublkCommand
             ReplicaCommands.Build(),
             WireCommands.Build(),
             DoctorCommand.Build(),
+            SupportCommand.Build(),
             CompletionCommand.Build(),
         ];
         foreach (Command verb in verbs)
