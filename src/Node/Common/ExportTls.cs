@@ -44,11 +44,12 @@ internal sealed class ExportTls : INbdTls, IPeerTrust
     /// <param name="files">Their paths.</param>
     /// <param name="loop">The loop of the connections.</param>
     /// <param name="time">Clock for handshake timeouts.</param>
+    /// <param name="tell">Is told when the files change.</param>
     /// <exception cref="CommandException">A file is missing or invalid.</exception>
-    public static ExportTls Load(ExportTlsFiles files, Loop loop, TimeProvider time) => new(
+    public static ExportTls Load(
+        ExportTlsFiles files, Loop loop, TimeProvider time, Action<string> tell) => new(
         loop, time, new FollowedFiles<Certificates>(
-            [files.Certificate, files.Key, files.Authority], () => Read(files),
-            text => Output.Note($"qublk: {text}")));
+            [files.Certificate, files.Key, files.Authority], () => Read(files), tell));
 
     /// <summary>Checks that <see cref="Load"/> would succeed.</summary>
     /// <param name="files">Paths of the files.</param>

@@ -55,12 +55,15 @@ internal sealed class NbdService
     /// <param name="number">Buffer group number, from 1; services of a loop may share one.</param>
     /// <param name="time">Clock.</param>
     /// <param name="warn">Receives a warning if the export is unprotected; null for standard error.</param>
+    /// <param name="tell">Is told when the TLS files change; null for standard error.</param>
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
-        TimeProvider time, Action<string>? warn = null)
+        TimeProvider time, Action<string>? warn = null, Action<string>? tell = null)
     {
-        ExportTls? tls = offer.Tls is { } files ? ExportTls.Load(files, loop, time) : null;
+        static void Note(string text) => Output.Note($"qublk: {text}");
+
+        ExportTls? tls = offer.Tls is { } files ? ExportTls.Load(files, loop, time, tell ?? Note) : null;
         var limits = new NbdServerOptions
         {
             Tls = tls, TlsPolicy = tls is null ? NbdTlsPolicy.None : NbdTlsPolicy.Required,
@@ -84,7 +87,7 @@ internal sealed class NbdService
             IConnectionListener listener = await ListenAsync(listeners, offer.Address).ConfigureAwait(false);
             if (tls is null && offer.Address.At(listener.EndPoint).WarningWithoutTls() is { } warning)
             {
-                (warn ?? (text => Output.Note($"qublk: {text}")))(warning);
+                (warn ?? Note)(warning);
             }
 
             return new NbdService(transport, server, offer.Address, listener);

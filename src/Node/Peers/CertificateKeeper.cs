@@ -141,7 +141,8 @@ internal sealed class CertificateKeeper : IAsyncDisposable
 /// <summary>What is logged of this node's certificate.</summary>
 internal static partial class CertificateLog
 {
-    [LoggerMessage(50, LogLevel.Information, "this node has a new certificate, valid until {End}")]
+    [LoggerMessage(50, LogLevel.Information, "this node has a new certificate, valid until {End}",
+        EventName = "CertificateRenewed")]
     public static partial void Renewed(ILogger log, string end);
 
     [LoggerMessage(51, LogLevel.Warning, "{Text}")]

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Security;
@@ -48,6 +49,7 @@ internal sealed class PeerHttp : IDisposable
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             UseProxy = false,
             UseCookies = false,
+            ActivityHeadersPropagator = null, // PeerSpans chooses the requests that carry a trace.
         })
         {
             BaseAddress = s_base, Timeout = Timeout.InfiniteTimeSpan,
@@ -103,9 +105,10 @@ internal sealed class PeerHttp : IDisposable
     /// <exception cref="PeerHttpException">The node does not answer, or returns an error.</exception>
     public async Task<byte[]> AskAsync(string path, byte[]? body, CancellationToken cancellationToken)
     {
+        using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, path);
+        using Activity? span = PeerSpans.Ask(request, path, _address);
         try
         {
-            using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, path);
             if (body is not null)
             {
                 request.Content = new ByteArrayContent(body);
@@ -118,8 +121,14 @@ internal sealed class PeerHttp : IDisposable
                 .ConfigureAwait(false);
             return response.IsSuccessStatusCode ? bytes : throw Refused(response.StatusCode, bytes);
         }
+        catch (Exception failure) when (failure is PeerHttpException or OperationCanceledException)
+        {
+            span.Fail(failure.Message);
+            throw;
+        }
         catch (HttpRequestException failure)
         {
+            span.Fail(failure.GetBaseException().Message);
             bool isConnected = failure.HttpRequestError is not
                 (HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError
                 or HttpRequestError.NameResolutionError);

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using System.Net.Security;
@@ -94,12 +95,14 @@ internal sealed class PeerServer : IAsyncDisposable
 
     private async Task AnswerAsync(HttpContext context)
     {
+        Activity? span = null;
         try
         {
             string path = context.Request.Path.Value?.TrimStart('/') ?? "";
             if (path is not (PeerRoutes.Authority or PeerRoutes.Join or PeerRoutes.Certify))
             {
                 RefuseStrangers(context);
+                span = PeerSpans.Answer(context.Request, path);
             }
 
             await RouteAsync(path, context).ConfigureAwait(false);
@@ -115,7 +118,12 @@ internal sealed class PeerServer : IAsyncDisposable
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)
         {
+            span.Fail(failure.Message);
             await RefuseAsync(context, failure).ConfigureAwait(false);
+        }
+        finally
+        {
+            span?.Dispose();
         }
     }
 
@@ -337,9 +345,11 @@ internal sealed record PeerServices
 /// <summary>What is logged of other nodes.</summary>
 internal static partial class PeerLog
 {
-    [LoggerMessage(20, LogLevel.Error, "a peer's request for {Path} failed unexpectedly")]
+    [LoggerMessage(20, LogLevel.Error, "a peer's request for {Path} failed unexpectedly",
+        EventName = "PeerDefect")]
     public static partial void Failed(ILogger log, string path, Exception failure);
 
-    [LoggerMessage(21, LogLevel.Warning, "a peer at {Address} was refused: {Text}")]
+    [LoggerMessage(21, LogLevel.Warning, "a peer at {Address} was refused: {Text}",
+        EventName = "PeerRefused")]
     public static partial void Refused(ILogger log, string address, string text);
 }

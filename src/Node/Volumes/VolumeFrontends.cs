@@ -69,7 +69,8 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
             var export = new NbdExport(order.Volume, order.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
-                warning => VolumeLog.Warned(host.Log, order.Volume, warning)).ConfigureAwait(false);
+                warning => VolumeLog.Warned(host.Log, order.Volume, warning),
+                text => VolumeLog.Said(host.Log, order.Volume, "tls-files", text)).ConfigureAwait(false);
         }
 
         if (order.IsDevice)

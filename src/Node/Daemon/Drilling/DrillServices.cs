@@ -126,9 +126,9 @@ internal sealed record DrillServices(
 /// <summary>Log messages of drills.</summary>
 internal static partial class DrillLog
 {
-    [LoggerMessage(EventId = 60, Message = "drill {Drill}: {Text}")]
+    [LoggerMessage(EventId = 60, Message = "drill {Drill}: {Text}", EventName = "Drill")]
     public static partial void Noted(ILogger log, LogLevel level, string drill, string text);
 
-    [LoggerMessage(61, LogLevel.Error, "drill {Drill} ended without a report")]
+    [LoggerMessage(61, LogLevel.Error, "drill {Drill} ended without a report", EventName = "DrillDefect")]
     public static partial void Failed(ILogger log, string drill, Exception failure);
 }
