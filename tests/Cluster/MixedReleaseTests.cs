@@ -51,6 +51,7 @@ public sealed class MixedReleaseTests
             await cluster.Beta.TellsAsync("db", "node-versions-differ");
             (await cluster.Beta.AskAsync("cluster", "set", "--overcommit", "2")).Refused(
                 Busy, "nothing was changed", "runs an older program", "update it first");
+            (await cluster.Beta.AskAsync("login", "create", "guest")).Refused(Busy, "runs an older program");
             (await cluster.Beta.AskAsync(
                 "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
                 .Refused(Busy, "runs an older program");
