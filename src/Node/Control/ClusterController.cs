@@ -84,7 +84,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             }
         }
 
-        foreach (VolumeRecord volume in moment.State.Volumes)
+        foreach (VolumeRecord volume in moment.Only ?? moment.State.Volumes)
         {
             ControlAction? next = volume.Standing == VolumeStanding.Deleting ? Delete(moment, volume)
                 : volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment } ? null

@@ -54,6 +54,9 @@ internal sealed record ControlMoment(
 {
     /// <summary>The node that this one follows as the leader; null for none.</summary>
     public uint? Leader { get; init; }
+
+    /// <summary>The volumes to decide about, if a forecast needs only some; null for all.</summary>
+    public IReadOnlyList<VolumeRecord>? Only { get; init; }
 }
 
 /// <summary>The result of one decision of the controller.</summary>

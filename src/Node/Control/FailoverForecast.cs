@@ -36,24 +36,30 @@ internal sealed record FailoverForecast(
 
         uint leader = voters.OrderBy(voter => voter != now.Leader).First();
         var controller = new ClusterController(leader, options);
-        VolumeRecord[] served = [.. now.State.Volumes.Where(volume => volume.Attachment?.Node == lost)];
+
+        // The clock runs only for volumes that may fail over, and long only for one that has to pause first.
+        VolumeRecord[] served =
+        [
+            .. now.State.Volumes.Where(
+                volume => volume.Attachment?.Node == lost && volume.Failover == FailoverPolicy.Auto),
+        ];
+        bool mustPause = served.Any(volume => FailoverRules.ProblemOf(volume, now.UnixMs) is not null);
+        live = [.. live.Select(node => node with { Beat = node.Beat with { Heard = [] } })];
 
         // The past counts, because the controller prefers nodes that have been steady. The node dies at 0.
         const long Period = ControlOptions.PeriodMs;
         long pastMs = Math.Min(live.Max(node => node.AliveMs), options.UnheardMs) / Period * Period;
-        long endMs = options.SilenceMs + options.UnheardMs +
-            (served.Any(volume => volume.Failovers is not null) ? FailoverRules.LongestPauseMs : 0);
+        long endMs = options.SilenceMs + options.UnheardMs + (mustPause ? FailoverRules.LongestPauseMs : 0);
         for (long ms = -pastMs; ms <= endMs && takeOvers.Count < served.Length; ms += Period)
         {
             foreach (LiveNode node in live.Where(one => ms > 0 ? one.Beat.Node != lost : -ms <= one.AliveMs))
             {
-                controller.Hear(node.Beat with { Heard = [] }, pastMs + ms);
+                controller.Hear(node.Beat, pastMs + ms);
             }
 
-            ControlPlan plan = controller.Decide(
-                new ControlMoment(now.State, now.Voters, Leads: ms > 0, pastMs + ms, now.UnixMs + ms));
-            foreach (TakeOverAction action in plan.Actions.OfType<TakeOverAction>()
-                .Where(action => served.Any(volume => volume.Name == action.Volume)))
+            var moment = new ControlMoment(now.State, now.Voters, ms > 0, pastMs + ms, now.UnixMs + ms);
+            foreach (TakeOverAction action in
+                controller.Decide(moment with { Only = served }).Actions.OfType<TakeOverAction>())
             {
                 takeOvers[action.Volume] = (action.Command.Node, ms);
             }
