@@ -1,8 +1,10 @@
+using System.Diagnostics;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Control;
+using Ublk.Node.Logging;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Daemon;
@@ -150,7 +152,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         foreach (ControlNote note in plan.Notes)
         {
             _events.Add(note.Kind, note.Subject, note.Text);
-            ControlLog.Noted(_log, note.Kind, note.Text);
+            ControlLog.Noted(_log, note);
         }
 
         foreach (ControlAction action in plan.Actions)
@@ -188,6 +190,8 @@ internal sealed class ControlLoop : IAsyncDisposable
 
     private async Task ActAsync(RunningNode node, ControlAction action)
     {
+        using Activity? span = Spans.Begin(action is TakeOverAction ? "failover" : "repair")
+            ?.SetTag(Spans.Volume, action.Volume).SetTag("qublk.reason", action.Reason);
         string? problem;
         try
         {
@@ -206,12 +210,13 @@ internal sealed class ControlLoop : IAsyncDisposable
             problem = failure.Message;
         }
 
+        span.Fail(problem);
         node.Control.End(action, problem);
         if (problem is not null)
         {
             string text = $"{action.Reason}; the action failed and will be retried: {problem}";
             _events.Add("control-failed", action.Volume, text);
-            ControlLog.Noted(_log, "control-failed", text);
+            ControlLog.Noted(_log, new ControlNote("control-failed", action.Volume, text));
         }
         else if (action is TakeOverAction taken && node.Metadata.State.Volume(taken.Volume) is { } volume)
         {
@@ -239,11 +244,4 @@ internal sealed class ControlLoop : IAsyncDisposable
         await work.ConfigureAwait(false);
         return null;
     }
-}
-
-/// <summary>Log messages of the controller.</summary>
-internal static partial class ControlLog
-{
-    [LoggerMessage(40, LogLevel.Information, "{Kind}: {Text}")]
-    public static partial void Noted(ILogger log, string kind, string text);
 }
