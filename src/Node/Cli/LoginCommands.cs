@@ -25,9 +25,10 @@ internal static class LoginCommands
                 AdminJson.Default.LoginView, (login, output) =>
                 {
                     output.Say(login.Password!);
-                    output.Remark($"login {login.Name} may read metrics and the status page with this " +
-                        "password, which is not shown again. Clients verify a node with authority.pem from " +
-                        $"any node's data directory, and the server name '{ClusterAuthority.SharedName}'");
+                    output.Remark($"login {login.Name} may read metrics and the status page; its password " +
+                        "is not shown again");
+                    output.Remark("clients verify nodes with authority.pem from a data directory, and the " +
+                        $"server name '{ClusterAuthority.SharedName}'");
                 }));
     }
 

@@ -39,7 +39,7 @@ public sealed class TopTests
             await terminal.TypeAsync("l", "Tab");
             await terminal.UntilAsync(@"(?s)^(?!.*REPLICA).*\[latency\]");
             await terminal.ResizeAsync(30, 6);
-            await terminal.UntilAsync(@"(?m)^VOLUME +REQ/s +\S+ +P99$");
+            await terminal.UntilAsync(@"(?m)^VOLUME +REQ/s +(\S+ +)*P99$");
             await terminal.ResizeAsync(100, 24);
             await terminal.TypeAsync("C-z");
             await terminal.UntilAsync($"(?s)Stopped.*{Restored}");

@@ -53,17 +53,25 @@ public sealed class TopTextTests
         04:05:06Z  1000 attached, 499k requests/
         MISSING: no figures from 2 nodes: node3,
         volumes 1 to 2 of 1000
-        VOLUME  REQ/s  READ/s  WRITE/s    P99
-        vol998    998     998        0  1.0ms
-        vol997    997     997        0  1.0ms
+        VOLUME REQ/s READ/s WRITE/s   P99
+        vol998   998    998       0 1.0ms
+        vol997   997    997       0 1.0ms
         replicas 1 to 3 of 3000
-        REPLICA   NODE    OPS/s  WRITE/s    P99
-        vol000/1  node0       -        -      -
-        vol000/2  node1       -        -      -
-        vol000/3  node2       -        -      -
+        REPLICA  NODE   OPS/s WRITE/s   P99
+        vol000/1 node0      -       -     -
+        vol000/2 node1      -       -     -
+        vol000/3 node2      -       -     -
         q quit  Tab tables  arrows scroll  sort:
         """,
         Shown(s_usual, 40, 12));
+
+    [Fact]
+    public void EightyColumnsShowEverythingIfNamesAreShort()
+    {
+        string shown = Shown(s_usual, 80, 24);
+        Assert.Contains("VOLUME NODE   HEALTH  REQ/s READ/s WRITE/s   P50   P99 FAIL/s  WAIT FOR", shown);
+        Assert.Contains("REPLICA  NODE   STAGE   OPS/s READ/s WRITE/s   P50   P99 SYNC/s SYNC-P99", shown);
+    }
 
     [Theory]
     [InlineData(ConsoleKey.R, "vol998", "REQ/s")]

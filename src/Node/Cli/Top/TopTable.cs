@@ -16,8 +16,6 @@ internal sealed record TopColumn<T>(string Title, int Rank, Func<T, string> Cell
 /// <summary>Lays out a table for a width. The first column names the row, and is shortened last.</summary>
 internal static class TopTable
 {
-    private const string Gap = "  ";
-
     // A long name gives way to other columns until it is this short.
     private const int ShortName = 16;
 
@@ -35,7 +33,8 @@ internal static class TopTable
         int nameWidth = WidthOf(name, rows);
         List<(TopColumn<T> Column, int Width)> kept =
             [.. columns.Skip(1).Select(column => (column, WidthOf(column, rows)))];
-        int Room() => width - kept.Sum(one => Gap.Length + one.Width);
+        string gap = nameWidth + kept.Sum(one => 2 + one.Width) <= width ? "  " : " ";
+        int Room() => width - kept.Sum(one => gap.Length + one.Width);
         while (kept.Count > 1 && Room() < Math.Min(nameWidth, ShortName))
         {
             _ = kept.Remove(kept.MaxBy(one => one.Column.Order == order ? 0 : one.Column.Rank));
@@ -44,7 +43,7 @@ internal static class TopTable
         kept.Insert(0, (name, Math.Clamp(Room(), 1, nameWidth)));
         return [Line(column => column.Title), .. shown.Select(row => Line(column => column.Cell(row)))];
 
-        string Line(Func<TopColumn<T>, string> textOf) => string.Join(Gap, kept.Select(
+        string Line(Func<TopColumn<T>, string> textOf) => string.Join(gap, kept.Select(
             one => one.Column.FigureWidth > 0 ? textOf(one.Column).PadLeft(one.Width)
                 : Shortened(textOf(one.Column), one.Width).PadRight(one.Width))).TrimEnd();
     }

@@ -28,7 +28,9 @@ internal static class TopText
         .. Rates<VolumeLoad>("REQ/s"),
         Figure<VolumeLoad>("FAIL/s", 8, row => Count(row.FailedPerSecond)),
         Figure<VolumeLoad>("WAIT", 6, row => Count(row.Waiting), TopOrder.Waiting),
-        new("FOR", 10, row => row.WaitingFor ?? "-"),
+
+        // As wide as the longest reason, so that no column comes and goes with the reasons.
+        new("FOR", 10, row => (row.WaitingFor ?? "-").PadRight("replicas".Length)),
     ];
 
     private static readonly TopColumn<ReplicaLoad>[] s_replicas =
