@@ -168,10 +168,10 @@ public sealed class AdminStreamTests
     }
 
     [Theory]
-    [InlineData("events --after 2", "2031-02-03 04:05:06Z  web              it [began]\n")]
+    [InlineData("events --after 2", "2031-02-03 04:05:06Z  warning  web              it [began]\n")]
     [InlineData("events --after 2 --json",
-        """{"id":3,"at":"2031-02-03T04:05:06+00:00","kind":"began","subject":"web","text":"it [began]"}""" +
-        "\n")]
+        """{"id":3,"at":"2031-02-03T04:05:06+00:00","kind":"began","subject":"web","text":"it [began]",""" +
+        "\"severity\":\"warning\"}\n")]
     public async Task EventsArePrintedALineEach(string line, string expected)
     {
         await using AdminHost host = await AdminHost.StartAsync();
