@@ -40,6 +40,9 @@ public sealed class AdminErrorTests
             """,
         ["POST /v1/drills/stop"] = """{"forbids":true}""",
         ["POST /v1/drills/20260101-000000-abcd/probes"] = """{"isHealthCheck":true,"problem":"x"}""",
+        ["POST /v1/logins"] = """{"name":"guest"}""",
+        ["PATCH /v1/log"] = """{"level":"debug","forSeconds":60}""",
+        ["PATCH /v1/nodes/a/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
         ["PATCH /v1/nodes/a"] = """{"domain":"rack1"}""",
         ["PATCH /v1/volumes/web"] = """

@@ -142,7 +142,7 @@ internal sealed class AdminHost : IAsyncDisposable
 /// <summary>How a command line ended; blanks at the ends of lines are left out.</summary>
 internal sealed record CommandResult(int Code, string Output, string Error);
 
-/// <summary>Keeps what is logged.</summary>
+/// <summary>Keeps what a daemon logs at its usual level.</summary>
 internal sealed class LogLines : ILoggerFactory, ILogger
 {
     private readonly List<string> _lines = [];
@@ -164,12 +164,17 @@ internal sealed class LogLines : ILoggerFactory, ILogger
 
     public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
 
-    public bool IsEnabled(LogLevel logLevel) => true;
+    public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
 
     public void Log<TState>(
         LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter)
     {
+        if (!IsEnabled(logLevel))
+        {
+            return;
+        }
+
         lock (_lines)
         {
             _lines.Add($"{logLevel}: {formatter(state, exception)} {exception}");
