@@ -219,10 +219,6 @@ internal static class AdminTables
         }
     }
 
-    /// <summary>An event in one line.</summary>
-    public static string Line(EventView happened) =>
-        $"{happened.At:u}  {happened.Subject,-16} {happened.Text}";
-
     // For several replicas: the total missing data, and the time until the last one is in sync.
     private static string Missing(IReadOnlyList<ReplicaView> replicas) =>
         replicas.All(replica => replica.MissingRegions is null) ? None

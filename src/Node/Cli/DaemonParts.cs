@@ -47,6 +47,7 @@ internal sealed class DaemonParts(
             settings.AdminSocket, new AdminServices(
                 operations, drills, new MonitorDesk(operations.Cluster, load, around), audit),
             logs, time, CancellationToken.None).ConfigureAwait(false);
+        ShownSettings.Keep(settings);
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
         Task upkeep = Task.WhenAll(

@@ -156,16 +156,18 @@ internal sealed class JobBoard(ClusterAccess cluster, RecentEvents events, TimeP
             JobRecord[] jobs = [.. All];
             foreach (JobRecord job in jobs)
             {
+                // Every node sees a recorded job; the one that carries it out keeps its events.
+                bool isKept = cluster.Metadata.IsLeader || _local.Jobs.Any(own => own.Id == job.Id);
                 if (!_announced.ContainsKey(job.Id))
                 {
-                    events.Add("job-began", job.Subject, $"job {job.Id}: {job.Title}");
+                    events.Add("job-began", job.Subject, $"job {job.Id}: {job.Title}", isKept);
                 }
 
                 if (!job.IsRunning && _announced.GetValueOrDefault(job.Id, true))
                 {
                     events.Add(
                         job.ExitCode == 0 ? "job-done" : "job-failed", job.Subject,
-                        $"job {job.Id}: {job.Title}: {job.Result}");
+                        $"job {job.Id}: {job.Title}: {job.Result}", isKept);
                 }
             }
 

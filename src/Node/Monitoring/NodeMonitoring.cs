@@ -2,6 +2,7 @@ using Ublk.Node.Monitoring.Metrics;
 using Ublk.Node.Monitoring.Notify;
 using Ublk.Node.Monitoring.Otlp;
 using Ublk.Node.Monitoring.Page;
+using Ublk.Node.Monitoring.Troubles;
 using Ublk.Node.Monitoring.Web;
 
 namespace Ublk.Node.Monitoring;
@@ -15,7 +16,10 @@ internal sealed class NodeMonitoring(IReadOnlyList<IAsyncDisposable?> parts) : I
         var metrics = new MetricSource(services);
         WebServer? web = await WebServer.StartAsync(
             services, [.. MetricsRoute.Of(metrics), .. PageRoutes.Of(services)]).ConfigureAwait(false);
-        return new NodeMonitoring([web, OtlpExport.Start(services, metrics), Notifier.Start(services)]);
+        return new NodeMonitoring(
+        [
+            web, OtlpExport.Start(services, metrics), TroubleWatch.Start(services), Notifier.Start(services),
+        ]);
     }
 
     public async ValueTask DisposeAsync() => await Task.WhenAll(

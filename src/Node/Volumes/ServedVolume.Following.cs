@@ -134,6 +134,12 @@ internal sealed partial class ServedVolume
 
         _scrub = ended;
         Tell("scrubbed", $"scrub of volume {Name}: {ended.Result}");
+        if (first is not null && !DrillVolume.Is(_host.Metadata.State.Volume(Name)))
+        {
+            Tell(ended.BlocksNotRepaired > 0 ? "scrub-not-repaired" : "scrub-repaired",
+                $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
+                $"{Name}'");
+        }
     }
 
     private string Describe(ScrubDifference difference)

@@ -143,6 +143,15 @@ internal sealed class DrillClosing(DrillServices services, OpenDrill drill)
             _ = await services.TellAllAsync(DrillQuestions.Note, new VerdictNote(report.Id,
                 $"{report.Scenario}: {ReportText.WordOf(report.Verdict)}; its report on node " +
                 $"{report.Coordinator} {stored}")).ConfigureAwait(false);
+            if (report.Verdict != Verdict.Pass)
+            {
+                // Only here, so that operators are told once.
+                _ = await DrillServices.ProblemOfAsync(services.RecordAsync(
+                    report.Id, report.Verdict == Verdict.Fail ? "failed" : "inconclusive",
+                    $"drill {report.Scenario}: {ReportText.WordOf(report.Verdict)}: " +
+                    $"{string.Join("; ", report.Reasons)}; see 'qublk drill report {report.Id}'"))
+                    .ConfigureAwait(false);
+            }
         }
     }
 }
