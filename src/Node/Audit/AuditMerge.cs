@@ -74,7 +74,7 @@ internal sealed class AuditMerge(
             while (source is { Cursor: { HasMore: true, Records.Count: 0 }, Failure: null })
             {
                 await AskAsync(source, s_longPatience, ended).ConfigureAwait(false);
-                Take(source);
+                await TakeAsync(source).ConfigureAwait(false);
             }
         }
 
@@ -126,7 +126,10 @@ internal sealed class AuditMerge(
         // A node that hangs holds up one round for each question, not every round.
         await Task.WhenAll(due.Where(source => source.Asking is null)
             .Select(source => AskAsync(source, patience, ended))).ConfigureAwait(false);
-        Array.ForEach(due, Take);
+        foreach (Source source in due)
+        {
+            await TakeAsync(source).ConfigureAwait(false);
+        }
     }
 
     private async Task AskAsync(Source source, TimeSpan patience, CancellationToken ended)
@@ -137,7 +140,7 @@ internal sealed class AuditMerge(
         ended.ThrowIfCancellationRequested();
     }
 
-    private void Take(Source source)
+    private async Task TakeAsync(Source source)
     {
         Task<AuditPage> asking = source.Asking!;
         if (!asking.IsCompleted)
@@ -149,7 +152,7 @@ internal sealed class AuditMerge(
         source.Asking = null;
         try
         {
-            source.Cursor.Take(asking.GetAwaiter().GetResult());
+            source.Cursor.Take(await asking.ConfigureAwait(false));
             if (source.Failure is not null)
             {
                 remark($"node {source.Name} answers again; the events that were missing follow");

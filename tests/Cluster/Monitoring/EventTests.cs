@@ -33,7 +33,7 @@ public sealed class EventTests
                 await TestCluster.UntilVotersAsync(alpha, 3);
                 await alpha.DoAsync("volume", "create", "db", "--size", "16M");
                 await alpha.DoAsync("volume", "attach", "db", "--nbd");
-                await beta.DoAsync("volume", "scrub", "db");
+                await RotAsync(cluster, webhook);
                 await LoseTwoNodesAsync(cluster, webhook);
 
                 // The node that has the news dies before its receiver is back.
@@ -94,22 +94,35 @@ public sealed class EventTests
                 "events", "test", "--json", "--notify", $"{url},{new Uri(new Uri(url), "/moved")}");
             Assert.Equal(
                 ["HTTP status 200", "HTTP status 308; redirects are not followed"],
-                moved.Json.EnumerateArray().Select(one => $"{one.GetProperty("answer")}"));
+                moved.Json.EnumerateArray().Select(one => $"{one.GetProperty("answer")}"),
+                StringComparer.Ordinal);
 
             await webhook.UntilAsync("disk-full", "alpha");
             await webhook.UntilAsync("replica-failed", "db");
             Posted full = Assert.Single(webhook.Of("disk-full", "alpha"));
             Assert.Equal(
-                ("POST /T0/B0?key=k3y application/json", "Basic YW5uOnBAc3M="), (full.Target, full.Authorization));
+                ("POST /T0/B0?key=k3y application/json", "Basic YW5uOnBAc3M="),
+                    (full.Target, full.Authorization));
             Assert.StartsWith("[critical] qublk on alpha: the disk of node alpha is full", full["text"]);
             await Wait.UntilAsync(
-                async () => File.Exists($"{program}.got") && (await File.ReadAllLinesAsync($"{program}.got"))
-                    .Contains($"critical disk-full [] {full.Body}"),
+                async () => File.Exists($"{program}.got") && (await File.ReadAllTextAsync($"{program}.got"))
+                    .Contains($"critical disk-full [] {full.Body}\n"),
                 () => "the program has not got the same event");
             await node.TerminateAsync();
             Assert.DoesNotMatch(
                 "p%40ss|p@ss|k3y|T0/B0|cannot be stored", node.ReadLog() + untrusted.Text + moved.Text);
         });
+    }
+
+    private static async Task RotAsync(TestCluster cluster, TestWebhook webhook)
+    {
+        await new ScatteredWrites(cluster.Alpha.SocketOf("db"), "db", [0]).WriteAsync();
+        string image = cluster.ImagesOf((await cluster.Alpha.VolumeAsync("db"))!.Value)[1];
+        _ = (await Qublk.ProgramAsync(new Dictionary<string, string>(StringComparer.Ordinal),
+            "dd", "if=/dev/urandom", $"of={image}", "bs=4k", "seek=2048", "count=1", "conv=notrunc,fsync"))
+            .Done();
+        await cluster.Beta.DoAsync("volume", "scrub", "db");
+        await webhook.UntilAsync("scrub-repaired", "db");
     }
 
     private static async Task LoseTwoNodesAsync(TestCluster cluster, TestWebhook webhook)
@@ -130,14 +143,15 @@ public sealed class EventTests
     {
         string[] all = await LinesAsync(cluster.Beta);
         JsonElement[] records = [.. all.Select(line => JsonDocument.Parse(line).RootElement)];
+        StringComparer same = StringComparer.Ordinal;
         await Wait.UntilAsync(
-            async () => !all.Except(await File.ReadAllLinesAsync(followed)).Any(),
-            () => $"not followed: {string.Join('\n', all.Except(File.ReadAllLines(followed)))}");
-        Assert.Distinct(await File.ReadAllLinesAsync(followed));
-        Assert.Equal(all, (await LinesAsync(cluster.Gamma)).Intersect(all));
-        Assert.All(records.GroupBy(one => $"{one.GetProperty("node")}"), node => Assert.Equal(
+            async () => !all.Except(await File.ReadAllLinesAsync(followed), same).Any(),
+            () => $"not followed: {string.Join('\n', all.Except(File.ReadAllLines(followed), same))}");
+        Assert.Distinct(await File.ReadAllLinesAsync(followed), same);
+        Assert.Equal(all, (await LinesAsync(cluster.Gamma)).Intersect(all, same), same);
+        Assert.All(records.GroupBy(one => $"{one.GetProperty("node")}", same), node => Assert.Equal(
             Enumerable.Range(1, node.Count()), node.Select(one => one.GetProperty("seq").GetInt32())));
-        Assert.All(records, one => Assert.Contains($"{one.GetProperty("kind")}", EventKinds.All.Keys));
+        Assert.All(records, one => Assert.Contains($"{one.GetProperty("kind")}", EventKinds.All.Keys, same));
         _ = Assert.Single(all, line => line.Contains("\"kind\":\"job-done\""));
 
         string[] critical = (await cluster.Beta.DoAsync(

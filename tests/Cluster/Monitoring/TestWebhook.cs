@@ -51,7 +51,7 @@ internal sealed class TestWebhook : IAsyncDisposable
     /// <summary>The different events of a kind that it has taken.</summary>
     public Posted[] Of(string kind, string subject) =>
         [.. Taken.Where(one => one["kind"] == kind && one["subject"] == subject)
-            .DistinctBy(one => one["id"])];
+            .DistinctBy(one => one["id"], StringComparer.Ordinal)];
 
     public Task UntilAsync(string kind, string subject, int count = 1) => Wait.UntilAsync(
         () => Task.FromResult(Of(kind, subject).Length >= count),

@@ -40,13 +40,13 @@ public sealed class CourierTests : IDisposable, IReceiver
     public async Task ANewReceiverGetsNoHistoryAndAnOldOneWhatItMissed()
     {
         await RunAsync(["history"], until: null);
-        await RunAsync(["one"], () => _taken.Contains("one"));
+        await RunAsync(["one"], Taken("one"));
         _answer = _ => new Delivery(DeliveryOutcome.Absent, "away");
         await RunAsync(["two"], () => _tried.Count > 5);
         _answer = _ => s_taken;
-        await RunAsync(["three"], () => _taken.Contains("three"));
+        await RunAsync(["three"], Taken("three"));
         Assert.Equal("one two notify-failed three", string.Join(' ', _taken));
-        _ = Assert.Single(_tried.Where(one => one.Message == "two").DistinctBy(one => one.Id));
+        _ = Assert.Single(_tried.Where(one => one.Message == "two").Distinct());
     }
 
     [Fact]
@@ -54,7 +54,7 @@ public sealed class CourierTests : IDisposable, IReceiver
     {
         _answer = _ => _tried.Count <= 100 ? new Delivery(DeliveryOutcome.Absent, "away")
             : _tried.Count == 101 ? new Delivery(DeliveryOutcome.Failed, "starting") : s_taken;
-        await RunAsync(["one", "two"], () => _taken.Contains("notify-resumed"));
+        await RunAsync(["one", "two"], Taken("notify-resumed"));
         Assert.Equal("one two notify-failed notify-resumed", string.Join(' ', _taken));
         Assert.InRange(_time.Pauses.First().TotalSeconds, 0, 2);
         Assert.All(_time.Pauses.Skip(10), pause => Assert.Equal(60, pause.TotalSeconds));
@@ -68,7 +68,7 @@ public sealed class CourierTests : IDisposable, IReceiver
         {
             RetryAfter = TimeSpan.FromSeconds(wishes[_tried.Count - 1]),
         };
-        await RunAsync(["one"], () => _taken.Contains("one"));
+        await RunAsync(["one"], Taken("one"));
         double[] pauses = [.. _time.Pauses.Select(pause => pause.TotalSeconds)];
         Assert.Equal((300, true, 3600), (pauses[0], pauses[1] is > 0 and < 5, pauses[2]));
     }
@@ -80,7 +80,7 @@ public sealed class CourierTests : IDisposable, IReceiver
     public async Task AnEventThatIsNeverTakenDoesNotBlockTheNext(int status, int attempts)
     {
         _answer = notice => notice.Message == "bad" ? new(RetryRules.OutcomeOfStatus(status), "no") : s_taken;
-        await RunAsync(["bad", "good"], () => _taken.Contains("notify-skipped"));
+        await RunAsync(["bad", "good"], Taken("notify-skipped"));
         Assert.Equal(attempts, _tried.Count(one => one.Message == "bad"));
         Assert.Equal("good", _taken.First());
     }
@@ -91,9 +91,9 @@ public sealed class CourierTests : IDisposable, IReceiver
         _answer = _ => new Delivery(DeliveryOutcome.Refused, "no");
         await RunAsync(["one", "two"], () => _tried.Count == 9);
         _answer = _ => s_taken;
-        await RunAsync(["three"], () => _taken.Contains("three"));
-        Assert.Equal(["lost", "lost", "notify-skipped", "lost"],
-            _tried.DistinctBy(one => one.Id).Select(one => one.Kind));
+        await RunAsync(["three"], Taken("three"));
+        Assert.Equal(
+            "lost lost notify-skipped lost", string.Join(' ', _tried.Distinct().Select(one => one.Kind)));
     }
 
     [Fact]
@@ -102,8 +102,26 @@ public sealed class CourierTests : IDisposable, IReceiver
         await File.WriteAllTextAsync(Positions, "in the way");
         string[] texts = [.. Enumerable.Range(0, 1200).Select(i => $"{i}")];
         await RunAsync(texts, () => _taken.Count >= texts.Length);
-        Assert.Equal(texts, _taken);
+        Assert.Equal(texts, _taken, StringComparer.Ordinal);
     }
+
+    [Fact]
+    public void ARetriedFailureIsNewsEveryQuarterOfAnHour()
+    {
+        var rules = new RepeatRules();
+        bool IsNews(int minute, string kind, string subject, string text) => rules.IsNews(new AuditRecord
+        {
+            Seq = 1, PreviousSha256 = "", At = DateTimeOffset.UnixEpoch.AddMinutes(minute), BoottimeNs = 0,
+            BootId = "", Node = "a", DaemonNonce = 1, Kind = kind, Subject = subject, Text = text,
+        });
+        Assert.Equal(
+            [0, 15, 30], Enumerable.Range(0, 40).Where(i => IsNews(i, "job-failed", "db", $"job {i}: full")));
+        Assert.True(IsNews(40, "job-failed", "db", "job 40: another cause"));
+        Assert.True(IsNews(40, "job-failed", "db2", "job 41: full"));
+        Assert.True(IsNews(40, "quorum-lost", "db", "lost") && IsNews(40, "quorum-lost", "db", "lost"));
+    }
+
+    private Func<bool> Taken(string text) => () => _taken.Contains(text, StringComparer.Ordinal);
 
     // One run of a daemon, with a courier unless there is nothing to wait for.
     private async Task RunAsync(string[] texts, Func<bool>? until)

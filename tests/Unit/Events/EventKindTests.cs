@@ -27,7 +27,8 @@ public sealed partial class EventKindTests
     [InlineData("""_events.Add("new-kind", volume.Name, $"it is {"new"}");""")]
     [InlineData("""host.Tell(volume, "new-kind", "a text");""")]
     [InlineData("""events.Add(""" + "\n" + """    isNew ? "new-kind" : other, subject, "a text");""")]
-    public void TheSearchFindsANewKind(string code) => Assert.Contains("new-kind", KindsIn("A.cs", code));
+    public void TheSearchFindsANewKind(string code) =>
+        Assert.Contains("new-kind", KindsIn("A.cs", code), StringComparer.Ordinal);
 
     [Fact]
     public void TheManualListsEachTroubleWithItsSeverityAndEnd()
@@ -62,14 +63,15 @@ public sealed partial class EventKindTests
 
     private static IEnumerable<string> KindsIn(string file, string code)
     {
-        IEnumerable<Match> steps = file.EndsWith("/DrillRun.cs") ? Step().Matches(code) : [];
+        IEnumerable<Match> steps = Path.GetFileName(file) == "DrillRun.cs" ? Step().Matches(code) : [];
         foreach (Match call in Emission().Matches(code).Concat(steps))
         {
             foreach (string word in Word().Matches(call.Groups["arguments"].Value)
                 .Select(one => one.Groups["word"].Value))
             {
                 string[] kinds = file.Contains("/Drilling/") ? [$"drill-{word}"]
-                    : file.EndsWith("/CertificateKeeper.cs") ? [$"{word}-not-renewed", $"{word}-renewed"]
+                    : Path.GetFileName(file) == "CertificateKeeper.cs"
+                    ? [$"{word}-not-renewed", $"{word}-renewed"]
                     : call.Value.StartsWith("new Trouble", StringComparison.Ordinal) &&
                         EventKinds.EndOf(word) is { } end ? [word, end] : [word];
                 foreach (string kind in kinds)

@@ -57,7 +57,8 @@ public sealed class ProgramReceiverTests : IDisposable
     {
         await File.WriteAllTextAsync(Program, "");
         Assert.Equal(
-            new Delivery(DeliveryOutcome.Absent, "it cannot be run: Permission denied"), await SendAsync(null));
+            new Delivery(DeliveryOutcome.Absent, "it cannot be run: Permission denied"),
+                await SendAsync(null));
     }
 
     private async Task<Delivery> SendAsync(

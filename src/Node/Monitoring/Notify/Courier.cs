@@ -32,6 +32,7 @@ internal sealed class Courier(
 {
     private const int LongestPauses = 60;
 
+    private readonly RepeatRules _repeats = new();
     private bool _isFailing;
     private bool _isSkipping;
     private bool _isUnstored;
@@ -50,8 +51,8 @@ internal sealed class Courier(
             Task grown = services.Audit.Grown;
             AuditPage page = await RetryAsync(() => services.Audit.Read(new AuditRequest(_done)), ending)
                 .ConfigureAwait(false);
-            foreach (AuditRecord record in
-                page.Records.Where(one => EventKinds.Reaches(one.Kind, services.Least)))
+            foreach (AuditRecord record in page.Records.Where(
+                one => EventKinds.Reaches(one.Kind, services.Least) && _repeats.IsNews(one)))
             {
                 await DeliverAsync(Notice.Of(services.Cluster, record), ending).ConfigureAwait(false);
                 Store(record.Seq);

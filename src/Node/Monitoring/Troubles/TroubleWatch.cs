@@ -114,13 +114,15 @@ internal sealed class TroubleWatch(MonitoringServices services)
         ClusterState state = node.Metadata.State;
         IReadOnlyList<ReplicaStatus> replicas = await node.Services.Replicas.ReportAsync(state)
             .ConfigureAwait(false);
+        ILookup<string, ReplicaStatus> byVolume =
+            replicas.ToLookup(replica => replica.Name.Volume, StringComparer.Ordinal);
         var disk = new DriveInfo(node.Directory.Root);
         string name = node.Identity.Name;
         return
         [
             .. DiskTroubles.OfSpace(name, disk.AvailableFreeSpace, disk.TotalSize, replicas),
             .. from volume in state.Volumes.Where(IsWatched)
-               join replica in replicas on volume.Id equals replica.Name.Volume
+               from replica in byVolume[volume.Id]
                where volume.Configuration.HasVoter(replica.Name.Replica)
                from sighting in DiskTroubles.OfReplica(name, volume, replica)
                select sighting,
