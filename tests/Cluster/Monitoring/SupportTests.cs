@@ -40,7 +40,8 @@ public sealed partial class SupportTests : IDisposable
             Dictionary<string, string> files = await PackAsync(alpha);
             Assert.Equal(
                 "CONTENTS.txt settings.json metadata.json status.json findings.json counters.json " +
-                "events.jsonl drills.json host.txt doctor.json journal.txt kernel.txt", string.Join(' ', files.Keys));
+                "events.jsonl drills.json host.txt doctor.json journal.txt kernel.txt",
+                string.Join(' ', files.Keys));
             Assert.Contains($"receiver 1 ({webhook.Url})", files["settings.json"]);
             Assert.Contains("\"code\": \"healthy\"", files["findings.json"]);
             Assert.Contains("\"volume\": \"db\"", files["counters.json"]);
@@ -68,6 +69,24 @@ public sealed partial class SupportTests : IDisposable
         });
     }
 
+    [Fact]
+    public async Task ARealJournalGivesTheDaemonsNewestRecordsInOrder()
+    {
+        await using TestJournal journal = await TestJournal.StartAsync();
+        _ = await journal.RunAsync(
+            "sh", "-c", "systemd-cat -t other echo foreign; systemd-cat -t qublk seq 20005");
+        _ = await journal.FindAsync("MESSAGE=20005");
+        string archive = Path.Combine(_work.FullName, "a.tar.gz");
+        _ = await journal.RunAsync(
+            [.. Qublk.Command, "support", "--output", archive, "--socket", $"{_work.FullName}/none"]);
+        Outcome log =
+            await Qublk.ProgramAsync(s_none, "tar", "-xzOf", archive, "--wildcards", "*/journal.txt");
+        Assert.Equal(
+            Enumerable.Range(6, 20_000).Select(number => $"{number}"),
+            log.Done().Output.TrimEnd().Split('\n').Select(line => line.Split(' ')[^1]),
+            StringComparer.Ordinal);
+    }
+
     private async Task PlantAsync(TestCluster cluster, string url)
     {
         TestNode alpha = cluster.Alpha;
@@ -92,7 +111,7 @@ public sealed partial class SupportTests : IDisposable
             token[JoinToken.Prefix.Length..], parsed!.Secret, parsed.SecretHash,
             $"{login.Json.GetProperty("password")}",
             LoginHash().Match(await File.ReadAllTextAsync(metadata)).Value,
-            File.ReadLines(Path.Combine(alpha.Data, "node.pem"))
+            (await File.ReadAllLinesAsync(Path.Combine(alpha.Data, "node.pem")))
                 .SkipWhile(line => !line.Contains("PRIVATE")).ElementAt(2),
         ]);
 
@@ -119,7 +138,8 @@ public sealed partial class SupportTests : IDisposable
         Assert.StartsWith(files["CONTENTS.txt"], packed.Output);
         Assert.All(files, file => Assert.All(_secrets, secret => Assert.DoesNotContain(secret, file.Value)));
         Assert.All(
-            files.Where(file => file.Key.EndsWith(".json")), file => JsonDocument.Parse(file.Value).Dispose());
+            files.Where(file => Path.GetExtension(file.Key) == ".json"),
+            file => JsonDocument.Parse(file.Value).Dispose());
         return files;
     }
 
@@ -164,7 +184,7 @@ public sealed partial class SupportTests : IDisposable
         Dictionary<string, string> files =
             await PackAsync(node, ["setpriv", "--bounding-set=-all", .. Qublk.Command]);
         Assert.Contains("no permission to use", files["CONTENTS.txt"]);
-        Assert.Contains("doctor.json", files.Keys);
+        Assert.True(files.ContainsKey("doctor.json"));
     }
 
     private async Task<string> ProgramAsync(string name, string script)

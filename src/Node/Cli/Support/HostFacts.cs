@@ -21,6 +21,10 @@ internal static partial class HostFacts
         "/proc/sys/kernel/io_uring_disabled", "/proc/meminfo", "/proc/diskstats",
     ];
 
+    // What the daemon logs, under whichever unit or under its own, and what systemd says of it.
+    private static readonly string[] s_daemon =
+        ["SYSLOG_IDENTIFIER=qublk", "+", "_SYSTEMD_UNIT=qublk.service", "+", "UNIT=qublk.service"];
+
     public static async Task AddAsync(SupportContents contents, DateTimeOffset since, TimeProvider time)
     {
         await contents.AddAsync("host.txt", "versions of qublk, kernel and system; memory, load, disks",
@@ -32,7 +36,7 @@ internal static partial class HostFacts
             _ => Task.FromResult(JsonSerializer.Serialize(report, ReportJson.Default.HostReport)))
             .ConfigureAwait(false);
         await contents.AddAsync("journal.txt", "the log of this host's daemon", s_limit,
-            _ => JournalAsync(since, ["--unit=qublk.service", "--unit=qublk-drill.service"], _ => true))
+            _ => JournalAsync(since, s_daemon, _ => true))
             .ConfigureAwait(false);
         await contents.AddAsync("kernel.txt", "the kernel's messages about block devices and memory", s_limit,
             _ => JournalAsync(since, ["_TRANSPORT=kernel"], Storage().IsMatch)).ConfigureAwait(false);
