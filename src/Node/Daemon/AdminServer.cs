@@ -142,9 +142,12 @@ internal sealed class AdminServer
             : Spans.Answer(context.Request, route)?.SetTag(Spans.Volume, VolumeOf(context));
         string? problem = await GuardAsync(context, next).ConfigureAwait(false);
         span?.SetTag("http.response.status_code", context.Response.StatusCode).Fail(problem);
-        AdminLog.Answered(
-            _logger, $"{context.Request.Method} {context.Request.Path}", VolumeOf(context),
-            context.Response.StatusCode, _time.GetElapsedTime(start), problem);
+        if (_logger.IsEnabled(LogLevel.Debug))
+        {
+            AdminLog.Answered(
+                _logger, $"{context.Request.Method} {context.Request.Path}", VolumeOf(context),
+                context.Response.StatusCode, _time.GetElapsedTime(start), problem);
+        }
     }
 
     private static string? VolumeOf(HttpContext context) =>

@@ -5,7 +5,7 @@ internal enum LogFormat
 {
     /// <summary>A human-readable line, for a terminal.</summary>
     Text,
-    /// <summary>A line with the journal's priority before it.</summary>
+    /// <summary>Entries with fields for the journal, or else lines with its priority before them.</summary>
     Journal,
     /// <summary>One JSON object per line.</summary>
     Json,

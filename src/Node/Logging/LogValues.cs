@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Ublk.Node.Logging;
 
-/// <summary>A message with named values that its text need not show, as LoggerMessage demands.</summary>
+/// <summary>A message with named values. Unlike with LoggerMessage, its text need not show them.</summary>
 /// <param name="text">The message.</param>
 /// <param name="values">The values.</param>
 internal sealed class LogValues(string text, IReadOnlyList<KeyValuePair<string, object?>> values)

@@ -45,7 +45,7 @@ internal sealed class LogWriter
     }
 
     /// <summary>Writes what waits, and ends the thread.</summary>
-    /// <param name="limit">The longest wait for an output that takes nothing.</param>
+    /// <param name="limit">The longest wait; the output may be stuck.</param>
     public void Close(TimeSpan limit)
     {
         lock (_lock)

@@ -68,8 +68,7 @@ internal sealed class OtlpExport : IAsyncDisposable
         ResourceBuilder resource = ResourceOf(_services.Host.Required.Identity);
         if (_settings.Traces is { } traces)
         {
-            _traces = TraceExport.Start(
-                traces, _tracesHttp!, resource, new ExportHealth(_log, "traces", traces));
+            StartTraces(traces, resource);
         }
 
         if (_settings.Metrics is { } target)
@@ -86,6 +85,20 @@ internal sealed class OtlpExport : IAsyncDisposable
                 health.Note(await ExportAsync(metrics, encoder, sender, ending).ConfigureAwait(false));
             }
             while (await timer.WaitForNextTickAsync(ending).ConfigureAwait(false));
+        }
+    }
+
+    private void StartTraces(OtlpTarget target, ResourceBuilder resource)
+    {
+        var health = new ExportHealth(_log, "traces", target);
+        try
+        {
+            _traces = TraceExport.Start(target, _tracesHttp!, resource, health);
+        }
+        catch (Exception failure) when (failure is not OutOfMemoryException)
+        {
+            // The library reads some variables itself. Volumes are being served by now.
+            health.Note(failure.Message);
         }
     }
 

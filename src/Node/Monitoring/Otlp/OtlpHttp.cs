@@ -2,6 +2,7 @@ using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Ublk.Node.Common;
+using Ublk.Node.Monitoring.Notify;
 
 namespace Ublk.Node.Monitoring.Otlp;
 
@@ -9,10 +10,6 @@ namespace Ublk.Node.Monitoring.Otlp;
 internal static class OtlpHttp
 {
     private const int MaxReplyBytes = 1 << 20;
-
-    // The program hides the host's authorities from the runtime, so they are read here.
-    private static readonly string[] s_hostAuthorities =
-        ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
     /// <exception cref="CommandException">A file of a certificate or key is unusable.</exception>
     public static HttpClient ClientOf(OtlpTarget target) => new(new SocketsHttpHandler
@@ -28,22 +25,24 @@ internal static class OtlpHttp
         Timeout = target.Timeout, MaxResponseContentBufferSize = MaxReplyBytes,
     };
 
-    private static SslClientAuthenticationOptions TlsOf(OtlpTarget target)
+    private static SslClientAuthenticationOptions TlsOf(OtlpTarget target) => new()
     {
-        string path =
-            target.Authorities ?? s_hostAuthorities.FirstOrDefault(File.Exists) ?? s_hostAuthorities[0];
+        CertificateChainPolicy = Load(
+            "CERTIFICATE", () => target.Authorities is { } path ? PolicyOf(path) : HostAuthorities.Policy()),
+        ClientCertificateContext = target.Certificate is not { } own ? null : Load(
+            "CLIENT_CERTIFICATE and _CLIENT_KEY", () => SslStreamCertificateContext.Create(
+                X509Certificate2.CreateFromPemFile(own, target.Key), Certificates(own), offline: true)),
+    };
+
+    private static X509ChainPolicy PolicyOf(string path)
+    {
         var policy = new X509ChainPolicy
         {
             TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
         };
-        policy.CustomTrustStore.AddRange(Load("CERTIFICATE", () => Certificates(path)));
-        return new SslClientAuthenticationOptions
-        {
-            CertificateChainPolicy = policy,
-            ClientCertificateContext = target.Certificate is not { } own ? null : Load(
-                "CLIENT_CERTIFICATE and _CLIENT_KEY", () => SslStreamCertificateContext.Create(
-                    X509Certificate2.CreateFromPemFile(own, target.Key), Certificates(own), offline: true)),
-        };
+        policy.CustomTrustStore.AddRange(Certificates(path));
+        return policy;
     }
 
     private static X509Certificate2Collection Certificates(string path)
@@ -64,7 +63,7 @@ internal static class OtlpHttp
                 CryptographicException or ArgumentException)
         {
             throw new CommandException(ExitCode.Usage,
-                $"TLS to the collector cannot be set up: {failure.Message.TrimEnd('.')}; name PEM in " +
+                $"TLS to the collector cannot be set up: {failure.Message.TrimEnd('.')}; name a PEM file in " +
                 $"OTEL_EXPORTER_OTLP_{variable} (systemctl edit qublk)");
         }
     }

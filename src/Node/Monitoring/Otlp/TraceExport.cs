@@ -20,7 +20,7 @@ internal static class TraceExport
             Protocol = target.IsGrpc ? OtlpExportProtocol.Grpc : OtlpExportProtocol.HttpProtobuf,
             Compression = target.IsCompressed ? OtlpExportCompression.GZip : OtlpExportCompression.None,
             TimeoutMilliseconds = (int)target.Timeout.TotalMilliseconds,
-            Headers = null,
+            Headers = null, // The client adds them, for this signal.
             HttpClientFactory = () => http,
         };
         foreach ((string name, string value) in target.Headers)
@@ -28,13 +28,11 @@ internal static class TraceExport
             _ = http.DefaultRequestHeaders.TryAddWithoutValidation(name, value);
         }
 
-        // The library throws on these values if they are not positive, or the batch exceeds the queue.
         var batch = new BatchExportActivityProcessorOptions();
-        int queue = Math.Max(1, batch.MaxQueueSize);
         return Sdk.CreateTracerProviderBuilder().SetResourceBuilder(resource).AddSource(Spans.SourceName)
             .AddProcessor(new BatchActivityExportProcessor(
-                new WatchedExporter(options, health), queue, Math.Max(1, batch.ScheduledDelayMilliseconds),
-                maxExportBatchSize: Math.Clamp(batch.MaxExportBatchSize, 1, queue)))
+                new WatchedExporter(options, health), batch.MaxQueueSize, batch.ScheduledDelayMilliseconds,
+                maxExportBatchSize: Math.Min(batch.MaxExportBatchSize, batch.MaxQueueSize)))
             .Build();
     }
 
