@@ -79,7 +79,8 @@ public sealed class JournalTests
         JsonElement entry = await journal.FindAsync("VOLUME=ledger", "CODE=attached");
         string[] names = ["NODE", "PRIORITY", "SYSLOG_IDENTIFIER", "CATEGORY", "EVENT_ID", "_TRANSPORT"];
         Assert.Equal(
-            ["gamma", "6", "qublk", "qublk", "1", "journal"], names.Select(name => Field(entry, name)));
+            ["gamma", "6", "qublk", "qublk", "1", "journal"], names.Select(name => Field(entry, name)),
+            StringComparer.Ordinal);
         Assert.Equal($"qublk[1] volume ledger: attached: {Field(entry, "TEXT")}", Field(entry, "MESSAGE"));
     }
 

@@ -56,7 +56,8 @@ public sealed class OtlpMetricTests
             _encoder.Encode(samples, DateTimeOffset.UnixEpoch),
             request => Assert.InRange(request.Length, 1, 1 << 20));
         Assert.Equal(
-            samples.Select(one => one.Labels[0]), Encode(3, samples).Select(one => one.Labels["volume"]));
+            samples.Select(one => one.Labels[0]), Encode(3, samples).Select(one => one.Labels["volume"]),
+            StringComparer.Ordinal);
     }
 
     [Theory]

@@ -25,7 +25,7 @@ public sealed class LogFormatTests
         JsonElement line = JsonDocument.Parse(LineOf(LogFormat.Json)).RootElement;
         Assert.Equal(
             ["Timestamp", "EventId", "LogLevel", "Category", "Message", "State"],
-            line.EnumerateObject().Select(member => member.Name));
+            line.EnumerateObject().Select(member => member.Name), StringComparer.Ordinal);
         Assert.Equal(
             """{"Volume":"db","Kind":"hook","Text":"one\ntwo",""" +
             """ "{OriginalFormat}":"volume {Volume}: {Kind}: {Text}"}""".TrimStart(),
