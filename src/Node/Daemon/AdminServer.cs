@@ -20,6 +20,8 @@ internal sealed class AdminServer
     // A longer request is cut off without a reply.
     private const long MaxReadBytes = 16L << 20;
 
+    private const string Interrupted = "interrupted";
+
     // Commands repeat these while they wait or watch, so they have no spans.
     private static readonly string[] s_polled =
         ["/v1/jobs/{id}", "/v1/events", "/v1/load", "/v1/drills/{drill}", "/v1/nodes/{name}/audit"];
@@ -141,12 +143,14 @@ internal sealed class AdminServer
         using Activity? span = route is null || s_polled.Contains(route, StringComparer.Ordinal) ? null
             : Spans.Answer(context.Request, route)?.SetTag(Spans.Volume, VolumeOf(context));
         string? problem = await GuardAsync(context, next).ConfigureAwait(false);
-        span?.SetTag("http.response.status_code", context.Response.StatusCode).Fail(problem);
+        int status = problem == Interrupted ? StatusCodes.Status499ClientClosedRequest
+            : context.Response.StatusCode;
+        span?.SetTag("http.response.status_code", status).Fail(problem);
         if (_logger.IsEnabled(LogLevel.Debug))
         {
             AdminLog.Answered(
                 _logger, $"{context.Request.Method} {context.Request.Path}", VolumeOf(context),
-                context.Response.StatusCode, _time.GetElapsedTime(start), problem);
+                status, _time.GetElapsedTime(start), problem);
         }
     }
 
@@ -173,7 +177,7 @@ internal sealed class AdminServer
         {
             // The client has disconnected, or shutdown interrupted a reply that had started.
             context.Abort();
-            return "interrupted";
+            return Interrupted;
         }
 
         if (problem is not null && !response.HasStarted)
