@@ -21,6 +21,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private readonly Dictionary<string, (ulong Version, long SinceMs)> _changes =
         new(StringComparer.Ordinal);
 
+    // The nodes of whose silence this one has told. It tells of their return too, even if it leads no more.
+    private readonly HashSet<uint> _missed = [];
+    private readonly Dictionary<uint, long> _knownSinceMs = [];
+
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
 
@@ -71,11 +75,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             _told.Clear();
             _changes.Clear();
-            return ControlPlan.Empty;
+            return _missed.Count == 0 ? ControlPlan.Empty : new ControlPlan([], ReturnsIn(moment));
         }
 
         var actions = new List<ControlAction>();
-        var notes = new List<ControlNote>();
+        List<ControlNote> notes = ReturnsIn(moment);
         foreach (NodeRecord node in moment.State.Nodes)
         {
             if (node.Standing != NodeStanding.Removed)
@@ -113,16 +117,31 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private void NoteSilence(NodeRecord node, long nowMs, List<ControlNote> notes)
     {
         string subject = $"node {node.Name}";
-        if (_watch.IsSilent(node.Id, nowMs))
+
+        // A node that joins is in the metadata before it sends heartbeats.
+        _ = _knownSinceMs.TryAdd(node.Id, nowMs);
+        bool isNew = _watch.BeatOf(node.Id) is not { IsPausing: false } &&
+            nowMs - _knownSinceMs[node.Id] < options.PausingMs;
+        if (_watch.IsSilent(node.Id, nowMs) && !isNew)
         {
-            Tell(subject, new ControlNote("node-silent", node.Name,
-                $"no metadata voter receives heartbeats from node {node.Name}"), notes);
+            _told[subject] = new ControlNote(
+                "node-silent", node.Name, $"no metadata voter receives heartbeats from node {node.Name}");
+            if (_missed.Add(node.Id))
+            {
+                notes.Add(_told[subject]);
+            }
         }
-        else if (_watch.IsThere(node.Id, nowMs) && _told.Remove(subject))
+        else if (_watch.IsThere(node.Id, nowMs))
         {
-            notes.Add(new ControlNote("node-heard", node.Name, $"node {node.Name} is reachable again"));
+            _ = _told.Remove(subject);
         }
     }
+
+    private List<ControlNote> ReturnsIn(ControlMoment moment) => _missed.Count == 0 ? [] :
+    [
+        .. moment.State.Nodes.Where(node => _watch.IsThere(node.Id, moment.NowMs) && _missed.Remove(node.Id))
+            .Select(node => new ControlNote("node-heard", node.Name, $"node {node.Name} is reachable again")),
+    ];
 
     private bool IsFree<T>(VolumeRecord volume, long nowMs) where T : ControlAction =>
         !_work.TryGetValue((volume.Name, typeof(T)), out Work? work) ||
