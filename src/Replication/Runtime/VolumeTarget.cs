@@ -168,7 +168,14 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         }
     }
 
-    void IWriterHome.OnSessionEnded(int place) => LocalAt(place)?.Pause();
+    void IWriterHome.OnSessionEnded(int place)
+    {
+        // A detach is no failure of the replica, and must not delay the next attach.
+        if (!IsStopping)
+        {
+            LocalAt(place)?.Pause();
+        }
+    }
 
     void IWriterHome.OnCongested(long pauseNs) => _pacer.OnCongested(pauseNs, Now);
 

@@ -175,6 +175,17 @@ public sealed class ClusterVolumeTests
         Assert.Equal(ReplicaStage.InSync, world.Volume.Status()[1].Stage);
     }
 
+    [Fact]
+    public void ADetachDoesNotDelayTheNextAttach()
+    {
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]);
+        world.Attach();
+        world.UntilInSync();
+        long before = world.Nodes[0].Served.Replica.NextAttemptAt;
+        world.Stop();
+        Assert.Equal(before, world.Nodes[0].Served.Replica.NextAttemptAt);
+    }
+
     internal static void Work(PeerVolume world, int writes)
     {
         long end = world.Completed + writes;
