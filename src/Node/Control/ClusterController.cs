@@ -23,7 +23,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     // The nodes of whose silence this one has told. It tells of their return too, even if it leads no more.
     private readonly HashSet<uint> _missed = [];
-    private readonly Dictionary<uint, long> _knownSinceMs = [];
 
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
@@ -66,6 +65,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public ControlPlan Decide(ControlMoment moment)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
+        for (int i = 0; i < moment.State.Nodes.Count; i++)
+        {
+            _watch.Expect(moment.State.Nodes[i].Id, moment.NowMs);
+        }
+
         if (moment.Leader is { } leader)
         {
             _watch.Meet(leader, moment.NowMs);
@@ -117,12 +121,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private void NoteSilence(NodeRecord node, long nowMs, List<ControlNote> notes)
     {
         string subject = $"node {node.Name}";
-
-        // A node that joins is in the metadata before it sends heartbeats.
-        _ = _knownSinceMs.TryAdd(node.Id, nowMs);
-        bool isNew = _watch.BeatOf(node.Id) is not { IsPausing: false } &&
-            nowMs - _knownSinceMs[node.Id] < options.PausingMs;
-        if (_watch.IsSilent(node.Id, nowMs) && !isNew)
+        if (_watch.IsSilent(node.Id, nowMs))
         {
             _told[subject] = new ControlNote(
                 "node-silent", node.Name, $"no metadata voter receives heartbeats from node {node.Name}");

@@ -14,6 +14,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     private const long Never = long.MinValue / 2;
 
     private readonly SortedDictionary<uint, Seen> _nodes = [];
+    private readonly Dictionary<uint, long> _listedMs = [];
     private long _beganMs = -1;
     private long _lastMs;
     private long? _steadyMs;
@@ -40,6 +41,14 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         bool hearsMajority = heard > voters.Count / 2;
         _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
     }
+
+    /// <summary>
+    /// Records that the metadata lists a node. One that joins is listed before it sends heartbeats, and its
+    /// silence begins only then.
+    /// </summary>
+    /// <param name="node">Its number.</param>
+    /// <param name="nowMs">The current time.</param>
+    public void Expect(uint node, long nowMs) => _listedMs.TryAdd(node, nowMs);
 
     /// <summary>Records a heartbeat.</summary>
     /// <param name="beat">The heartbeat.</param>
@@ -108,10 +117,10 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     /// <param name="node">Its number.</param>
     public Heartbeat? BeatOf(uint node) => _nodes.GetValueOrDefault(node)?.Beat;
 
-    /// <summary>When any node last heard a node; if none has, when this one began to listen.</summary>
+    /// <summary>When any node last heard a node; if none has, since when this one expects it.</summary>
     /// <param name="node">Its number.</param>
     public long HeardMs(uint node) => _nodes.GetValueOrDefault(node) is { HeardMs: > Never } seen
-        ? seen.HeardMs : _beganMs;
+        ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
     /// <param name="node">Its number.</param>
@@ -151,7 +160,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         Seen? seen = _nodes.GetValueOrDefault(node);
         long limitMs = seen is null ? options.UnheardMs
             : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
-        return nowMs - Math.Max(seen?.HeardMs ?? _beganMs, steadyMs) >= limitMs;
+        return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs;
     }
 
     /// <summary>Whether a node has been silent long enough to rebuild its replicas elsewhere.</summary>
@@ -160,10 +169,9 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public bool IsLost(uint node, long nowMs)
     {
         long limitMs = options.RebuildMs;
-        long heardMs = _nodes.GetValueOrDefault(node)?.HeardMs ?? _beganMs;
 
         // After being isolated, this node must listen for a while to learn which nodes are up.
-        return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - heardMs >= limitMs &&
+        return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - HeardMs(node) >= limitMs &&
             nowMs - _steadyMs >= Math.Min(limitMs, options.UnheardMs);
     }
 

@@ -26,7 +26,7 @@ public sealed class SilenceTests
     public void ANodeThatJoinsHasTimeForItsFirstHeartbeat()
     {
         Assert.Equal("", Pass(100, nodes: 3, leads: true, 1, 2, 3));
-        Assert.Equal("", Pass(9, nodes: 4, leads: true, 1, 2, 3));
+        Assert.Equal("", Pass(59, nodes: 4, leads: true, 1, 2, 3));
         Assert.Equal("node-silent d", Pass(2, nodes: 4, leads: true, 1, 2, 3));
     }
 

@@ -182,7 +182,7 @@ public sealed class ClusterVolumeTests
         world.Attach();
         world.UntilInSync();
         long before = world.Nodes[0].Served.Replica.NextAttemptAt;
-        world.Stop();
+        world.Run(world.Volume.StopAsync());
         Assert.Equal(before, world.Nodes[0].Served.Replica.NextAttemptAt);
     }
 
