@@ -69,7 +69,12 @@ internal sealed class WebGuard(WebOptions options, ILogger log, TimeProvider tim
                 WebLog.WrongLogin(log, context.Connection.RemoteIpAddress);
             }
 
-            context.Response.Headers.WWWAuthenticate = WebAccess.Challenge;
+            // For the page's script, a challenge would open a new password dialog at each refresh.
+            if (request.Headers["Sec-Fetch-Dest"] != "empty")
+            {
+                context.Response.Headers.WWWAuthenticate = WebAccess.Challenge;
+            }
+
             return Problems.Of(StatusCodes.Status401Unauthorized,
                 "a valid login is required; create one on any node: qublk login create NAME",
                 ExitCode.NoPermission);
