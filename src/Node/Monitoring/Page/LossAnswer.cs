@@ -11,10 +11,13 @@ namespace Ublk.Node.Monitoring.Page;
 /// <param name="Remarks">What else an operator should know, in sentences.</param>
 internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<string> Remarks)
 {
-    private const int ShownRisks = 3;
+    private const int ShownRisks = 5;
     private const int ShownNames = 3;
 
-    /// <summary>The first few reasons for a no.</summary>
+    /// <summary>How many volumes would stop, or have stopped.</summary>
+    public int Stopping { get; init; }
+
+    /// <summary>The first few of them.</summary>
     public IReadOnlyList<LossRisk> Risks { get; init; } = [];
 
     /// <summary>What the loss of each node would do.</summary>
@@ -49,11 +52,9 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
             ? $"{Volumes(standing)} {(standing.Length == 1 ? "stands" : "stand")} still already"
             : $"{Volumes([.. stops.Select(volume => volume.Key)])} would stop without " +
                 AnyOf(nodes.Where(node => node.Stops > 0).Select(node => node.Node));
-        string[] more = stops.Length <= ShownRisks ? []
-            : [$"'qublk drill plan' lists {Phrase.Count(stops.Length - ShownRisks, "more volume")}."];
-        return new LossAnswer("no", because, [.. more, .. Caveats(nodes, fates)])
+        return new LossAnswer("no", because, [.. Caveats(nodes, fates)])
         {
-            Risks = [.. stops.Take(ShownRisks).Select(RiskOf)], Nodes = nodes,
+            Stopping = stops.Length, Risks = [.. stops.Take(ShownRisks).Select(RiskOf)], Nodes = nodes,
         };
     }
 

@@ -1,8 +1,8 @@
 // The first line, and what the page says about its own connection.
 import { h } from './dom.js';
 import { ageMs } from './feed.js';
-import { time } from './format.js';
-import { command, icon, prose, status } from './parts.js';
+import { count, time } from './format.js';
+import { button, command, icon, prose, status } from './parts.js';
 
 // An answer is at most 1.5 s old when it is fetched, and is fetched every 2 s.
 const freshMs = 10000;
@@ -30,16 +30,20 @@ export function currentAnswer(feeds, lastLoss) {
       ? unknown(`node ${lastLoss.node} has just stopped answering`) : data;
 }
 
-export function answerView({ word, because, remarks, risks }) {
+export function answerView({ word, because, remarks, risks, stopping }, { showsAllRisks }) {
   const isFirst = word === 'unknown' && !because;
   return h('div', { class: `answer ${tones[word]}` },
     icon(tones[word]),
     h('div', {},
       h('div', { 'aria-live': 'polite' }, h('h1', {}, 'Any one node may be lost: ',
         h('strong', {}, isFirst ? 'checking…' : word), because && h('span', {}, `, because ${because}`))),
-      risks.length > 0 && h('ul', {}, risks.map(
+      risks.length > 0 && h('ul', {}, risks.slice(0, showsAllRisks ? Infinity : 1).map(
         risk => h('li', { key: risk.volume }, h('p', {}, prose(risk.text)), command(risk.command)))),
-      remarks.map(remark => h('p', { class: 'dim' }, prose(remark)))));
+      showsAllRisks && stopping > risks.length && h('p', { key: 'rest' },
+        prose(`'qublk drill plan' lists ${count(stopping - risks.length, 'more volume')}`)),
+      remarks.map(remark => h('p', { class: 'dim' }, prose(remark))),
+      risks.length > 1 && button('risks', '', { class: 'link', 'aria-expanded': `${showsAllRisks}` },
+        showsAllRisks ? 'Show less' : `${count(stopping - 1, 'more volume')} at risk`)));
 }
 
 export function sourceView(feeds) {

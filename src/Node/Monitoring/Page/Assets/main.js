@@ -14,7 +14,7 @@ const address = new URLSearchParams(location.search);
 const view = {
   filter: address.get('filter')?.slice(0, 200) ?? '', plotted: address.get('plot') ?? '', rows: firstRows,
   opened: new Set(), minutes: 60, cursorMs: null, onlySevere: false,
-  showsAllNodes: false, showsAllEvents: false, showsAllDrills: false,
+  showsAllRisks: false, showsAllNodes: false, showsAllEvents: false, showsAllDrills: false,
 };
 
 let answering = new Set();
@@ -59,7 +59,7 @@ function showAnswer() {
   const answer = currentAnswer(feeds, lastLoss);
   const cluster = feeds.cluster.data?.cluster;
   document.title = cluster ? `qublk status, node ${cluster.node}` : 'qublk status';
-  show(byId('answer'), answerView(answer));
+  show(byId('answer'), answerView(answer, view));
   show(byId('source'), sourceView(feeds));
   show(byId('notice'), noticeView(feeds));
   byId('cluster').classList.toggle('stale', lossOfContact(feeds) !== null);
@@ -145,6 +145,10 @@ const actions = {
   plot(volume) {
     plot(volume);
     byId('plots').focus();
+  },
+  risks() {
+    view.showsAllRisks = !view.showsAllRisks;
+    showAnswer();
   },
   nodes() {
     view.showsAllNodes = !view.showsAllNodes;

@@ -35,13 +35,14 @@ export function volumesView({ cluster, health, volumes, matching }, view) {
   }
 
   const columns = cluster.nodes.length <= mostColumns ? cluster.nodes.map(node => node.name) : [];
+  const silent = new Set(cluster.nodes.filter(node => !node.isReachable).map(node => node.name));
   const isComplete = volumes.length >= matching;
   return [
     cluster.jobs.length > 0 &&
       h('ul', { key: 'jobs', class: 'card rows jobs' }, cluster.jobs.slice(0, 10).map(job),
       cluster.jobs.length > 10 && h('li', {}, `${count(cluster.jobs.length - 10, 'more job')}`)),
     volumes.length > 0 && h('ul', { key: 'rows', class: 'card rows' }, volumes.map(
-      one => row(one, columns, view.opened.has(one.volume.name)))),
+      one => row(one, { columns, silent }, view.opened.has(one.volume.name)))),
     h('p', { key: 'foot', class: 'aside' },
       h('span', { role: 'status' }, matching === 0 ? 'No volume matches the filter.'
         : !isComplete ? `${volumes.length} of ${count(matching, 'volume')}, trouble first.`
@@ -57,7 +58,7 @@ function job({ id, title, step, progress }) {
     progress !== undefined && h('progress', { value: progress, 'aria-label': title }));
 }
 
-function row({ volume, findings }, columns, isOpen) {
+function row({ volume, findings }, nodes, isOpen) {
   const { name, health } = volume;
   const isTroubled = ['critical', 'warning'].includes(findings[0].severity);
   return h('li', { key: volume.id, class: 'volume', 'data-volume': name },
@@ -65,18 +66,24 @@ function row({ volume, findings }, columns, isOpen) {
       h('h3', {}, button('open', name, { class: 'opener', 'aria-expanded': `${isOpen}` }, name)),
       h('p', {}, status(healthTones[health] ?? 'unknown', health), ' ',
         h('span', { class: 'dim' }, bytes(volume.sizeBytes)))),
-    places(volume, columns),
-    isOpen ? details(volume, findings) : isTroubled && h('p', { class: 'gist' },
-      health === 'healthy' && [icon(findings[0].severity), ' '], prose(findings[0].text)));
+    places(volume, nodes),
+    isOpen ? details(volume, findings) : isTroubled && gist(volume, findings[0]));
 }
 
-function places(volume, columns) {
+// The first clause of a finding names the trouble; its cause and remedy are in the details.
+function gist({ health, nextLoss }, { severity, text }) {
+  return h('p', { class: 'gist' },
+    health === 'healthy' && [icon(severity), ' '], prose(text.replace(/ \(.*?\)/g, '').split(/[:;.] /)[0]),
+    health === 'degraded' && nextLosses[nextLoss] && ` If one more replica is lost, ${nextLosses[nextLoss]}.`);
+}
+
+function places(volume, { columns, silent }) {
   const host = volume.attachment?.node;
   const used = [...volume.replicas.map(replica => replica.node), host].filter(Boolean);
   return h('ul', { class: 'places', 'aria-label': `Replicas of ${volume.name}` },
     [...new Set([...columns, ...used])].flatMap(node => {
       const here = volume.replicas.filter(replica => replica.node === node);
-      return here.length > 0 ? here.map(replica => place(volume, replica, node === host))
+      return here.length > 0 ? here.map(replica => place(volume, replica, node === host, silent.has(node)))
         : node === host
           ? h('li', { key: node, class: 'place idle' }, title(node, true), status('idle', 'no replica'))
         : h('li', { key: node, class: 'place free', 'aria-hidden': 'true' });
@@ -87,8 +94,10 @@ function title(node, isHost) {
   return h('div', { class: 'title' }, h('span', {}, node), isHost && h('span', { class: 'tag' }, 'writer'));
 }
 
-function place(volume, replica, isHost) {
-  const [tone, word] = replica.damage ? ['critical', 'damaged'] : stages[replica.stage] ?? stages.unknown;
+function place(volume, replica, isHost, isSilent) {
+  const [tone, word] = replica.damage ? ['critical', 'damaged']
+    : isSilent && ['closed', 'unknown'].includes(replica.stage) ? ['critical', 'unreachable']
+    : stages[replica.stage] ?? stages.unknown;
   const missing = Math.min((replica.missingRegions ?? 0) * regionBytes, volume.sizeBytes);
   return h('li', { key: replica.id, class: `place ${tone}`, 'data-node': replica.node },
     title(replica.node, isHost),
