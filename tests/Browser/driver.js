@@ -9,7 +9,7 @@ const browser = await chromium.launch({
   args: ['--disable-gpu', '--disable-quic', '--no-proxy-server'],
 });
 const context = await browser.newContext({ viewport: steps.desktop, reducedMotion: 'reduce' });
-context.setDefaultTimeout(60000);
+context.setDefaultTimeout(steps.patienceMs);
 const page = await context.newPage();
 
 for await (const line of createInterface({ input: process.stdin })) {

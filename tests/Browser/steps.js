@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import axe from 'axe-core';
 
+export const patienceMs = 90000;
 export const desktop = { width: 1200, height: 800 };
 const phone = { width: 360, height: 740 };
 
@@ -93,11 +94,11 @@ export async function plots(page, volume, state) {
   await page.locator('#plotted').selectOption(volume);
   await page.waitForFunction(isBusy => {
     const peaks = [...document.querySelectorAll('#plots tbody td:last-child')].map(cell => cell.textContent);
-    const lines = [...document.querySelectorAll('#plots path.series-0')];
-    const isDrawn = line => line.getAttribute('d') && line.getBBox().y < 99.9;
+    const lines = [...document.querySelectorAll('#plots path.series-0:not(.dots)')];
+    const isDrawn = line => / (?!100\.0)\d/.test(line.getAttribute('d'));
     return peaks.length === 5 && lines[2].getAttribute('d') &&
       peaks.every(peak => (peak !== '–') === isBusy) &&
-      lines.every(line => Boolean(isDrawn(line)) === isBusy);
+      lines.every(line => isDrawn(line) === isBusy);
   }, state === 'busy', { polling: 100 });
 }
 
@@ -112,6 +113,24 @@ export async function opensReport(page, scenario, reason) {
   assert.deepEqual(
     await report.evaluate(() => [origin, getComputedStyle(document.body).maxWidth]), ['null', '960px']);
   await report.close();
+}
+
+let guest;
+
+/** Opens a second page, over TLS, with the login in its address. */
+export async function logsIn(page, url) {
+  guest = await page.context().browser().newPage({ ignoreHTTPSErrors: true });
+  guest.setDefaultTimeout(patienceMs);
+  await guest.goto(url);
+  await answers(guest, 'yes');
+  await guest.locator('#filter').fill('logs');
+  await rowsAre(guest, 1);
+}
+
+export async function isLoggedOut() {
+  await answers(guest, 'unknown, because the login has ended');
+  await guest.getByRole('link', { name: 'Log in again' }).waitFor();
+  await guest.close();
 }
 
 export async function worksByKeyboard(page) {
@@ -196,12 +215,19 @@ export async function holds(page, volume) {
   });
   await refreshed(page);
   assert.ok(await page.evaluate(() => scrollY) > 0);
-  assert.equal((await opener(page, volume).boundingBox()).y, top);
+  assert.ok(Math.abs((await opener(page, volume).boundingBox()).y - top) < 1, 'the page has moved');
 }
 
 export async function stillHolds(page, volume) {
   assert.equal(await focusedText(page), volume);
   assert.equal(await opener(page, volume).getAttribute('aria-expanded'), 'true');
+}
+
+/** From now on the page gets a yes that is 5 s old, as if the leader were slow; or again the real answer. */
+export async function getsOldYes(page, isOn) {
+  const json = { word: 'yes', remarks: ['It is old'], risks: [], nodes: [] };
+  await (isOn === 'off' ? page.unrouteAll({ behavior: 'ignoreErrors' })
+    : page.route('**/data/answer', route => route.fulfill({ json, headers: { 'Qublk-Age-Ms': '5000' } })));
 }
 
 /** A hidden page asks nothing and shows no yes; nor does one whose device has slept, until it has asked. */

@@ -37,11 +37,20 @@ public sealed class LargeStatusPageTests
             await browser.DoAsync("shows", "li.volume:first-child", "vol-0000");
             await browser.DoAsync("stillHolds", "vol-0003");
 
+            // A yes from before a node's loss does not count.
+            await browser.DoAsync("getsOldYes", "on");
+            await browser.DoAsync("shows", "#answer", "It is old");
+            source.Cluster = new LargeCluster();
+            await browser.DoAsync("answers", "unknown, because node node-17 has just stopped answering");
+            source.Cluster = new LargeCluster(hasTrouble: false);
+            await browser.DoAsync("getsOldYes", "off");
+
             // Names cannot hold markup, but the page must not rely on that.
             source.Suffix = "<img src=x onerror=alert(1)>";
             await browser.DoAsync("shows", ".tiles", $"node-01{source.Suffix}");
             await browser.DoAsync("shows", ".opener", $"vol-0000{source.Suffix}");
             await browser.DoAsync("shows", "#plotted", $"vol-0000{source.Suffix}");
+            await browser.DoAsync("answers", "yes");
             await browser.DoAsync("forgetsItsAnswerWhileAway");
         }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;
@@ -16,7 +17,8 @@ public sealed class StatusPageTests
         await using var browser = new Browser();
         await using TestCluster cluster = await TestCluster.PrepareAsync(3, node =>
         {
-            node.Settings["web"] = $"{node.Address}:{Port}";
+            node.Settings["web"] =
+                node.Name == "beta" ? $"0.0.0.0:{FreePort()}" : $"{node.Address}:{Port}";
             node.Settings["drills"] = "volume";
         });
         await cluster.GuardAsync(async () =>
@@ -24,6 +26,7 @@ public sealed class StatusPageTests
             await BeginAsync(cluster, browser);
             await AgreeWithThePlanAsync(cluster, browser);
             await ShowLoadAndReportsAsync(cluster, browser);
+            await LogInAndOutAsync(cluster.Beta, browser);
             await browser.DoAsync("worksByKeyboard");
             await browser.DoAsync("looksRight", "healthy");
             await LoseANodeAndResyncAsync(cluster, browser);
@@ -94,6 +97,15 @@ public sealed class StatusPageTests
         }
     }
 
+    private static async Task LogInAndOutAsync(TestNode node, Browser browser)
+    {
+        string password = (await node.DoAsync("login", "create", "guest")).Output.Trim();
+        await browser.DoAsync(
+            "logsIn", $"https://guest:{password}@{node.Settings["web"].Replace("0.0.0.0", node.Address)}/");
+        await node.DoAsync("login", "revoke", "guest");
+        await browser.DoAsync("isLoggedOut");
+    }
+
     private static async Task LoseANodeAndResyncAsync(TestCluster cluster, Browser browser)
     {
         TestNode gamma = cluster.Gamma;
@@ -135,6 +147,13 @@ public sealed class StatusPageTests
             "answers", "no, because the metadata has no leader, so no volume could fail over now");
         await browser.DoAsync("shows", "#node-counts", "2 not answering");
         await browser.DoAsync("picture", "leaderless");
+    }
+
+    private static int FreePort()
+    {
+        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        socket.Bind(new IPEndPoint(IPAddress.Any, 0));
+        return ((IPEndPoint)socket.LocalEndPoint!).Port;
     }
 
     private static async Task AttachAsync(TestNode node, string volume, string[] size, params string[] socket)

@@ -93,7 +93,7 @@ internal sealed class VolumeFate(VolumeFacts before)
             ? found with
             {
                 Text = "stops: the metadata would have no majority, so no node could take it over; that " +
-                    "needs three voters",
+                    "needs two of three voters",
                 Command = OperatorCommand.ListNodes.Line,
             }
             : after.Record.Failover == FailoverPolicy.Manual && then.CanRecover

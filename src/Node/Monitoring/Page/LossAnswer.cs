@@ -52,7 +52,7 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
             ? $"{Volumes(standing)} {(standing.Length == 1 ? "stands" : "stand")} still already"
             : $"{Volumes([.. stops.Select(volume => volume.Key)])} would stop without " +
                 AnyOf(nodes.Where(node => node.Stops > 0).Select(node => node.Node));
-        return new LossAnswer("no", because, [.. Caveats(nodes, fates)])
+        return new LossAnswer("no", because, [])
         {
             Stopping = stops.Length, Risks = [.. stops.Take(ShownRisks).Select(RiskOf)], Nodes = nodes,
         };

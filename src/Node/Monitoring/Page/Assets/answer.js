@@ -2,7 +2,7 @@
 import { h } from './dom.js';
 import { ageMs } from './feed.js';
 import { count, time } from './format.js';
-import { button, command, icon, prose, status } from './parts.js';
+import { button, command, icon, names, prose, status } from './parts.js';
 
 // An answer is at most 1.5 s old when it is fetched, and is fetched every 2 s.
 const freshMs = 10000;
@@ -30,13 +30,15 @@ export function currentAnswer(feeds, lastLoss) {
       ? unknown(`node ${lastLoss.node} has just stopped answering`) : data;
 }
 
-export function answerView({ word, because, remarks, risks, stopping }, { showsAllRisks }) {
+export function answerView({ word, because, remarks, risks, stopping }, nodes, { showsAllRisks }) {
+  const silent = word === 'unknown' ? [] : nodes.filter(node => !node.isReachable).map(node => node.name);
   const isFirst = word === 'unknown' && !because;
   return h('div', { class: `answer ${tones[word]}` },
     icon(tones[word]),
     h('div', {},
       h('div', { 'aria-live': 'polite' }, h('h1', {}, 'Any one node may be lost: ',
         h('strong', {}, isFirst ? 'checking…' : word), because && h('span', {}, `, because ${because}`))),
+      silent.length > 0 && h('p', { key: 'silent' }, h('b', {}, prose(`no answer from ${names(silent)}`))),
       risks.length > 0 && h('ul', {}, risks.slice(0, showsAllRisks ? Infinity : 1).map(
         risk => h('li', { key: risk.volume }, h('p', {}, prose(risk.text)), command(risk.command)))),
       showsAllRisks && stopping > risks.length && h('p', { key: 'rest' },

@@ -59,7 +59,7 @@ function showAnswer() {
   const answer = currentAnswer(feeds, lastLoss);
   const cluster = feeds.cluster.data?.cluster;
   document.title = cluster ? `qublk status, node ${cluster.node}` : 'qublk status';
-  show(byId('answer'), answerView(answer, view));
+  show(byId('answer'), answerView(answer, cluster?.nodes ?? [], view));
   show(byId('source'), sourceView(feeds));
   show(byId('notice'), noticeView(feeds));
   byId('cluster').classList.toggle('stale', lossOfContact(feeds) !== null);

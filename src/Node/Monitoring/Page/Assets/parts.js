@@ -51,5 +51,6 @@ export function trouble(feed) {
 }
 
 export function names(nodes) {
-  return nodes.length > 4 ? `${nodes.length} nodes` : `node ${nodes.join(', ')}`;
+  return nodes.length > 4 ? `${nodes.length} nodes`
+    : `node${nodes.length > 1 ? 's' : ''} ${new Intl.ListFormat('en-GB').format(nodes)}`;
 }

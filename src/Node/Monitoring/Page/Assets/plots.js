@@ -57,8 +57,11 @@ function figure(plot, { points, beginMs, endMs }, chosen, minutes) {
 
   // A step without requests has no latency: the line breaks there, and a point alone is a dot.
   const line = member => points.map((point, index) => point[member] === undefined ? ''
-    : points[index - 1]?.[member] === undefined ? `M${x(point)} ${y(point[member])}h0`
+    : points[index - 1]?.[member] === undefined ? `M${x(point)} ${y(point[member])}`
     : `L${x(point)} ${y(point[member])}`).join('');
+  const dots = member => points.filter((point, index) => point[member] !== undefined &&
+    points[index - 1]?.[member] === undefined && points[index + 1]?.[member] === undefined)
+    .map(point => `M${x(point)} ${y(point[member])}h0`).join('');
   return h('figure', { class: 'card', 'data-plot': plot.title },
     h('figcaption', {}, h('h3', {}, plot.title)),
     h('div', { class: 'plot' },
@@ -66,7 +69,10 @@ function figure(plot, { points, beginMs, endMs }, chosen, minutes) {
         [top, top / 2, 0].map(at => h('span', {}, text(at)))),
       h('svg', { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
         h('path', { class: 'grid', d: [0, height / 2, height].map(at => `M0 ${at}H${width}`).join('') }),
-        plot.series.map(([member], index) => h('path', { class: `series-${index}`, d: line(member) })),
+        plot.series.map(([member], index) => [
+          h('path', { class: `series-${index}`, d: line(member) }),
+          h('path', { class: `series-${index} dots`, d: dots(member) }),
+        ]),
         chosen && h('path', { class: 'cursor', d: `M${x(chosen)} 0V${height}` })),
       h('div', { class: 'axis', 'aria-hidden': 'true' },
         [`${minutes} min ago`, `${minutes / 2} min`, 'now'].map(label => h('span', {}, label)))),
