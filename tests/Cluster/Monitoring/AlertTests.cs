@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Ublk.Testing;
-using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;
@@ -60,7 +59,7 @@ public sealed class AlertTests
         Assert.Equal(
             Regex.Matches(TestPrometheus.Rules, @"alert: (\w+)").Select(alert => alert.Groups[1].Value)
                 .Order(StringComparer.Ordinal),
-            _fired);
+            _fired, StringComparer.Ordinal);
     }
 
     private static async Task RunAsync(params string[] command) => _ = (await Qublk.ProgramAsync(

@@ -43,9 +43,13 @@ public sealed class LargeScrapeTests(ITestOutputHelper output)
             $"{leastNs / 1_000_000} ms of a processor, {bytes >> 20} MiB allocated");
         Assert.InRange(bytes / volumes, 1, 60_000);
         Assert.InRange(series.Length, 7 * volumes, 9 * volumes);
-        Assert.Contains($"qublk_node_reachable{{node=\"{LargeCluster.DeadNode}\"}} 0", series);
-        Assert.Contains("qublk_volume_spare_replicas{volume=\"vol-0000\"} 1", series);
-        Assert.Contains("qublk_volume_spare_replicas{volume=\"vol-0016\"} 0", series);
+        string[] expected =
+        [
+            $"qublk_node_reachable{{node=\"{LargeCluster.DeadNode}\"}} 0",
+            "qublk_volume_spare_replicas{volume=\"vol-0000\"} 1",
+            "qublk_volume_spare_replicas{volume=\"vol-0016\"} 0",
+        ];
+        Assert.Empty(expected.Except(series, StringComparer.Ordinal));
     }
 
     // The first number is the time that this thread has run (the kernel's sched-stats.rst).
