@@ -8,7 +8,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Logging;
 
 /// <summary>The daemon's log with a clock and an output that a test controls.</summary>
-internal sealed class CapturedLog
+internal sealed class CapturedLog : IDisposable
 {
     private readonly ConcurrentQueue<string> _lines = [];
     private readonly DaemonLog _logs;
@@ -42,7 +42,9 @@ internal sealed class CapturedLog
     /// <summary>Ends the log as the daemon does, and returns all that was written.</summary>
     public string[] Close()
     {
-        _logs.Dispose();
+        Dispose();
         return [.. _lines];
     }
+
+    public void Dispose() => _logs.Dispose();
 }

@@ -6,11 +6,13 @@ using Xunit;
 namespace Ublk.Tests.Unit.Logging;
 
 /// <summary>Too many records, and outputs that take none.</summary>
-public sealed class LogFloodTests
+public sealed class LogFloodTests : IDisposable
 {
     private const string Full = "<4>qublk[2] volume db: replica 1 is full";
 
     private readonly CapturedLog _log = new();
+
+    public void Dispose() => _log.Dispose();
 
     [Fact]
     public void AFloodThatJustEndsIsReportedAfterItsPeriod()

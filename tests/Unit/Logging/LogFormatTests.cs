@@ -37,7 +37,7 @@ public sealed class LogFormatTests
     [InlineData("node-silent", "Peer")]
     public void TheControllerNamesItsSubjectBesideItsText(string kind, string member)
     {
-        var log = new CapturedLog(LogFormat.Json);
+        using var log = new CapturedLog(LogFormat.Json);
         ControlLog.Noted(log.Log, new ControlNote(kind, "db", "why"));
         JsonElement line = JsonDocument.Parse(Assert.Single(log.Close())).RootElement;
         Assert.Equal($"{kind}: why", line.GetProperty("Message").GetString());
@@ -47,7 +47,7 @@ public sealed class LogFormatTests
     [Fact]
     public void ALevelLastsForItsDurationAndLeavesLibrariesQuiet()
     {
-        var log = new CapturedLog();
+        using var log = new CapturedLog();
         ILogger library = log.Logs.CreateLogger("DotNext.Net.Cluster");
         log.Log.LogDebug("before");
         log.Levels.Set(LogLevel.Debug, TimeSpan.FromMinutes(5));
@@ -68,7 +68,7 @@ public sealed class LogFormatTests
 
     private static string LineOf(LogFormat format)
     {
-        var log = new CapturedLog(format);
+        using var log = new CapturedLog(format);
         VolumeLog.Said(log.Log, "db", "hook", "one\ntwo");
         return Assert.Single(log.Close());
     }

@@ -88,7 +88,7 @@ public sealed class MetricSampleTests
         Assert.Equal(
             [$"qublk_replica_stage{Second},stage=\"resyncing\"}} 1",
                 $"qublk_replica_missing_bytes{Second}}} 10485760"],
-            lines.Where(line => line.Contains(Second, StringComparison.Ordinal)));
+            lines.Where(line => line.Contains(Second, StringComparison.Ordinal)), StringComparer.Ordinal);
         Assert.Contains(
             "qublk_replica_missing_bytes{volume=\"db\",replica=\"3\",node=\"gamma\"} 2147483648", lines,
             StringComparer.Ordinal);
@@ -109,7 +109,9 @@ public sealed class MetricSampleTests
             ];
             Assert.Equal(sum, double.Parse(ValuesOf("_sum ").Single(), CultureInfo.InvariantCulture));
             Assert.Equal([$"{counts.Sum()}"], ValuesOf("_count "));
-            Assert.Equal(counts.Select((_, at) => $"{counts.Take(at + 1).Sum()}"), ValuesOf("_bucket{"));
+            Assert.Equal(
+                counts.Select((_, at) => $"{counts.Take(at + 1).Sum()}"), ValuesOf("_bucket{"),
+                StringComparer.Ordinal);
         });
 
     [Fact]

@@ -22,7 +22,7 @@ public sealed class MonitoringSettingsTests
     public void ReceiversAreWebhooksAndPrograms() => Assert.Equal(
         ["https://example.org/hook?a=1%2C2", "file:///bin/sh", "http://example.org/"],
         Read("notify", "https://example.org/hook?a=1%2C2, /bin/sh,http://example.org").Notify
-            .Select(uri => uri.AbsoluteUri));
+            .Select(uri => uri.AbsoluteUri), StringComparer.Ordinal);
 
     [Theory]
     [InlineData("web", "7453")]

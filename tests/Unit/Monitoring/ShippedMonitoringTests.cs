@@ -32,7 +32,7 @@ public sealed class ShippedMonitoringTests
     public void ThePageListsTheAlerts() => Assert.Equal(
         s_alerts.Select(alert => $"{alert.Split('\n')[0]} {Field(alert, "for")} {CommandOf(alert)}"),
         Regex.Matches(Read("docs/monitoring/ALERTS.md"), @"(?m)^\| `(Qublk\w+)` .*\| (\w+) \| `(.*)` \|$")
-            .Select(row => row.Result("$1 $2 $3")));
+            .Select(row => row.Result("$1 $2 $3")), StringComparer.Ordinal);
 
     [Fact]
     public void EveryAlertHasACommandThatTheProgramAccepts() => Assert.All(s_alerts, alert => Assert.True(

@@ -50,6 +50,6 @@ public sealed class SuccessBookTests : IDisposable
         Assert.Equal(["v 1800000000"], Said(new SuccessBook(_data.FullName), _state, node: 1));
     }
 
-    private static IEnumerable<string> Said(SuccessBook book, ClusterState state, uint node) =>
-        NodeSamples.OfSuccesses(book.Known, state, node).Select(one => $"{one.Labels[0]} {one.Value}");
+    private static string[] Said(SuccessBook book, ClusterState state, uint node) =>
+        [.. NodeSamples.OfSuccesses(book.Known, state, node).Select(one => $"{one.Labels[0]} {one.Value}")];
 }

@@ -28,6 +28,7 @@ is_frozen() { host grep -q ') T ' "/proc/$daemon/stat"; }
 is_thawed() { ! is_frozen; }
 is_cut_off() { [[ $(in_node 1 nft list ruleset) == *expires* ]]; }
 is_ready() { node 2 drill run freeze "${on_alpha[@]}" --dry-run; }
+is_in_journal() { [[ -n $(host journalctl --quiet --unit qublk "$@") ]]; }
 last_is() { node 2 drill status | grep -E '^20' | tail -n 1 | grep -q "$1"; }
 
 # passes SCENARIO [OPTION...]: six processes can starve an emulated machine, and a drill then rightly says
@@ -109,6 +110,7 @@ node 1 volume attach db --ublk
 make_fs ext4 "$(readlink -f /run/qublk/devices/db)"
 mount /run/qublk/devices/db "$store"
 echo first >"$store/file"
+within 20 is_in_journal VOLUME=db NODE=alpha CODE=attached
 expect_code 1 host systemctl start qublk-drill-plan.service
 [[ $(host systemctl show --property ExecMainStatus --value qublk-drill-plan.service) == 10 ]] ||
     fail 'the plan does not say that a volume with manual failover stops'
