@@ -55,6 +55,15 @@ public sealed class LossAnswerTests
     }
 
     [Fact]
+    public void AYesDuringAResyncSaysWhatWouldBeSlow()
+    {
+        // So small that it has none of the other troubles.
+        var answer = LossAnswer.Of(new LargeCluster(5, 5).Plan());
+        Assert.Equal("yes", answer.Word);
+        Assert.EndsWith("could slow down the writes of volume vol-0003.", answer.Remarks[^1]);
+    }
+
+    [Fact]
     public void WithoutAPlanItIsNeverYes()
     {
         var answer = LossAnswer.Without(ExitCode.TimedOut, "there is no leader; see 'qublk node list'");

@@ -14,6 +14,8 @@ internal sealed class VolumeFate(VolumeFacts before)
     /// <summary>How the fate of a volume begins that needs no further loss to stop.</summary>
     public const string StandsStill = "stands still already";
 
+    public const string Slower = "stays writable, more slowly until a resync ends";
+
     public const string CannotAttach = "is detached, and could not be attached";
 
     // From the controller's decision to the first write on the new host.
@@ -55,8 +57,8 @@ internal sealed class VolumeFate(VolumeFacts before)
         if (attachment.Node != lost)
         {
             return !then.CanServe ? Stops(after, "stops")
-                : new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable, then.Spare < 0
-                    ? "stays writable, more slowly until a resync ends" : "stays writable");
+                : new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
+                    then.Spare < 0 ? Slower : "stays writable");
         }
 
         if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint Node, long AfterMs) next))

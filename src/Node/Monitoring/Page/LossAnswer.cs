@@ -95,12 +95,17 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "attached, moved or created.";
         }
 
-        string[] stranded =
+        string[] With(string text) =>
         [
-            .. fates.Where(one => one.Fate.Text == VolumeFate.CannotAttach).Select(one => one.Fate.Volume)
+            .. fates.Where(one => one.Fate.Text == text).Select(one => one.Fate.Volume)
                 .Distinct(StringComparer.Ordinal),
         ];
-        if (stranded.Length > 0)
+        if (With(VolumeFate.Slower) is [_, ..] slower)
+        {
+            yield return $"Until a resync ends, a loss could slow down the writes of {Volumes(slower)}.";
+        }
+
+        if (With(VolumeFate.CannotAttach) is [_, ..] stranded)
         {
             yield return $"After the loss of a node with a replica, {Volumes(stranded, "detached ")} could " +
                 "not be attached.";
