@@ -24,6 +24,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     // The nodes of whose silence this one has told. It tells of their return too, even if it leads no more.
     private readonly HashSet<uint> _missed = [];
 
+    private HostChoice Hosts => field ??= new HostChoice(_watch);
+
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
 
@@ -160,7 +162,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string silent = $"node {host}, which has volume {volume.Name}, is silent";
         NodeRecord? to = null;
         string? problem = FailoverRules.ProblemOf(volume, moment.UnixMs) ??
-            new HostChoice(_watch).Choose(moment.State, volume, moment.NowMs, out to);
+            Hosts.Choose(moment.State, volume, moment.NowMs, out to);
         if (problem is not null || to is null)
         {
             Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{silent}; {problem}"), notes);

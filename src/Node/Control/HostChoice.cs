@@ -9,6 +9,10 @@ internal sealed class HostChoice(NodeWatch watch)
     // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
+    // Counted once for each list of volumes, because a lost host's volumes are all placed at once.
+    private IReadOnlyList<VolumeRecord>? _counted;
+    private Dictionary<uint, int> _attachments = [];
+
     /// <summary>Chooses the node.</summary>
     /// <param name="state">The cluster state.</param>
     /// <param name="volume">The volume, attached.</param>
@@ -36,7 +40,7 @@ internal sealed class HostChoice(NodeWatch watch)
         chosen = fit
             .OrderByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
-            .ThenBy(node => state.Volumes.Count(other => other.Attachment?.Node == node.Id))
+            .ThenBy(node => AttachmentsOf(state, node.Id))
             .ThenBy(node => node.Id).First();
         return null;
     }
@@ -54,6 +58,18 @@ internal sealed class HostChoice(NodeWatch watch)
     }
 
     private static string HostOf(string address) => address[..address.LastIndexOf(':')];
+
+    private int AttachmentsOf(ClusterState state, uint node)
+    {
+        if (!ReferenceEquals(_counted, state.Volumes))
+        {
+            _counted = state.Volumes;
+            _attachments = _counted.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
+                .CountBy(attachment => attachment.Node).ToDictionary();
+        }
+
+        return _attachments.GetValueOrDefault(node);
+    }
 
     // Attaching needs max(R, W) replicas of each voting group.
     private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
