@@ -23,6 +23,7 @@ internal sealed class Browser : IAsyncDisposable
             "the status page's tests need their packages: npm ci --prefix tests/Browser");
         _driver = Process.Start(new ProcessStartInfo(node, [Path.Combine(s_folder, "driver.js"), chromium])
         {
+            UseShellExecute = false,
             RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
         })!;
         _errors = _driver.StandardError.ReadToEndAsync();

@@ -25,7 +25,9 @@ public sealed class LossAnswerTests
     {
         var answer = LossAnswer.Of(new LargeCluster().Plan());
         Assert.Equal(("no", "3 volumes stand still already"), (answer.Word, answer.Because));
-        Assert.Equal(["vol-0016", "vol-0216", "vol-0516"], answer.Risks.Take(3).Select(one => one.Volume));
+        Assert.Equal(
+            ["vol-0016", "vol-0216", "vol-0516"], answer.Risks.Take(3).Select(one => one.Volume),
+            StringComparer.Ordinal);
         Assert.Equal(0, answer.Nodes.Single(node => node.Node == LargeCluster.DeadNode).Stops);
     }
 

@@ -25,12 +25,12 @@ public sealed class PageDeskTests
             _desk.PlotAsync("vol-0001"), _desk.EventsAsync(), _desk.DrillsAsync()))));
         string[] once = ["drills", "history ", "history vol-0001", "look", "plan"];
         await AskAsync();
-        Assert.Equal(once, _source.Calls.Order(StringComparer.Ordinal));
+        Assert.Equal(once, _source.Calls.Order(StringComparer.Ordinal), StringComparer.Ordinal);
         _source.Calls.Clear();
         _time.Advance(TimeSpan.FromMinutes(1));
         Assert.Empty(_source.Calls);
         await AskAsync();
-        Assert.Equal(once, _source.Calls.Order(StringComparer.Ordinal));
+        Assert.Equal(once, _source.Calls.Order(StringComparer.Ordinal), StringComparer.Ordinal);
     }
 
     [Fact]
