@@ -229,8 +229,7 @@ public sealed partial class Loop : IDisposable
         }
 
         _roundsWithoutEnter = 0;
-        TimeSpan? wait = due is null || limit < due ? limit : due;
-        Enter(wait <= TimeSpan.Zero ? 0u : 1, wait);
+        Wait(due is null || limit < due ? limit : due);
         return Dispatch(DrainBudget);
     }
 

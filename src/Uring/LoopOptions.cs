@@ -20,6 +20,9 @@ public sealed record LoopOptions
 
     /// <summary>Processor to pin the thread to; null leaves it to the scheduler.</summary>
     public int? Processor { get; init; }
+
+    /// <summary>Whether the loop polls for a moment before it sleeps, while work follows closely.</summary>
+    public bool Polls { get; init; }
 }
 
 /// <summary>A loop has no room for another user, or its mailbox is full.</summary>

@@ -279,6 +279,9 @@ public sealed unsafe class Ring : IDisposable
         return true;
     }
 
+    /// <summary>Whether <see cref="TryReap"/> would return a completion.</summary>
+    public bool HasCompletion => *_cqHead != Volatile.Read(ref *_cqTail);
+
     /// <summary>Whether completions wait in the kernel because the queue overflowed.</summary>
     public bool HasOverflow => (Volatile.Read(ref *_sqFlags) & SqFlagCqOverflow) != 0;
 

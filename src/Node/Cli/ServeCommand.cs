@@ -33,6 +33,8 @@ internal static class ServeCommand
             "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
         Setting("pacing", "Whether bulk writes yield to commits on this node: on (default) or off"),
+        Setting("polling", "Whether a busy I/O thread polls for a moment before it sleeps, which trades " +
+            "idle processor time for latency: on (default) or off"),
         Setting("direct", "Whether image I/O bypasses the page cache: auto, on or off"),
         Setting("loops", "Number of I/O threads; each serves some of the volumes (default: half the " +
             "number of processors)"),

@@ -51,7 +51,10 @@ internal sealed record NodeSettings
     public required DirectMode Direct { get; init; }
 
     /// <summary>Whether bulk writes yield to the commits of volumes attached here.</summary>
-    public WritePacing Pacing { get; init; }
+    public OnOff Pacing { get; init; }
+
+    /// <summary>Whether a busy I/O thread polls for a moment before it sleeps.</summary>
+    public OnOff Polling { get; init; }
 
     /// <summary>Threads that do the I/O, each for some of the volumes.</summary>
     public required int Loops { get; init; }
@@ -133,7 +136,8 @@ internal sealed record NodeSettings
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
-            Pacing = Parse(configuration, "pacing", WritePacing.On, TryEnum, "on or off"),
+            Pacing = Parse(configuration, "pacing", OnOff.On, TryEnum, "on or off"),
+            Polling = Parse(configuration, "polling", OnOff.On, TryEnum, "on or off"),
             Loops = Parse(
                 configuration, "loops", Math.Clamp(Environment.ProcessorCount / 2, 1, MostLoops), TryLoops,
                 $"a number of threads, 1 to {MostLoops}"),
@@ -182,7 +186,7 @@ internal sealed record NodeSettings
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
-            "web", "notify", "notify-severity", "telemetry",
+            "web", "notify", "notify-severity", "telemetry", "polling",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -232,16 +236,17 @@ internal sealed record NodeSettings
         return isAddress || text is "off" or "";
     }
 
-    // The error does not repeat the text: the URL of a webhook is often a secret.
+    // The error does not repeat the text: the URL of a webhook is often a secret. A program need not
+    // exist: if it is removed one day, the daemon must still restart.
     private static bool TryReceivers(string text, out Uri[] receivers)
     {
         receivers =
         [
             .. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(
                 (part, index) => Uri.TryCreate(part, UriKind.Absolute, out Uri? uri) &&
-                    (uri.IsFile ? File.Exists(uri.LocalPath) : uri.Scheme is "http" or "https") ? uri
+                    uri.Scheme is "file" or "http" or "https" ? uri
                     : throw new CommandException(ExitCode.Usage, $"notify: receiver {index + 1} is not an " +
-                        "HTTP URL or the absolute path of an existing program; write %2C for a comma")),
+                        "HTTP URL or the absolute path of a program; write %2C for a comma")),
         ];
         return true;
     }

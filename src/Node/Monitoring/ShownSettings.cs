@@ -25,6 +25,7 @@ internal static class ShownSettings
         ["peers"] = string.Join(',', settings.Peers),
         ["window"] = Sizes.Format(settings.WindowBytes),
         ["pacing"] = ValueWords.Of(settings.Pacing),
+        ["polling"] = ValueWords.Of(settings.Polling),
         ["direct"] = ValueWords.Of(settings.Direct),
         ["loops"] = $"{settings.Loops}",
         ["processor"] = settings.Processor is { } processor ? $"{processor}" : null,

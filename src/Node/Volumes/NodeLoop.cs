@@ -60,6 +60,7 @@ internal sealed class NodeLoop
             {
                 Name = $"qublk-loop-{number}",
                 Processor = (options.Processor + number) % Environment.ProcessorCount,
+                Polls = options.Polls,
                 MaxOperations = MaxOperations, BufferTableSlots = Ring.BufferTableLimit,
             },
             time, options.OnFault).ConfigureAwait(false);

@@ -40,6 +40,9 @@ internal sealed record NodeLoopOptions
     /// <summary>Processor of the first loop; the others use the following ones. Null for any.</summary>
     public int? Processor { get; init; }
 
+    /// <inheritdoc cref="LoopOptions.Polls"/>
+    public bool Polls { get; init; }
+
     /// <summary>Called with the address and the reason when a peer is refused. Any thread.</summary>
     public required Action<string, SessionEnd> OnRefused { get; init; }
 
