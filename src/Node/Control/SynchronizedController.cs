@@ -80,12 +80,14 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
     /// <param name="state">The cluster state.</param>
     /// <param name="voters">The metadata voters.</param>
     /// <param name="lost">The node.</param>
-    public FailoverForecast Forecast(ClusterState state, IReadOnlyList<uint> voters, uint lost)
+    /// <param name="answers">Whether a node answers now: one that has just died is not silent yet.</param>
+    public FailoverForecast Forecast(
+        ClusterState state, IReadOnlyList<uint> voters, uint lost, Func<uint, bool> answers)
     {
         IReadOnlyList<LiveNode> live;
         lock (_lock)
         {
-            live = _controller.LiveAt(NowMs);
+            live = [.. _controller.LiveAt(NowMs).Where(node => answers(node.Beat.Node))];
         }
 
         long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();

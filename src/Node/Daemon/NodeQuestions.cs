@@ -37,8 +37,9 @@ internal sealed class NodeQuestions(TimeProvider time)
     /// </summary>
     public static readonly TimeSpan SilentLimit = TimeSpan.FromMilliseconds(100);
 
-    // The last request to each silent node. It is not repeated until it completes or times out.
-    private readonly ConcurrentDictionary<uint, Task<NodeReport>> _silent = [];
+    // The last request to each silent node, and when the first one began. A request is not repeated until it
+    // completes or times out.
+    private readonly ConcurrentDictionary<uint, (Task<NodeReport> Last, long Since)> _silent = [];
 
     /// <summary>How long a short query waits for a node.</summary>
     public TimeSpan ShortLimitFor(NodeRecord node) => _silent.ContainsKey(node.Id) ? SilentLimit : ShortLimit;
@@ -73,15 +74,21 @@ internal sealed class NodeQuestions(TimeProvider time)
     private async Task<NodeReport> AskAsync(
         INodeAgents agents, NodeRecord node, TimeSpan limit, CancellationToken cancellationToken)
     {
-        if (_silent.TryGetValue(node.Id, out Task<NodeReport>? before))
+        if (_silent.TryGetValue(node.Id, out (Task<NodeReport> Last, long Since) before))
         {
             // This reply may be stale: it only shows that the node is back.
-            Task<NodeReport> last = before.IsFaulted ? Ask(agents, node) : before;
-            _silent[node.Id] = last;
-            _ = await WithinAsync(last, node, SilentLimit, cancellationToken).ConfigureAwait(false);
+            Task<NodeReport> last = before.Last.IsFaulted ? Ask(agents, node) : before.Last;
+            _silent[node.Id] = (last, before.Since);
+
+            // A short query may have marked a node that is only slow. A long one still gives it its time.
+            TimeSpan left = limit - time.GetElapsedTime(before.Since);
+            bool isLong = limit == LongLimit && left > SilentLimit;
+            _ = await WithinAsync(last, node, isLong ? left : SilentLimit, cancellationToken)
+                .ConfigureAwait(false);
             _ = _silent.TryRemove(node.Id, out _);
         }
 
+        long began = time.GetTimestamp();
         Task<NodeReport> answer = Ask(agents, node);
         try
         {
@@ -89,7 +96,7 @@ internal sealed class NodeQuestions(TimeProvider time)
         }
         catch (CommandException) when (!answer.IsCompleted)
         {
-            _silent[node.Id] = answer;
+            _silent[node.Id] = (answer, began);
             throw;
         }
     }
@@ -108,7 +115,7 @@ internal sealed class NodeQuestions(TimeProvider time)
         catch (TimeoutException)
         {
             throw new CommandException(
-                ExitCode.TimedOut, $"node {node.Name} has not answered within {limit.TotalSeconds} s");
+                ExitCode.TimedOut, $"node {node.Name} has not answered within {limit.TotalSeconds:0.##} s");
         }
     }
 }

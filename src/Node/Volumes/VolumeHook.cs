@@ -59,7 +59,7 @@ internal sealed class VolumeHook(
                     Environment = { ["QUBLK_DEVICE"] = device ?? "", ["QUBLK_NBD"] = nbd ?? "" },
                     UseShellExecute = false,
                     RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
-                }).ConfigureAwait(false);
+                }.WithoutSecrets()).ConfigureAwait(false);
             string end = code is null ? $"was killed after {Limit.TotalSeconds} s" : code == 0
                 ? $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s"
                 : $"has failed with exit code {code}";

@@ -103,7 +103,7 @@ public sealed class EventTests
             Assert.Equal(
                 ("POST /T0/B0?key=k3y application/json", "Basic YW5uOnBAc3M="),
                     (full.Target, full.Authorization));
-            Assert.StartsWith("[critical] qublk on alpha: the disk of node alpha is full", full["text"]);
+            Assert.StartsWith("[critical] node alpha: the disk of node alpha is full", full["text"]);
             await Wait.UntilAsync(
                 async () => File.Exists($"{program}.got") && (await File.ReadAllTextAsync($"{program}.got"))
                     .Contains($"critical disk-full [] {full.Body}\n"),

@@ -62,6 +62,10 @@ public sealed class StatusPageTests
         await PlanEndsWithAsync(cluster, 10);
         await browser.DoAsync("picture", "manual");
         await cluster.Alpha.DoAsync("volume", "set", "logs", "--failover", "auto");
+        await browser.DoAsync("answers",
+            "no, because detached volume archive could not be attached without node beta or gamma");
+        await cluster.Alpha.DoAsync("volume", "delete", "archive", "--yes");
+        await cluster.Alpha.DoAsync("volume", "create", "archive", "--size", "32M");
         await browser.DoAsync("answers", "yes");
         await PlanEndsWithAsync(cluster, 0);
         await browser.DoAsync("showsAsText", Markup);

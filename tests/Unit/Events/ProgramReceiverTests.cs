@@ -27,7 +27,7 @@ public sealed class ProgramReceiverTests : IDisposable
 
     [Fact]
     public async Task TextStaysText() => Assert.Equal(
-        "[warning] qublk on a: $(touch x) \"ü\" ",
+        "[warning] node a: $(touch x) \"ü\" ",
         (await SendAsync("printf '<%s>' \"$QUBLK_EVENT_TEXT\"")).Said![1..^1]);
 
     [Fact]

@@ -45,15 +45,16 @@ public sealed class LossAnswerTests
     }
 
     [Fact]
-    public void AYesSaysWhatThePlanDoesNotCount()
+    public void ADetachedVolumeCountsThoughThePlanIsSafe()
     {
         var detached = new VolumeFateView("db", WhatIfOutcome.Detached, VolumeFate.CannotAttach);
         var answer = LossAnswer.Of(new WhatIfView(IsSafe: true, [new("alpha", false, [detached])]));
-        Assert.Equal("yes", answer.Word);
+        Assert.Equal(
+            ("no", "detached volume db could not be attached without node alpha"),
+            (answer.Word, answer.Because));
         Assert.Collection(answer.Remarks,
             remark => Assert.StartsWith("No volume is attached", remark),
-            remark => Assert.StartsWith("Without node alpha the metadata would have no majority", remark),
-            remark => Assert.EndsWith("detached volume db could not be attached.", remark));
+            remark => Assert.StartsWith("Without node alpha the metadata would have no majority", remark));
     }
 
     [Fact]

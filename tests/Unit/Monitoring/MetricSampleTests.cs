@@ -5,6 +5,7 @@ using Microsoft.Extensions.Time.Testing;
 using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
+using Ublk.Node.Monitoring;
 using Ublk.Node.Monitoring.Metrics;
 using Ublk.Replication.Primary;
 using Ublk.Tests.Unit.Explain;
@@ -132,7 +133,7 @@ public sealed class MetricSampleTests
         var time = new FakeTimeProvider();
         var look = new TaskCompletionSource();
         int looks = 0;
-        var reading = new SharedReading<int>(
+        var reading = new SharedLook<int>(
             async () =>
             {
                 int number = Interlocked.Increment(ref looks);
@@ -141,19 +142,19 @@ public sealed class MetricSampleTests
             },
             TimeSpan.FromSeconds(1), time);
         using var impatient = new CancellationTokenSource();
-        Task<int> first = reading.ReadAsync(impatient.Token);
+        Task<int> first = reading.Join().Reading.WaitAsync(impatient.Token);
         time.Advance(TimeSpan.FromSeconds(5));
-        Task<int> second = reading.ReadAsync(CancellationToken.None);
+        Task<int> second = reading.Join().Reading;
         await impatient.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
         look.SetResult();
         Assert.Equal(1, await second);
-        Assert.Equal(1, await reading.ReadAsync(CancellationToken.None));
+        Assert.Equal(1, await reading.Join().Reading);
 
         time.Advance(TimeSpan.FromSeconds(1));
-        await Assert.ThrowsAsync<IOException>(() => reading.ReadAsync(CancellationToken.None));
+        await Assert.ThrowsAsync<IOException>(() => reading.Join().Reading);
         time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Equal(3, await reading.ReadAsync(CancellationToken.None));
+        Assert.Equal(3, await reading.Join().Reading);
     }
 
     private static double SpareOf(VolumeStory story) =>

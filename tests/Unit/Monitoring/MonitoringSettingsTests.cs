@@ -29,7 +29,7 @@ public sealed class MonitoringSettingsTests
     [InlineData("web", "example.org:7453")]
     [InlineData("web", "127.0.0.1:70000")]
     [InlineData("notify", "example.org/hook")]
-    [InlineData("notify", "/no/such/program")]
+    [InlineData("notify", "bin/program")]
     [InlineData("notify-severity", "loud")]
     [InlineData("telemetry", "1")]
     public void AWrongValueIsNamed(string name, string text) => Assert.StartsWith(

@@ -30,6 +30,22 @@ public sealed class NodeQuestionsTests
     }
 
     [Fact]
+    public async Task AShortQueryDoesNotShortenALongOne()
+    {
+        _nodes.Freeze("gamma");
+        Task<NodeAnswers> quick = _questions.AskAsync(
+            _nodes, _nodes.All, Patience.Short, CancellationToken.None);
+        _time.Advance(NodeQuestions.ShortLimit);
+        Assert.Equal(2, (await quick).Reports.Count);
+
+        Task<NodeAnswers> patient = _questions.AskAsync(
+            _nodes, _nodes.All, Patience.Long, CancellationToken.None);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        _nodes.Thaw("gamma");
+        Assert.Equal(3, (await patient).Reports.Count);
+    }
+
+    [Fact]
     public async Task ANodeThatIsBackIsSeenByTheNextLook()
     {
         _nodes.Freeze("gamma");

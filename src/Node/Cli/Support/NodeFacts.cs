@@ -58,7 +58,7 @@ internal sealed class NodeFacts(SupportContents contents, AdminClient daemon, st
 
         await contents.AddAsync(Status, "nodes with their versions, volumes, replicas and jobs now", s_short,
             _ => Task.FromResult(Json(status, AdminJson.Default.ClusterView))).ConfigureAwait(false);
-        await contents.AddAsync(Findings, "what 'qublk volume explain' says of each volume", s_long + s_short,
+        await contents.AddAsync(Findings, "what 'volume explain' says of each volume", s_long + s_short,
             token => ExplainAsync(status, token)).ConfigureAwait(false);
         await contents.AddAsync(Counters, "requests, bytes and latencies on each node", s_short, CountAsync)
             .ConfigureAwait(false);

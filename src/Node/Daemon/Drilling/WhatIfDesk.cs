@@ -63,6 +63,7 @@ internal sealed class WhatIfDesk
     {
         ClusterSnapshot now = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         uint[] voters = [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)];
-        return Answer(now, order.Without, lost => _cluster.Node.Control.Forecast(now.State, voters, lost));
+        return Answer(now, order.Without, lost => _cluster.Node.Control.Forecast(
+            now.State, voters, lost, node => now.ReportOf(node) is not null));
     }
 }

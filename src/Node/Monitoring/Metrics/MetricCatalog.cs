@@ -60,7 +60,7 @@ internal static class MetricCatalog
         "qublk_build_info", Gauge, "Always 1; the label gives the daemon's version.", "version");
 
     public static Metric Finding { get; } = new(
-        "qublk_volume_finding", Gauge, "1 for each current finding of 'qublk volume explain'.",
+        "qublk_volume_finding", Gauge, "1 for each current finding of 'volume explain'.",
         "volume", "code", "severity");
 
     public static Metric SpareReplicas { get; } = new(

@@ -10,7 +10,7 @@ internal sealed class MetricSource
 {
     private readonly MonitoringServices _services;
     private readonly SuccessBook _successes;
-    private readonly SharedReading<IReadOnlyList<Sample>> _reading;
+    private readonly SharedLook<IReadOnlyList<Sample>> _reading;
     private readonly SyncTotal _syncs = new();
 
     /// <summary>Creates the source, and sets the handler for other nodes' news of successes.</summary>
@@ -25,7 +25,7 @@ internal sealed class MetricSource
 
     /// <summary>Every series that exists now.</summary>
     public Task<IReadOnlyList<Sample>> ReadAsync(CancellationToken cancellationToken) =>
-        _reading.ReadAsync(cancellationToken);
+        _reading.Join().Reading.WaitAsync(cancellationToken);
 
     private async Task<IReadOnlyList<Sample>> TakeAsync()
     {

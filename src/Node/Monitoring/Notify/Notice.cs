@@ -49,7 +49,7 @@ internal sealed record Notice
         {
             // A node that replaces another has its name, and counts from 1 again.
             Id = $"{record.Node}-{record.Seq}-{record.DaemonNonce:x16}",
-            Text = $"[{(ends is null ? severity : "resolved")}] qublk on {record.Node}: {message}",
+            Text = $"[{(ends is null ? severity : "resolved")}] node {record.Node}: {message}",
             Severity = severity, Kind = record.Kind, Ends = ends, Subject = record.Subject, Message = message,
             At = record.At, Node = record.Node, Seq = record.Seq, Cluster = cluster,
         };

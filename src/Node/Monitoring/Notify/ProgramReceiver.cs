@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Ublk.Node.Common;
 
 namespace Ublk.Node.Monitoring.Notify;
 
@@ -116,15 +117,6 @@ internal sealed class ProgramReceiver(string program, TimeSpan limit, TimeProvid
                 ["QUBLK_EVENT_TEXT"] = notice.Text, ["QUBLK_EVENT_AT"] = $"{notice.At:O}",
             },
         };
-
-        // The daemon's credentials for other receivers, and its line to the service manager.
-        foreach (string name in start.Environment.Keys.Where(name => name is "NOTIFY_SOCKET" ||
-            name.Equals("QUBLK_NOTIFY", StringComparison.OrdinalIgnoreCase) ||
-            name.StartsWith("OTEL_", StringComparison.Ordinal)).ToArray())
-        {
-            _ = start.Environment.Remove(name);
-        }
-
-        return start;
+        return start.WithoutSecrets();
     }
 }

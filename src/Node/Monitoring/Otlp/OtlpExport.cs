@@ -17,18 +17,16 @@ internal sealed class OtlpExport : IAsyncDisposable
     private readonly CancellationTokenSource _ending = new();
     private readonly MonitoringServices _services;
     private readonly OtlpSettings _settings;
-    private readonly HttpClient? _metricsHttp;
-    private readonly HttpClient? _tracesHttp;
     private readonly ILogger _log;
     private readonly Task _running;
+    private HttpClient? _metricsHttp;
+    private HttpClient? _tracesHttp;
     private TracerProvider? _traces;
 
     private OtlpExport(MonitoringServices services, MetricSource metrics, OtlpSettings settings)
     {
         (_services, _settings) = (services, settings);
         _log = services.Surroundings.Logs.CreateLogger("qublk");
-        _metricsHttp = settings.Metrics is null ? null : OtlpHttp.ClientOf(settings.Metrics);
-        _tracesHttp = settings.Traces is null ? null : OtlpHttp.ClientOf(settings.Traces);
         _running = RunAsync(metrics, _ending.Token);
     }
 
@@ -77,12 +75,11 @@ internal sealed class OtlpExport : IAsyncDisposable
                 [.. resource.Build().Attributes.Select(
                     pair => KeyValuePair.Create(pair.Key, $"{pair.Value}"))],
                 start);
-            var sender = new MetricSender(target, _metricsHttp!);
             var health = new ExportHealth(_log, "metrics", target);
             using var timer = new PeriodicTimer(_settings.Interval, Time);
             do
             {
-                health.Note(await ExportAsync(metrics, encoder, sender, ending).ConfigureAwait(false));
+                health.Note(await ExportAsync(metrics, encoder, target, ending).ConfigureAwait(false));
             }
             while (await timer.WaitForNextTickAsync(ending).ConfigureAwait(false));
         }
@@ -93,7 +90,8 @@ internal sealed class OtlpExport : IAsyncDisposable
         var health = new ExportHealth(_log, "traces", target);
         try
         {
-            _traces = TraceExport.Start(target, _tracesHttp!, resource, health);
+            _tracesHttp = OtlpHttp.ClientOf(target);
+            _traces = TraceExport.Start(target, _tracesHttp, resource, health);
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)
         {
@@ -104,10 +102,12 @@ internal sealed class OtlpExport : IAsyncDisposable
 
     // Nothing is kept for a second try: the next reading includes all that this one has counted.
     private async Task<string?> ExportAsync(
-        MetricSource metrics, MetricEncoder encoder, MetricSender sender, CancellationToken ending)
+        MetricSource metrics, MetricEncoder encoder, OtlpTarget target, CancellationToken ending)
     {
         try
         {
+            // Not at the start: a certificate file that is gone must not keep the daemon down.
+            var sender = new MetricSender(target, _metricsHttp ??= OtlpHttp.ClientOf(target));
             IReadOnlyList<Sample> samples =
                 await metrics.ReadAsync(ending).WaitAsync(ending).ConfigureAwait(false);
             foreach (byte[] request in encoder.Encode(samples, Time.GetUtcNow()))

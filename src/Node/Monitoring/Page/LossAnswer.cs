@@ -35,7 +35,13 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
         ];
         if (plan.IsSafe)
         {
-            return new LossAnswer("yes", null, [Comfort(fates), .. Caveats(nodes, fates)]) { Nodes = nodes };
+            // Nothing would stop, but the lost node may hold the only copy of a volume that nobody uses now.
+            var stranded = fates.Where(one => one.Fate.Text == VolumeFate.CannotAttach).ToArray();
+            string[] remarks = [Comfort(fates), .. Caveats(nodes, fates)];
+            string? why = stranded.Length == 0 ? null :
+                $"{Volumes([.. Names(stranded.Select(one => one.Fate.Volume))], "detached ")} could not be " +
+                $"attached without {AnyOf(Names(stranded.Select(one => one.Node)))}";
+            return new LossAnswer(why is null ? "yes" : "no", why, remarks) { Nodes = nodes };
         }
 
         // One risk for each volume, and first those that need no further loss.
@@ -95,22 +101,16 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "attached, moved or created.";
         }
 
-        string[] With(string text) =>
-        [
-            .. fates.Where(one => one.Fate.Text == text).Select(one => one.Fate.Volume)
-                .Distinct(StringComparer.Ordinal),
-        ];
-        if (With(VolumeFate.Slower) is [_, ..] slower)
+        string[] slower =
+            [.. Names(fates.Where(one => one.Fate.Text == VolumeFate.Slower).Select(one => one.Fate.Volume))];
+        if (slower.Length > 0)
         {
             yield return $"Until a resync ends, a loss could slow down the writes of {Volumes(slower)}.";
         }
-
-        if (With(VolumeFate.CannotAttach) is [_, ..] stranded)
-        {
-            yield return $"After the loss of a node with a replica, {Volumes(stranded, "detached ")} could " +
-                "not be attached.";
-        }
     }
+
+    private static IEnumerable<string> Names(IEnumerable<string> names) =>
+        names.Distinct(StringComparer.Ordinal);
 
     private static string Volumes(string[] names, string kind = "") =>
         names.Length == 1 ? $"{kind}volume {names[0]}" : $"{names.Length} {kind}volumes";

@@ -1,10 +1,10 @@
-namespace Ublk.Node.Monitoring.Page;
+namespace Ublk.Node.Monitoring;
 
 /// <summary>
-/// Lets any number of browsers share one reading. Nothing is read while nobody asks. A failure is shared like
-/// a result, so that browsers do not multiply the requests to a cluster in trouble. Thread-safe.
+/// Lets any number of clients share one reading. Nothing is read while nobody asks. A failure is shared like
+/// a result, so that clients do not multiply the requests to a cluster in trouble. Thread-safe.
 /// </summary>
-/// <param name="read">Takes a reading. No browser can cancel it, so it must end by itself.</param>
+/// <param name="read">Takes a reading. No client can cancel it, so it must end by itself.</param>
 /// <param name="rest">How long after the end of a reading the next one may begin.</param>
 /// <param name="time">Clock.</param>
 internal sealed class SharedLook<T>(Func<Task<T>> read, TimeSpan rest, TimeProvider time)
