@@ -20,8 +20,28 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     public ClusterMetadata Metadata => Node.Metadata;
 
-    /// <inheritdoc cref="NodeQuestions.ShortLimitFor"/>
-    public TimeSpan ShortLimitFor(NodeRecord node) => _questions.ShortLimitFor(node);
+    /// <summary>
+    /// Asks all nodes, for a display that is refreshed: it hardly waits for one that is known as silent.
+    /// The answer is null if a node does not give it within the limit, or does not know the question.
+    /// </summary>
+    public Task<(NodeRecord Node, TAnswer? Answer)[]> AskAllAsync<TOrder, TAnswer>(
+        Question<TOrder, TAnswer> question, TOrder order, TimeSpan limit, CancellationToken cancellationToken)
+        where TAnswer : class => Task.WhenAll(
+        Metadata.State.Nodes.Where(node => node.Standing != NodeStanding.Removed).Select(async node =>
+        {
+            try
+            {
+                TimeSpan wait = _questions.IsSilent(node) ? NodeQuestions.SilentLimit : limit;
+
+                // The request continues after the wait, so that its connection is ready for the next one.
+                return (node, await Node.Questions.AskAsync(node, question, order, CancellationToken.None)
+                    .WaitAsync(wait, time, cancellationToken).ConfigureAwait(false));
+            }
+            catch (Exception silent) when (silent is TimeoutException or CommandException)
+            {
+                return (node, (TAnswer?)null);
+            }
+        }));
 
     /// <summary>Uses the local copy, so it works even while the metadata has no majority.</summary>
     public Task<ClusterSnapshot> LookAsync(CancellationToken cancellationToken) =>

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
@@ -74,8 +73,8 @@ internal sealed class LoadDesk
     /// <summary>The counters of all nodes that answer within a short time.</summary>
     public async Task<LoadView> AskAsync(CancellationToken cancellationToken)
     {
-        (NodeRecord Node, NodeCounters? Counters)[] answers =
-            await AskAllAsync(s_counters, Nothing.Value, cancellationToken).ConfigureAwait(false);
+        (NodeRecord Node, NodeCounters? Counters)[] answers = await _cluster.AskAllAsync(
+            s_counters, Nothing.Value, NodeQuestions.ShortLimit, cancellationToken).ConfigureAwait(false);
 
         // A node that is still starting answers without a name.
         return new LoadView(
@@ -90,8 +89,8 @@ internal sealed class LoadDesk
         string? volume, CancellationToken cancellationToken)
     {
         string? id = volume is null ? null : ClusterAccess.VolumeIn(_cluster.Metadata.State, volume).Id;
-        (NodeRecord Node, LoadStep[]? Steps)[] answers =
-            await AskAllAsync(s_history, new HistoryOrder(id), cancellationToken).ConfigureAwait(false);
+        (NodeRecord Node, LoadStep[]? Steps)[] answers = await _cluster.AskAllAsync(
+            s_history, new(id), NodeQuestions.ShortLimit, cancellationToken).ConfigureAwait(false);
         return LoadHistory.HourOf(answers.SelectMany(one => one.Steps ?? []), _time.GetUtcNow());
     }
 
@@ -100,23 +99,4 @@ internal sealed class LoadDesk
     private IEnumerable<LoadReading> Readings() => (_host.Runtime?.Volumes.All ?? [])
         .Select(one => one.Counters is { } counters ? new LoadReading(one.Id, one, counters) : null)
         .OfType<LoadReading>();
-
-    // The answer of a node that is silent, or whose release does not know the question, is null.
-    private Task<(NodeRecord, TAnswer?)[]> AskAllAsync<TOrder, TAnswer>(
-        Question<TOrder, TAnswer> question, TOrder order, CancellationToken cancellationToken)
-        where TAnswer : class => Task.WhenAll(
-        _cluster.Metadata.State.Nodes.Where(one => one.Standing != NodeStanding.Removed).Select(async node =>
-        {
-            try
-            {
-                // The request continues after the wait, so that its connection is ready for the next one.
-                return (node, await _cluster.Node.Questions
-                    .AskAsync(node, question, order, CancellationToken.None)
-                    .WaitAsync(_cluster.ShortLimitFor(node), _time, cancellationToken).ConfigureAwait(false));
-            }
-            catch (Exception silent) when (silent is TimeoutException or CommandException)
-            {
-                return (node, (TAnswer?)null);
-            }
-        }));
 }

@@ -41,8 +41,8 @@ internal sealed class NodeQuestions(TimeProvider time)
     // completes or times out.
     private readonly ConcurrentDictionary<uint, (Task<NodeReport> Last, long Since)> _silent = [];
 
-    /// <summary>How long a short query waits for a node.</summary>
-    public TimeSpan ShortLimitFor(NodeRecord node) => _silent.ContainsKey(node.Id) ? SilentLimit : ShortLimit;
+    /// <summary>Whether a node has not answered the last query in time.</summary>
+    public bool IsSilent(NodeRecord node) => _silent.ContainsKey(node.Id);
 
     /// <summary>Asks some nodes.</summary>
     /// <param name="agents">Provides access to the nodes.</param>

@@ -59,13 +59,13 @@ internal sealed class LogWriter
 
     private void Run()
     {
-        while (Next(out bool isLast) is { } line)
+        while (Next() is { } line)
         {
             if (!TryWrite(line))
             {
                 _ = Interlocked.Increment(ref _lost);
             }
-            else if (isLast && Interlocked.Read(ref _lost) is > 0 and long lost &&
+            else if (Interlocked.Read(ref _lost) is > 0 and long lost && IsEmpty() &&
                 TryWrite(_lossReport(lost)))
             {
                 _ = Interlocked.Add(ref _lost, -lost);
@@ -73,7 +73,15 @@ internal sealed class LogWriter
         }
     }
 
-    private LogLine? Next(out bool isLast)
+    private bool IsEmpty()
+    {
+        lock (_lock)
+        {
+            return _lines.Count == 0;
+        }
+    }
+
+    private LogLine? Next()
     {
         lock (_lock)
         {
@@ -83,7 +91,6 @@ internal sealed class LogWriter
             }
 
             _bytes -= _lines.TryDequeue(out LogLine? line) ? line.Bytes : 0;
-            isLast = _lines.Count == 0;
             return line;
         }
     }

@@ -2,6 +2,7 @@ using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Drills;
 using Ublk.Node.Drills.Reports;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Daemon.Drilling;
 
@@ -39,11 +40,14 @@ internal sealed class DrillArchive
             Directory = _services.Files.Reports.PathOf(drill),
         };
 
-    public async Task<DrillsView> ListAsync()
+    public async Task<DrillsView> ListAsync() => Merge(await Task.WhenAll(_services.Nodes.Select(async node =>
+        (node, await _services.TryAsync(node.Id, DrillQuestions.List, Nothing.Value).ConfigureAwait(false))))
+        .ConfigureAwait(false));
+
+    /// <summary>Joins the lists of all nodes; the list of one that did not answer is null.</summary>
+    public static DrillsView Merge(IEnumerable<(NodeRecord Node, DrillsView? List)> answers)
     {
-        DrillsView[] all = await Task.WhenAll(_services.Nodes.Select(async node =>
-            await _services.TryAsync(node.Id, DrillQuestions.List, Nothing.Value).ConfigureAwait(false) ??
-            new DrillsView([], [], [node.Name]))).ConfigureAwait(false);
+        DrillsView[] all = [.. answers.Select(one => one.List ?? new DrillsView([], [], [one.Node.Name]))];
         return new DrillsView(
             [.. all.SelectMany(one => one.Drills).OrderBy(drill => drill.Id, StringComparer.Ordinal)],
             [.. all.SelectMany(one => one.ForbiddenOn)], [.. all.SelectMany(one => one.Unreached)]);

@@ -1,5 +1,6 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
+using Ublk.Node.Daemon.Drilling;
 using Ublk.Node.Drills;
 using Ublk.Node.Drills.Reports;
 
@@ -24,7 +25,9 @@ internal sealed class NodePageSource(MonitoringServices services) : IPageSource
     public Task<AuditPage> AuditAsync(string node, AuditRequest request) =>
         services.Drills.AuditAsync(node, request, CancellationToken.None);
 
-    public Task<DrillsView> DrillsAsync() => services.Drills.ListAsync(CancellationToken.None);
+    public async Task<DrillsView> DrillsAsync() => DrillArchive.Merge(await services.Operations.Cluster
+        .AskAllAsync(DrillQuestions.List, Nothing.Value, DrillQuestions.List.Limit, CancellationToken.None)
+        .ConfigureAwait(false));
 
     public async Task<byte[]> ReportAsync(string drill, int offset) => Convert.FromBase64String(
         (await services.Drills.ReadAsync(
