@@ -26,7 +26,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = LoginsLevel;
+    public const int Level = SteeringLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -42,6 +42,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="AddLogin"/> and <see cref="RevokeLogin"/>.</summary>
     public const int LoginsLevel = 5;
+
+    /// <summary>Level of remote access, maintenance of nodes, and volumes shared for a migration.</summary>
+    public const int SteeringLevel = 6;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;
