@@ -58,6 +58,9 @@ internal sealed record AttachOrder
     /// <summary>Whether to take it over from another node, or from an earlier run of this daemon.</summary>
     public bool TakesOver { get; init; }
 
+    /// <summary>Whether the node that has the volume keeps it, and the two share it.</summary>
+    public bool IsShare { get; init; }
+
     /// <summary>Builds a request with the frontends of an earlier attachment.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="before">Its attachment.</param>
@@ -74,6 +77,9 @@ internal sealed record DetachOrder(string Volume, bool IsForced)
 {
     /// <summary>Whether to spare an attachment with a frontend: the order may arrive late.</summary>
     public bool IsOnlyTemporary { get; init; }
+
+    /// <summary>Whether the volume is shared, and the other node keeps it.</summary>
+    public bool IsUnshare { get; init; }
 }
 
 /// <summary>A request to scrub a volume that is attached to the node.</summary>

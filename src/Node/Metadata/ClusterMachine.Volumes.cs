@@ -143,11 +143,14 @@ internal static partial class ClusterMachine
                 $"volume {volume.Name} is attached to node {state.Node(now.Node)?.Name}");
         }
 
-        if (attach.Reason is not null && FailoverRules.ProblemOf(volume, attach.NowMs) is { } held)
+        if (attach.Reason is not null &&
+            FailoverRules.ProblemOf(volume, attach.Node, attach.NowMs) is { } held)
         {
             return Change.Not(CommandStatus.Refused, held);
         }
 
+        // Another node ends a sharing. If that is the standby, its clients go on.
+        bool isSameNode = now?.Node == attach.Node;
         ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
         int level = attach.SecureNbd is null ? 0 : ClusterRules.SecureNbdLevel;
         return To(state with { Level = Math.Max(state.Level, level) }, volume with
@@ -159,8 +162,11 @@ internal static partial class ClusterMachine
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
                 Nbd = attach.Nbd, SecureNbd = attach.SecureNbd,
-                Reason = attach.Reason ?? (now?.Node == attach.Node ? now.Reason : null),
+                Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
+                SharedUpTo = isSameNode ? now!.SharedUpTo
+                    : volume.IsStandby(attach.Node) ? volume.Epoch : null,
             },
+            Sharing = isSameNode ? volume.Sharing : null,
         }) with { Epoch = epoch };
     }
 
@@ -172,7 +178,8 @@ internal static partial class ClusterMachine
         }
 
         // A writer that was replaced meanwhile must not detach its successor.
-        return volume.Attachment?.Epoch == detach.Epoch ? To(state, volume with { Attachment = null })
+        return volume.Attachment?.Epoch == detach.Epoch
+            ? To(state, volume with { Attachment = null, Sharing = null })
             : volume.Attachment is null ? Change.Nothing
             : Change.Not(CommandStatus.Conflict,
                 $"volume {volume.Name} is attached in epoch {volume.Attachment.Epoch}, not {detach.Epoch}");

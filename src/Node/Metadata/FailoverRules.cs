@@ -42,6 +42,18 @@ internal static class FailoverRules
             : null;
     }
 
+    /// <summary>
+    /// Why a volume may not fail over to a node now; null if it may. A standby whose requests wait always
+    /// may: the operator has chosen that node, and it happens once for each sharing.
+    /// </summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="node">The node that would take over.</param>
+    /// <param name="nowMs">Unix time in milliseconds.</param>
+    public static string? ProblemOf(VolumeRecord volume, uint node, long nowMs) =>
+        volume.Sharing is not { } sharing ? ProblemOf(volume, nowMs)
+        : volume.Attachment!.Node == node ? $"the turn of volume {volume.Name} has changed meanwhile"
+        : sharing.IsTurnWanted && volume.IsStandby(node) ? null : ProblemOf(volume, nowMs);
+
     /// <summary>The history after one more failover.</summary>
     /// <param name="before">The history; null for none.</param>
     /// <param name="nowMs">Unix time in milliseconds.</param>

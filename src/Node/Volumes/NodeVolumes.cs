@@ -7,7 +7,7 @@ namespace Ublk.Node.Volumes;
 
 /// <summary>The volumes that are attached to a node. Any thread.</summary>
 /// <param name="host">The node.</param>
-internal sealed class NodeVolumes(VolumeServices host)
+internal sealed partial class NodeVolumes(VolumeServices host)
 {
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(200);
 
@@ -52,7 +52,8 @@ internal sealed class NodeVolumes(VolumeServices host)
         ClusterState state = host.Metadata.State;
         lock (_lock)
         {
-            foreach (VolumeRecord volume in state.Volumes.Where(IsHere))
+            foreach (VolumeRecord volume in state.Volumes.Where(
+                one => IsHere(one) && !host.Run.IsStandby(one.Name)))
             {
                 Keep(ServedVolume.Resume(host, volume));
             }
@@ -74,8 +75,8 @@ internal sealed class NodeVolumes(VolumeServices host)
             bool isPending = false;
             foreach (VolumeRecord volume in state.Volumes)
             {
-                bool isGiven = volume.Attachment is { Reason: not null } given &&
-                    given.Node == host.Node.Value;
+                bool isGiven = volume.Attachment is { Reason: not null } or { SharedUpTo: > 0 } &&
+                    volume.Attachment.Node == host.Node.Value;
                 isPending |= isGiven && !TryTake(volume);
             }
 
@@ -92,6 +93,8 @@ internal sealed class NodeVolumes(VolumeServices host)
     public Task<AttachmentReport> AttachAsync(AttachOrder order, CancellationToken cancellationToken) =>
         _changes.RunAsync(async () =>
         {
+            await (order.IsShare ? AwaitEarlierSharingAsync(order.Volume, cancellationToken)
+                : Task.CompletedTask).ConfigureAwait(false);
             if (Find(order.Volume) is { Loss: not null } lost)
             {
                 await lost.Gone.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -102,7 +105,9 @@ internal sealed class NodeVolumes(VolumeServices host)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (FindOrBegin(order.Volume) is { } there)
             {
-                return there.IsAs(order) ? await there.ReportAsync().ConfigureAwait(false)
+                bool isTaken = order.TakesOver &&
+                    await TryTakeFromPartnerAsync(order.Volume, cancellationToken).ConfigureAwait(false);
+                return isTaken || there.IsAs(order) ? await there.ReportAsync().ConfigureAwait(false)
                     : throw new CommandException(ExitCode.Busy,
                         $"volume {order.Volume} is attached here with different options; detach it first: " +
                         $"qublk volume detach {order.Volume}");
@@ -110,8 +115,8 @@ internal sealed class NodeVolumes(VolumeServices host)
 
             try
             {
-                ServedVolume attachment = await ServedVolume.StartAsync(
-                    host, order, Begin, cancellationToken).ConfigureAwait(false);
+                ServedVolume attachment = await (order.IsShare ? ServedVolume.ShareAsync(host, order, Begin)
+                    : ServedVolume.StartAsync(host, order, Begin, cancellationToken)).ConfigureAwait(false);
                 Keep(attachment);
                 return await attachment.ReportAsync().ConfigureAwait(false);
             }
@@ -131,7 +136,8 @@ internal sealed class NodeVolumes(VolumeServices host)
         if (Find(order.Volume) is { } there &&
             (!order.IsOnlyTemporary || there.IsAs(new AttachOrder { Volume = order.Volume })))
         {
-            await there.DetachAsync(order.IsForced).ConfigureAwait(false);
+            await CheckSharingAsync(order).ConfigureAwait(false);
+            await there.DetachAsync(order).ConfigureAwait(false);
             Forget(there);
         }
     });
@@ -225,14 +231,15 @@ internal sealed class NodeVolumes(VolumeServices host)
         }
     }
 
-    private bool IsHere(VolumeRecord volume) => volume.Attachment?.Node == host.Node.Value;
+    private bool IsHere(VolumeRecord volume) => volume.AttachmentOn(host.Node.Value) is not null;
 
     // If the daemon was killed soon after an attach, the local metadata may be older than the attachment. In
-    // that case, ask the cluster whether the volume is still attached here.
+    // that case, ask the cluster whether the volume is still attached here. A standby always asks.
     private async Task ResumeOrDropAsync(string name, CancellationToken ending)
     {
         ClusterState state = host.Metadata.State;
-        bool isNew = state.Volume(name)?.Epoch >= host.Run.ServerOf(name)?.Epoch;
+        bool isNew = state.Volume(name)?.Epoch >= host.Run.ServerOf(name)?.Epoch &&
+            !host.Run.IsStandby(name);
         state = isNew ? state : await ReadAsync(ending).ConfigureAwait(false);
         if (state.Volume(name) is { } volume && IsHere(volume))
         {

@@ -62,27 +62,6 @@ internal sealed partial class ServedVolume
         LacksLease = !volume.HasLease,
     };
 
-    /// <summary>Begins to compare all replicas.</summary>
-    /// <exception cref="InvalidOperationException">
-    /// A scrub is already running, or the volume is not served.
-    /// </exception>
-    public void Scrub()
-    {
-        if (_scrub is { IsRunning: true } || _volume is not { } volume)
-        {
-            throw new InvalidOperationException(
-                $"a scrub of volume {Name} is already running, or the volume is not served");
-        }
-
-        DateTimeOffset now = _host.Time.GetUtcNow();
-        ScrubState begun = (_scrub ?? new ScrubState { IsRunning = true, BeganAt = now }) with
-        {
-            IsRunning = true, BeganAt = now, Result = null,
-        };
-        _scrub = begun;
-        _ = ScrubAsync(volume, begun);
-    }
-
     /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
     public Task<int> ReserveExportAsync() => _frontends.ReserveExportAsync();
 
@@ -90,6 +69,17 @@ internal sealed partial class ServedVolume
     private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
         _order.Nbd == _host.Run.BenchSocketOf(Name) ? null
         : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
+
+    // The hook may start a database, so it runs on the second node only when the first has left.
+    private void StartHookIfDue(ClusterState state)
+    {
+        bool isAlone = state.Volume(Name)?.Sharing is null && _stage == TurnStage.Serving;
+        if (_isHookDue && !_isReleased && (isAlone || _host.Run.IsStarted(Name)))
+        {
+            _isHookDue = false;
+            StartHook();
+        }
+    }
 
     private async Task<string> ProblemAsync()
     {
@@ -105,56 +95,6 @@ internal sealed partial class ServedVolume
         Places = [], Stage = PrimaryStage.Claiming,
     };
 
-    private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
-    {
-        ScrubState ended = begun with { IsRunning = false };
-        long? first = null;
-        try
-        {
-            ScrubReport report = await volume.ScrubAsync(new ScrubOptions(), difference =>
-            {
-                first ??= difference.OffsetBytes;
-                Tell("scrub-difference", Describe(difference));
-            }).ConfigureAwait(false);
-            ended = ended with
-            {
-                IsClean = report is { IsBrokenOff: false, BlocksNotRepaired: 0, RegionsNotCompared: 0 },
-                Result = Describe(report),
-                RegionsNotCompared = report.RegionsNotCompared,
-                BlocksRepaired = report.BlocksRepaired,
-                BlocksNotRepaired = report.BlocksNotRepaired,
-                IsBrokenOff = report.IsBrokenOff,
-                FirstDifferenceBytes = first,
-            };
-        }
-        catch (InvalidOperationException refused)
-        {
-            ended = ended with { Result = refused.Message };
-        }
-
-        _scrub = ended;
-        Tell("scrubbed", $"scrub of volume {Name}: {ended.Result}");
-        if (first is not null && !DrillVolume.Is(_host.Metadata.State.Volume(Name)))
-        {
-            Tell(ended.BlocksNotRepaired > 0 ? "scrub-not-repaired" : "scrub-repaired",
-                $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
-                $"{Name}'");
-        }
-    }
-
-    private string Describe(ScrubDifference difference)
-    {
-        IEnumerable<uint> wrong = _replicas.Where(one => difference.Replicas.Has(one.Place))
-            .Select(one => one.Id);
-        return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} of volume {Name} differed on " +
-            $"replicas {string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
-    }
-
-    private static string Describe(ScrubReport report) =>
-        $"{report.RegionsCompared} regions of 1 MiB compared, {report.RegionsNotCompared} not; " +
-        $"{report.BlocksRepaired} blocks of 4 KiB repaired, {report.BlocksNotRepaired} not" +
-        (report.IsBrokenOff ? "; interrupted" : "");
-
     private async Task ResumeServingAsync()
     {
         CancellationToken ending = _ending.Token;
@@ -168,6 +108,12 @@ internal sealed partial class ServedVolume
                 if (LossIn(_host.Metadata.State) is { } why)
                 {
                     await EndLostAsync(why).ConfigureAwait(false);
+                    return;
+                }
+
+                if (_host.Metadata.State.Volume(Name)?.IsStandby(_host.Node.Value) == true)
+                {
+                    await ResumeStandbyAsync().ConfigureAwait(false);
                     return;
                 }
 
@@ -231,11 +177,11 @@ internal sealed partial class ServedVolume
                     return;
                 }
 
-                bool isPending = await TryReconcileAsync(state).ConfigureAwait(false);
-                Task changed = _host.Metadata.ChangedAsync(state.Revision, ending);
-                await Task.WhenAny(
-                    changed, Task.Delay(isPending ? s_pendingPause : s_restPause, _host.Time, ending))
+                Task due = await StepAsync(state).ConfigureAwait(false);
+                using var looked = CancellationTokenSource.CreateLinkedTokenSource(ending);
+                await Task.WhenAny(due, _host.Metadata.ChangedAsync(state.Revision, looked.Token))
                     .ConfigureAwait(false);
+                await looked.CancelAsync().ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
@@ -261,9 +207,10 @@ internal sealed partial class ServedVolume
             return $"volume {Name} was deleted, and another volume has its name now";
         }
 
-        return volume.Epoch < _known ||
-            AttachmentRules.IsOf(volume.Attachment, _host.Node, _host.Nonce, _isRecorded)
-            ? null : AttachmentRules.LossOf(Name, state);
+        return volume.Epoch < _known || volume.IsStandby(_host.Node.Value) ? null
+            : !AttachmentRules.IsOf(volume.Attachment, _host.Node, _host.Nonce, _isRecorded)
+            ? AttachmentRules.LossOf(Name, state)
+            : TurnRules.HasMissedEnd(volume, _stage) ? $"volume {Name} was unshared by force" : null;
     }
 
     private async Task EndLostAsync(string why)
@@ -275,23 +222,42 @@ internal sealed partial class ServedVolume
         await _host.Hook.StopAsync(Name).ConfigureAwait(false);
     }
 
-    // Returns whether a change in the metadata is still pending.
-    private async Task<bool> TryReconcileAsync(ClusterState state)
+    // Acts on the metadata. The task that it returns completes when the next look is due even without news.
+    private async Task<Task> StepAsync(ClusterState state)
     {
+        Task? turn = null;
+        bool isPending = true;
         try
         {
-            return await ReconcileAsync(state).ConfigureAwait(false);
+            if (state.Volume(Name) is { } volume)
+            {
+                turn = await TakeTurnsAsync(volume).ConfigureAwait(false);
+                StartHookIfDue(state);
+                isPending = turn is { IsCompleted: true } ||
+                    await ReconcileAsync(volume, state).ConfigureAwait(false);
+            }
         }
-        catch (Exception failure) when (failure is InvalidOperationException or IOException)
+        catch (Exception failure) when (
+            failure is InvalidOperationException or IOException or CommandException)
         {
             VolumeLog.Warned(_host.Log, Name, failure.Message);
-            return true;
         }
+
+        var pause = Task.Delay(isPending ? s_pendingPause : s_restPause, _host.Time, _ending.Token);
+        return turn is null ? pause : Task.WhenAny(turn, pause);
     }
 
-    private async Task<bool> ReconcileAsync(ClusterState state)
+    // Returns whether a change in the metadata is still pending.
+    private async Task<bool> ReconcileAsync(VolumeRecord volume, ClusterState state)
     {
-        if (state.Volume(Name) is not { } volume || _volume is not { } attached)
+        if (_stage == TurnStage.Standby && volume.InForce == volume.Configuration.Number)
+        {
+            await Loop.InvokeAsync(() => _switch!.Grow(volume.Configuration.SizeBytes)).ConfigureAwait(false);
+            await _frontends.ResizeAsync(volume.Configuration.SizeBytes).ConfigureAwait(false);
+            return false;
+        }
+
+        if (_volume is not { } attached)
         {
             return true;
         }

@@ -3,8 +3,6 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.State;
-using Ublk.Uring;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -24,17 +22,14 @@ internal sealed partial class ServedVolume : IDisposable
     private readonly VolumeFrontends _frontends;
     private Task _following = Task.CompletedTask;
     private Task _proposed = Task.CompletedTask;
-    private PayloadPool? _pool;
-    private ClusterVolumeTarget? _volume;
-    private LoopSeat? _seat;
     private volatile EpochBlock _epochs = new(1);
     private ulong _former;
     private ulong _known;
     private bool _isRecorded;
     private bool _isResumed;
+    private bool _isHookDue;
     private string? _reason;
     private volatile string? _loss;
-    private ScrubState? _scrub;
 
     private ServedVolume(VolumeServices host, AttachOrder order, string id)
     {
@@ -104,9 +99,15 @@ internal sealed partial class ServedVolume : IDisposable
     /// writer has higher ones.
     /// </summary>
     /// <param name="host">This node.</param>
-    /// <param name="volume">The volume, attached to this or an earlier run of the daemon.</param>
+    /// <param name="volume">The volume, attached to or shared with this or an earlier daemon run.</param>
     public static ServedVolume Resume(VolumeServices host, VolumeRecord volume)
     {
+        if (volume.IsStandby(host.Node.Value) ||
+            (volume.Sharing is not null && host.Run.IsStandby(volume.Name)))
+        {
+            return ResumeStandby(host, volume);
+        }
+
         AttachmentRecord before = volume.Attachment!;
         AttachOrder order = AttachOrder.As(volume.Name, before) with { TakesOver = true };
         var attachment = new ServedVolume(host, order, volume.Id);
@@ -124,25 +125,34 @@ internal sealed partial class ServedVolume : IDisposable
     }
 
     /// <summary>Releases the volume and records the detach in the metadata.</summary>
-    /// <param name="isForced">Detach even if the device is in use.</param>
+    /// <param name="order">Whether to use force, and whether a partner keeps the volume.</param>
     /// <exception cref="Frontend.Ublk.UblkException">The device is in use; nothing was changed.</exception>
-    public async Task DetachAsync(bool isForced)
+    public async Task DetachAsync(DetachOrder order)
     {
         // The hook stops the volume's users first. If other users block the detach, it starts them again.
+        bool wasHookDue = _isHookDue;
+        _isHookDue = false;
         await _host.Hook.StopAsync(Name).ConfigureAwait(false);
         try
         {
-            await EndAsync(isForced).ConfigureAwait(false);
+            await EndAsync(order.IsForced).ConfigureAwait(false);
         }
         catch
         {
-            StartHook();
+            _isHookDue = wasHookDue;
+            if (!wasHookDue)
+            {
+                StartHook();
+            }
+
             throw;
         }
 
         await EndFollowingAsync().ConfigureAwait(false);
-        await GiveUpAsync().ConfigureAwait(false);
-        Tell("detached", $"volume {Name} was detached");
+        _host.Run.ForgetServer(Name); // A turn may have begun or ended meanwhile.
+        await GiveUpAsync(order.IsUnshare).ConfigureAwait(false);
+        Tell(order.IsUnshare ? "unshared" : "detached", order.IsUnshare
+            ? $"volume {Name} is no longer shared with this node" : $"volume {Name} was detached");
     }
 
     /// <summary>
@@ -152,6 +162,7 @@ internal sealed partial class ServedVolume : IDisposable
     public async Task LeaveAsync()
     {
         await EndFollowingAsync().ConfigureAwait(false);
+        await AbandonNewDeviceAsync().ConfigureAwait(false);
         await _frontends.BeginLeaveAsync().ConfigureAwait(false);
         await ReleaseAsync(_frontends.LeaveAsync(), isLeft: true).ConfigureAwait(false);
     }
@@ -167,7 +178,8 @@ internal sealed partial class ServedVolume : IDisposable
             ? AttachmentRules.FormerOf(before, _host.Run.ServerOf(Name), _host.Lives.IsDead).Nonce : 0;
         CommandAnswer answer = await _host.Metadata.ExecuteAsync(
             CommandOf(above: 0) with { TakesOver = takesOver }, cancellationToken).ConfigureAwait(false);
-        AcceptEpochs(answer.Status == CommandStatus.Done ? answer : throw AttachmentRules.Refusal(answer));
+        AcceptEpochs(
+            answer.Status == CommandStatus.Done ? answer.Epoch : throw AttachmentRules.Refusal(answer));
     }
 
     private AttachVolume CommandOf(ulong above) => new(
@@ -178,9 +190,9 @@ internal sealed partial class ServedVolume : IDisposable
         SecureNbd = _order.SecureNbd,
     };
 
-    private void AcceptEpochs(CommandAnswer answer)
+    private void AcceptEpochs(ulong first)
     {
-        _epochs = new EpochBlock(answer.Epoch);
+        _epochs = new EpochBlock(first);
         _known = _epochs.Last;
         _isRecorded = true;
     }
@@ -200,15 +212,21 @@ internal sealed partial class ServedVolume : IDisposable
     // Requests more epochs. This also records a daemon run that has been using its predecessor's epochs.
     private async Task RecordAsync(ulong above)
     {
-        CommandAnswer answer = await ProposeAsync(above).ConfigureAwait(false);
+        Task<CommandAnswer> AttachAsync() => ProposeAsync(CommandOf(above) with { TakesOver = !_isRecorded });
+        CommandAnswer answer = await AttachAsync().ConfigureAwait(false);
         if (answer.Status == CommandStatus.Conflict && !_isRecorded)
         {
             // The conflict is with another node, or with the previous run's last epochs, seen only now.
             ClusterState state = await _host.Metadata.ReadAsync(_ending.Token).ConfigureAwait(false);
+            if (state.Volume(Name)?.IsStandby(_host.Node.Value) == true)
+            {
+                throw new InvalidOperationException($"the other node of volume {Name} has the turn");
+            }
+
             if (LossIn(state) is null)
             {
                 _known = state.Volume(Name)!.Epoch;
-                answer = await ProposeAsync(above).ConfigureAwait(false);
+                answer = await AttachAsync().ConfigureAwait(false);
             }
         }
 
@@ -218,13 +236,12 @@ internal sealed partial class ServedVolume : IDisposable
             throw new InvalidOperationException(answer.Problem);
         }
 
-        AcceptEpochs(answer);
+        AcceptEpochs(answer.Epoch);
     }
 
-    private Task<CommandAnswer> ProposeAsync(ulong above)
+    private Task<CommandAnswer> ProposeAsync(ClusterCommand command)
     {
-        Task<CommandAnswer> proposed = _host.Metadata.ExecuteAsync(
-            CommandOf(above) with { TakesOver = !_isRecorded });
+        Task<CommandAnswer> proposed = _host.Metadata.ExecuteAsync(command);
         _proposed = proposed;
         return proposed.WaitAsync(_ending.Token);
     }
@@ -260,10 +277,15 @@ internal sealed partial class ServedVolume : IDisposable
     private async Task StartFrontendsAsync(ClusterVolumeTarget volume)
     {
         await DropIfOldAsync(volume).ConfigureAwait(false);
-        _host.Run.KeepServer(Name, new ServedLife(_host.Nonce, volume.Epoch.Value));
-        await _frontends.StartAsync(Loop, volume, _pool!).ConfigureAwait(false);
-        IsServed = true;
-        StartHook();
+        await OpenAsync(volume).ConfigureAwait(false);
+        await StartFrontendsAsync().ConfigureAwait(false);
+    }
+
+    private async Task StartFrontendsAsync()
+    {
+        await _frontends.StartAsync(Loop, _switch!, _pool!).ConfigureAwait(false);
+        (IsServed, _isHookDue) = (true, true);
+        StartHookIfDue(_host.Metadata.State);
     }
 
     // A device's users cache what they read. If another node has written since, resuming the device would
@@ -276,9 +298,7 @@ internal sealed partial class ServedVolume : IDisposable
         }
 
         ServedLife? before = _host.Run.ServerOf(Name);
-        bool isOld = before is null || await Loop.InvokeAsync(
-            () => volume.WasWrittenSince(new Epoch(before.Epoch))).ConfigureAwait(false);
-        if (isOld)
+        if (await IsOutdatedAsync(volume).ConfigureAwait(false))
         {
             Tell("outdated", $"volume {Name} was written to elsewhere since it was served " +
                 $"here{(before is null ? "" : $" in epoch {before.Epoch}")}; its old device fails every " +
@@ -288,57 +308,18 @@ internal sealed partial class ServedVolume : IDisposable
         }
     }
 
-    private async Task BeginAsync()
-    {
-        ClusterState state = _host.Metadata.State;
-        VolumeRecord volume = state.Volume(Name) ??
-            throw new CommandException(ExitCode.NotFound, $"there is no volume {Name}");
-        _seat = _host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
-        var options = new ClusterVolumeOptions
-        {
-            Volume = VolumePlaces.IdOf(volume),
-            Writer = new Writer(_host.Node, _host.Nonce),
-            Former = _former,
-            AcknowledgesDurable = volume.Acknowledges == Acknowledgement.Durable,
-            OnQuorumLoss = volume.OnQuorumLoss == QuorumLossPolicy.Error
-                ? QuorumLoss.Error : QuorumLoss.Suspend,
-            Configuration = VolumePlaces.ConfigurationOf(volume),
-            Places = VolumePlaces.Of(volume, state, _host, _seat.Home),
-            SizeBytes = volume.Configuration.SizeBytes,
-            BlockBytes = volume.BlockBytes,
-            HasChecksums = volume.HasChecksums,
-            NextEpoch = NextEpochAsync,
-            MaxRequests = VolumeFrontends.MaxRequests,
-            Contention = _seat.Home.Replicas.Contention,
-        };
-        _replicas = volume.Replicas;
-        Loop loop = Loop;
-        PayloadPool pool = await loop.InvokeAsync(
-            () => PayloadPool.ForWrites(_host.WindowBytes, loop)).ConfigureAwait(false);
-        _pool = pool;
-        _volume = await loop.InvokeAsync(() =>
-        {
-            try
-            {
-                return ClusterVolumeTarget.Create(options, loop, pool, _host.Time);
-            }
-            catch
-            {
-                pool.Dispose(); // The loop may be full; its other volumes keep running.
-                throw;
-            }
-        }).ConfigureAwait(false);
-    }
-
     // Removes this node's attachment from the metadata, whatever its epoch: the last proposal may have been
     // committed after the wait for it was cancelled.
-    private async Task GiveUpAsync()
+    private async Task GiveUpAsync(bool isUnshare)
     {
         await _proposed.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         ClusterState state = await _host.Metadata.ReadAsync().ConfigureAwait(false);
-        if (state.Volume(Name)?.Attachment is { } now && now.Node == _host.Node.Value)
+        if (state.Volume(Name) is { Attachment: { } now } volume &&
+            volume.AttachmentOn(_host.Node.Value) is not null)
         {
-            _ = await _host.Metadata.ExecuteAsync(new DetachVolume(Name, now.Epoch)).ConfigureAwait(false);
+            _ = await _host.Metadata.ExecuteAsync(isUnshare && volume.Sharing is not null
+                ? new UnshareVolume(Name, _host.Node.Value) : new DetachVolume(Name, now.Epoch))
+                .ConfigureAwait(false);
         }
     }
 
@@ -349,13 +330,14 @@ internal sealed partial class ServedVolume : IDisposable
         await EndAsync(isForced: true).ConfigureAwait(false);
         try
         {
-            await GiveUpAsync().ConfigureAwait(false);
+            await GiveUpAsync(_order.IsShare).ConfigureAwait(false);
         }
         catch (MetadataException)
         {
             Tell("detach-not-recorded",
-                $"volume {Name} is not attached here, but the metadata could not be updated; correct it " +
-                $"with 'qublk volume detach {Name} --force'");
+                $"volume {Name} is not attached here, but the metadata could not be updated; " +
+                (_order.IsShare ? $"see 'qublk volume explain {Name}'"
+                    : $"correct it with 'qublk volume detach {Name} --force'"));
         }
     }
 
@@ -371,22 +353,6 @@ internal sealed partial class ServedVolume : IDisposable
         await ReleaseAsync(frontends).ConfigureAwait(false);
         _host.Run.ForgetServer(Name);
     }
-
-    private async Task ReleaseAsync(Task frontends, bool isLeft = false)
-    {
-        if (Interlocked.Exchange(ref _volume, null) is { } volume)
-        {
-            await volume.StopAsync(isLeft).ConfigureAwait(false);
-            await frontends.ConfigureAwait(false);
-            await Loop.InvokeAsync(_pool!.Dispose).ConfigureAwait(false);
-        }
-
-        await frontends.ConfigureAwait(false);
-        _seat?.Dispose();
-    }
-
-    // The volume's loop; valid only while the volume is open.
-    private Loop Loop => _seat!.Home.Loop;
 
     private async Task EndFollowingAsync()
     {

@@ -59,9 +59,9 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
 
     /// <summary>Starts the frontends; takes over a device left by an earlier daemon.</summary>
     /// <param name="loop">The loop of the volume.</param>
-    /// <param name="target">The volume, served.</param>
+    /// <param name="target">The volume.</param>
     /// <param name="pool">Its memory.</param>
-    public async Task StartAsync(Loop loop, IBlockTarget target, PayloadPool pool)
+    public Task StartAsync(Loop loop, IBlockTarget target, PayloadPool pool) => _ends.RunAsync(async () =>
     {
         host.Run.Create();
         if (Address() is { } address)
@@ -79,7 +79,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         }
 
         _nbd?.Open();
-    }
+    });
 
     /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
     public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
@@ -185,6 +185,7 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         _counters = UblkCounters.Create(host.Run.CountersOf(order.Volume));
         int? left = host.Run.DeviceOf(order.Volume);
         bool isThere = left is { } known && UblkSupport.Exists(Driver(), known);
+        _deviceBytes = target.SizeBytes;
         _device = isThere
             ? await UblkDevice.RecoverAsync(
                 Driver(), left!.Value, loop, target, pool, s_shape, _counters, host.Time)
@@ -192,7 +193,6 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
             : await UblkDevice.CreateAsync(
                 Driver(), loop, target, pool, s_shape, _counters, host.Time).ConfigureAwait(false);
         host.Run.KeepDevice(order.Volume, _device.Id);
-        _deviceBytes = target.SizeBytes;
     }
 
     private async Task StopNbdAsync(TimeSpan limit)

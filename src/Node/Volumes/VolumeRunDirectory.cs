@@ -15,7 +15,7 @@ internal sealed record ServedLife(ulong Nonce, ulong Epoch);
 /// <param name="root">The run directory of the program.</param>
 internal sealed class VolumeRunDirectory(string root)
 {
-    private static readonly string[] s_left = ["*.server", "*.device", "*.started"];
+    private static readonly string[] s_left = ["*.server", "*.device", "*.started", "*.standby"];
 
     private readonly string _path = Path.Combine(root, "volumes");
 
@@ -116,6 +116,31 @@ internal sealed class VolumeRunDirectory(string root)
         if (Directory.Exists(_path))
         {
             File.Delete(ServerPath(volume));
+            ForgetStandby(volume);
+        }
+    }
+
+    /// <summary>
+    /// Records that a shared volume's turn may be the other node's, whatever the local metadata says.
+    /// </summary>
+    /// <param name="volume">Its name.</param>
+    public void KeepStandby(string volume)
+    {
+        Create();
+        WholeFile.Write(StandbyPath(volume), "");
+    }
+
+    /// <summary>Whether <see cref="KeepStandby"/> was called since this node's last turn began.</summary>
+    /// <param name="volume">Its name.</param>
+    public bool IsStandby(string volume) => File.Exists(StandbyPath(volume));
+
+    /// <summary>Records that this node has a volume's turn.</summary>
+    /// <param name="volume">Its name.</param>
+    public void ForgetStandby(string volume)
+    {
+        if (IsStandby(volume))
+        {
+            File.Delete(StandbyPath(volume));
         }
     }
 
@@ -135,7 +160,7 @@ internal sealed class VolumeRunDirectory(string root)
     /// <param name="volume">Its name.</param>
     public void ForgetStarted(string volume) => File.Delete(StartedPath(volume));
 
-    /// <summary>Volumes with a record of a server, a device or a start hook.</summary>
+    /// <summary>Volumes with a record of a server, a device, a start hook or a standby.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]
@@ -144,6 +169,8 @@ internal sealed class VolumeRunDirectory(string root)
     private string DevicePath(string volume) => Path.Combine(_path, $"{volume}.device");
 
     private string ServerPath(string volume) => Path.Combine(_path, $"{volume}.server");
+
+    private string StandbyPath(string volume) => Path.Combine(_path, $"{volume}.standby");
 
     private string StartedPath(string volume) => Path.Combine(_path, $"{volume}.started");
 }

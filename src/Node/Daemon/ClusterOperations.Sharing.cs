@@ -1,0 +1,102 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <content>Volumes on two nodes, for live migration.</content>
+internal sealed partial class ClusterOperations
+{
+    /// <inheritdoc/>
+    public async Task<VolumeView> ShareAsync(
+        string volume, ShareRequest request, CancellationToken cancellationToken)
+    {
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
+        ClusterState state = snapshot.State;
+        (VolumeRecord record, NodeRecord to) = (VolumeIn(state, volume), NodeIn(state, request.Node));
+        if ((SharingRules.ProblemOfSharing(state, record, to) ?? ProblemOfNewSharing(snapshot, record, to))
+            is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, problem);
+        }
+
+        if (record.Attachment!.Node == to.Id)
+        {
+            return snapshot.ViewOf(record);
+        }
+
+        AttachOrder order = record.AttachmentOn(to.Id) is { } known
+            ? AttachOrder.As(volume, known) : _cluster.OrderFor(volume, record.Attachment, to);
+        await _cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken)
+            .ConfigureAwait(false);
+        _ = await Node.Agents.Of(to).AttachAsync(
+            At(request.Nbd, order) with { IsShare = true }, cancellationToken).ConfigureAwait(false);
+        return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc/>
+    public async Task<VolumeView> UnshareAsync(
+        string volume, UnshareRequest request, CancellationToken cancellationToken)
+    {
+        ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+        (VolumeRecord record, NodeRecord node) = (VolumeIn(state, volume), NodeIn(state, request.Node));
+        if (SharingRules.ProblemOfUnsharing(state, record, node.Id) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, problem);
+        }
+
+        if (record.AttachmentOn(node.Id) is not null)
+        {
+            await LeaveSharingAsync(volume, node, request.IsForced, cancellationToken).ConfigureAwait(false);
+
+            // The node has recorded it already, unless it does not answer or has lost the volume.
+            _ = await _cluster.ExecuteAsync(new UnshareVolume(volume, node.Id), cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task LeaveSharingAsync(
+        string volume, NodeRecord node, bool isForced, CancellationToken cancellationToken)
+    {
+        // A host that is off does not refuse connections, and its partner's clients may be waiting.
+        ClusterSnapshot snapshot = await _cluster.SnapshotAsync(
+            Metadata.State, Metadata.Leader, one => one.Id == node.Id, Patience.Long, cancellationToken)
+            .ConfigureAwait(false);
+        try
+        {
+            await (snapshot.ReportOf(node.Id) is null
+                ? throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer")
+                : Node.Agents.Of(node).DetachAsync(
+                    new DetachOrder(volume, isForced) { IsUnshare = true }, cancellationToken))
+                .ConfigureAwait(false);
+        }
+        catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
+        {
+            if (!isForced)
+            {
+                throw new CommandException(ExitCode.TimedOut,
+                    $"{silent.Message}; if nothing there uses the volume any more: " +
+                    $"qublk volume unshare {volume} {node.Name} --force");
+            }
+        }
+    }
+
+    private static string? ProblemOfNewSharing(
+        ClusterSnapshot snapshot, VolumeRecord volume, NodeRecord to) =>
+        volume.AttachmentOn(to.Id) is not null ? null
+        : to.Standing != NodeStanding.Active
+        ? $"node {to.Name} accepts no volumes: it is {to.Standing}; qublk node uncordon {to.Name}"
+        : snapshot.ReportOf(to.Id) is null ? $"node {to.Name} does not answer; see 'qublk node list'"
+        : snapshot.AttachmentOf(volume) is null
+        ? $"volume {volume.Name} is not served where it is attached; see 'qublk volume explain {volume.Name}'"
+        : null;
+
+    private static AttachOrder At(string? nbd, AttachOrder order) => nbd is null ? order
+        : order.SecureNbd is { } secure ? order with { SecureNbd = secure with { Address = nbd } }
+        : order.Nbd is not null ? order with { Nbd = nbd }
+        : throw new CommandException(ExitCode.Usage,
+            $"volume {order.Volume} has no NBD export, so it gets none on the second node; omit --nbd");
+}

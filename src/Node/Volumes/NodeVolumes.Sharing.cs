@@ -1,0 +1,48 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Volumes;
+
+/// <content>Requests for volumes that this node shares with another.</content>
+internal sealed partial class NodeVolumes
+{
+    // A standby may not have noticed yet that an earlier sharing has ended without it.
+    private async Task AwaitEarlierSharingAsync(string volume, CancellationToken cancellationToken)
+    {
+        ClusterState state = await host.Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (Find(volume) is { } earlier && state.Volume(volume)?.AttachmentOn(host.Node.Value) is null)
+        {
+            await earlier.Gone.WaitAsync(s_leftLimit, host.Time, cancellationToken).ConfigureAwait(false);
+            Forget(earlier);
+        }
+    }
+
+    // A takeover on the standby keeps its frontends, and their clients.
+    private async Task<bool> TryTakeFromPartnerAsync(string volume, CancellationToken cancellationToken)
+    {
+        if (host.Metadata.State.Volume(volume) is not { Sharing: { } sharing, Attachment: { } writer })
+        {
+            return false;
+        }
+
+        uint partner = writer.Node == host.Node.Value ? sharing.Standby.Node : writer.Node;
+        CommandAnswer answer = await host.Metadata.ExecuteAsync(
+            new UnshareVolume(volume, partner), cancellationToken).ConfigureAwait(false);
+        return answer.Status == CommandStatus.Done ? true : throw AttachmentRules.Refusal(answer);
+    }
+
+    // An unshare must not end the only attachment, nor an orderly detach one of two.
+    private async Task CheckSharingAsync(DetachOrder order)
+    {
+        ClusterState state = order.IsUnshare
+            ? await host.Metadata.ReadAsync().ConfigureAwait(false) : host.Metadata.State;
+        string? problem = state.Volume(order.Volume) is not { } volume ? null
+            : order.IsUnshare ? SharingRules.ProblemOfUnsharing(state, volume, host.Node.Value)
+            : order.IsForced ? null : SharingRules.ObstacleOf(state, volume);
+        if (problem is not null)
+        {
+            throw new CommandException(ExitCode.Busy, problem);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
+
+namespace Ublk.Node.Volumes;
+
+/// <content>Scrubs, and what they report.</content>
+internal sealed partial class ServedVolume
+{
+    private ScrubState? _scrub;
+
+    /// <summary>Begins to compare all replicas.</summary>
+    /// <exception cref="InvalidOperationException">
+    /// A scrub is already running, or the volume is not served.
+    /// </exception>
+    public void Scrub()
+    {
+        if (_scrub is { IsRunning: true } || _volume is not { } volume)
+        {
+            throw new InvalidOperationException(
+                $"a scrub of volume {Name} is already running, or the volume is not served");
+        }
+
+        DateTimeOffset now = _host.Time.GetUtcNow();
+        ScrubState begun = (_scrub ?? new ScrubState { IsRunning = true, BeganAt = now }) with
+        {
+            IsRunning = true, BeganAt = now, Result = null,
+        };
+        _scrub = begun;
+        _ = ScrubAsync(volume, begun);
+    }
+
+    private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
+    {
+        ScrubState ended = begun with { IsRunning = false };
+        long? first = null;
+        try
+        {
+            ScrubReport report = await volume.ScrubAsync(new ScrubOptions(), difference =>
+            {
+                first ??= difference.OffsetBytes;
+                Tell("scrub-difference", Describe(difference));
+            }).ConfigureAwait(false);
+            ended = ended with
+            {
+                IsClean = report is { IsBrokenOff: false, BlocksNotRepaired: 0, RegionsNotCompared: 0 },
+                Result = Describe(report),
+                RegionsNotCompared = report.RegionsNotCompared,
+                BlocksRepaired = report.BlocksRepaired,
+                BlocksNotRepaired = report.BlocksNotRepaired,
+                IsBrokenOff = report.IsBrokenOff,
+                FirstDifferenceBytes = first,
+            };
+        }
+        catch (InvalidOperationException refused)
+        {
+            ended = ended with { Result = refused.Message };
+        }
+
+        _scrub = ended;
+        Tell("scrubbed", $"scrub of volume {Name}: {ended.Result}");
+        if (first is not null && !DrillVolume.Is(_host.Metadata.State.Volume(Name)))
+        {
+            Tell(ended.BlocksNotRepaired > 0 ? "scrub-not-repaired" : "scrub-repaired",
+                $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
+                $"{Name}'");
+        }
+    }
+
+    private string Describe(ScrubDifference difference)
+    {
+        IEnumerable<uint> wrong = _replicas.Where(one => difference.Replicas.Has(one.Place))
+            .Select(one => one.Id);
+        return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} of volume {Name} differed on " +
+            $"replicas {string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
+    }
+
+    private static string Describe(ScrubReport report) =>
+        $"{report.RegionsCompared} regions of 1 MiB compared, {report.RegionsNotCompared} not; " +
+        $"{report.BlocksRepaired} blocks of 4 KiB repaired, {report.BlocksNotRepaired} not" +
+        (report.IsBrokenOff ? "; interrupted" : "");
+}
