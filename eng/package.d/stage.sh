@@ -1,0 +1,64 @@
+# shellcheck shell=bash
+# The staging tree: the files that all formats install, as they lie below /usr and /etc. Needs program.sh.
+
+# stage_shared TREE: everything but the program itself.
+stage_shared() {
+    local usr=$1/usr deploy=${root:?}/deploy unit
+    stage_files "$1/etc/qublk" "$deploy/package/qublk.json" "$deploy/qublk/volume-hook"
+    chmod 755 "$1/etc/qublk/volume-hook"
+    stage_files "$usr/lib/udev/rules.d" "$deploy"/udev/*
+    stage_files "$usr/lib/modules-load.d" "$deploy"/modules-load.d/*
+    stage_files "$usr/share/qublk/prometheus" "$deploy"/prometheus/*
+    stage_files "$usr/share/qublk/grafana" "$deploy"/grafana/*
+
+    # Without a path, systemd would prefer a forgotten /usr/local/bin/qublk.
+    mkdir -p "$usr/lib/systemd/system"
+    for unit in "$deploy"/systemd/*; do
+        sed -e 's|^ExecStart=qublk |ExecStart=/usr/bin/qublk |' -e 's|deploy/qublk/|/etc/qublk/|' \
+            "$unit" >"$usr/lib/systemd/system/${unit##*/}"
+    done
+
+    mkdir -p "$usr"/share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+    program_run completion bash >"$usr/share/bash-completion/completions/qublk"
+    program_run completion zsh >"$usr/share/zsh/site-functions/_qublk"
+    program_run completion fish >"$usr/share/fish/vendor_completions.d/qublk.fish"
+
+    stage_manual "$usr/share/man/man8" qublk
+    stage_documents "$usr/share/doc/qublk"
+}
+
+# stage_files DIRECTORY FILE...
+stage_files() { install -D -m 644 -t "$1" "${@:2}"; }
+
+# stage_manual DIRECTORY WORD...: the page of the command with these words, and those of its subcommands.
+stage_manual() {
+    local directory=$1 words="${*:2}" help command
+    help=$(program_run "${@:3}" --help)
+    awk -f "$root/eng/package.d/manual.awk" -v words="$words" -v version="${version:?}" \
+        -v date="$(package_date +%F)" -v reference="$root/docs/REFERENCE.md" <<<"$help" |
+        package_gzip "$directory/${words// /-}.8.gz"
+    while read -r command; do
+        stage_manual "$@" "$command"
+    done < <(sed -nE '/^Commands:/,/^$/s/^  ([a-z][a-z0-9-]*).*/\1/p' <<<"$help")
+}
+
+# stage_documents DIRECTORY
+stage_documents() {
+    stage_files "$1" "$root/README.md" "$root/deploy/package/copyright"
+    stage_files "$1/examples" "$root/deploy/qublk/qublk.json"
+    cp -R "$root/docs" "$1/docs"
+    # The documents link to the alert rules and the dashboard by their places in the checkout.
+    ln -s ../../qublk "$1/deploy"
+    package_changelog qublk "$version" "$(program_commit)" | package_gzip "$1/changelog.gz"
+    stage_notices | package_gzip "$1/dotnet-notices.txt.gz"
+}
+
+# The notices for the code of others in the .NET runtime, which is linked into the program.
+stage_notices() {
+    need_dotnet 10
+    local home
+    home=$(dirname "$(realpath "$(command -v dotnet)")")
+    [[ -r $home/ThirdPartyNotices.txt ]] ||
+        package_fail 3 "the .NET SDK in $home lacks ThirdPartyNotices.txt, which the packages must contain"
+    cat "$home/ThirdPartyNotices.txt"
+}
