@@ -7,7 +7,8 @@ has_systemd() { [ -d /run/systemd/system ]; }
 
 # setting NAME DEFAULT: a directory from the daemon's settings.
 setting() {
-    value=$(tr -d '\000\r\n' 2>/dev/null </etc/qublk/qublk.json |
+    value=$(tr -d '\000' 2>/dev/null </etc/qublk/qublk.json | tr '\r' '\n' |
+        sed -e 's|^[[:space:]]*//.*||' -e 's|\\/|/|g' | tr -d '\n' |
         sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|p')
     echo "${value:-$2}"
 }
@@ -26,10 +27,9 @@ check_level() {
 # Prints what depends on the program on this host, each with the command that ends it.
 list_users() {
     run=$(setting run /run/qublk)
-    for file in "$run"/devices/* "$run"/volumes/*.started "$run"/volumes/*.nbd; do
-        [ -e "$file" ] || continue
-        case $file in "$run"/volumes/*) file=${file%.*} ;; esac
-        echo "volume ${file##*/}: qublk volume detach ${file##*/}"
+    for file in "$run"/volumes/*.server "$run"/volumes/*.device; do
+        volume=$(basename "${file%.*}")
+        [ ! -e "$file" ] || echo "volume $volume: qublk volume detach $volume"
     done | sort -u
     for file in /run/qublk/local/*.json; do
         device=/dev/ublkb$(basename "$file" .json)
@@ -60,14 +60,6 @@ prepare_kernel() {
         say "this kernel has no ublk driver, so volumes can be used only over NBD; see 'qublk doctor'"
 }
 
-# One restart, after the new files are in place: devices in use wait for the next process, so I/O only pauses.
-# The units of single images and mirrors, and the targets of volumes, are left alone.
-restart_running() {
-    has_systemd || return 0
-    systemctl daemon-reload || true
-    systemctl try-restart qublk.service qublk-drill.service || report_failed_start
-}
-
 report_failed_start() { say "the daemon did not start; see 'journalctl -u qublk'"; }
 
 report_old_processes() {
@@ -76,10 +68,10 @@ report_old_processes() {
         while read -r unit _; do say "$unit runs the former version until: systemctl restart '$unit'"; done
 }
 
-# report_shadows FILE...: files of an installation by hand, which are used instead of the package's.
+# report_shadows [FILE...]: files of an earlier installation, which are used instead of the package's.
 report_shadows() {
-    for file; do
-        if [ -f "$file" ] && [ ! -L "$file" ]; then say "warning: $file hides the package's file; remove it"; fi
+    for file in /etc/systemd/system/qublk.service "$@"; do
+        [ ! -f "$file" ] || say "warning: $file hides the package's file; remove it"
     done
 }
 
@@ -89,13 +81,5 @@ report_kept_data() {
         say "the node's data stays in $data. Its cluster counts the node as down until 'qublk node remove'."
 }
 
+# shellcheck disable=SC2034 # the scripts use it
 optional_units='qublk-drill.service qublk-drill-plan.timer qublk-drill-volume.timer'
-
-# Also removes the links of enabled instances, which would point nowhere.
-disable_units() {
-    # shellcheck disable=SC2086 # a list
-    if has_systemd; then systemctl stop $optional_units qublk.service || true; fi
-    for unit in qublk.service $optional_units qublk-local@.service qublk-mirror@.service; do
-        systemctl --quiet disable "$unit" 2>/dev/null || true
-    done
-}

@@ -41,7 +41,7 @@ package_begin() {
 # package_version [COMMIT [RELEASE]]: RELEASE+N.gCOMMIT. N counts the commit's ancestors, so it only grows.
 package_version() {
     local commit=${1:-HEAD} release=${2:-} count
-    [[ -n $release ]] || release=$(sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' "$root/Directory.Build.props")
+    [[ -n $release ]] || release=$(grep -oP '<Version>\K[^<]+' "$root/Directory.Build.props")
     count=$(git -C "$root" rev-list --count "$commit" -- 2>/dev/null) ||
         package_fail 2 "this checkout does not have the commit '$commit'; give --version"
     [[ $(git -C "$root" rev-parse --is-shallow-repository) == false ]] ||

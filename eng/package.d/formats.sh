@@ -2,10 +2,11 @@
 # Makes each format from a copy of the staging tree. Needs program.sh, and version, level and architecture.
 
 # format_fill TREE TEMPLATE: prints a file of deploy/package with the values for its @NAMES@. Installation
-# scripts run before the package's files exist and after they are gone, so each gets a copy of the functions.
+# scripts run before the package's files exist and after they are gone, so what they source is copied in.
 format_fill() {
     local from=${root:?}/deploy/package
-    sed -e "/^# @FUNCTIONS@/{r $from/functions.sh" -e 'd}' "$from/$2" |
+    sed -e "\|^\. \.\./functions.sh$|{r $from/functions.sh" -e 'd}' \
+        -e "\|^\. \.\./units.sh$|{r $from/units.sh" -e 'd}' "$from/$2" |
         sed -e "s/@VERSION@/${version:?}/g" -e "s/@LEVEL@/${level:?}/g" \
             -e "s/@ARCHITECTURE@/${architecture:?}/g" -e "s/@GLIBC@/$(program_glibc "$1/usr/bin/qublk")/g"
 }
@@ -13,10 +14,10 @@ format_fill() {
 format_deb() {
     local tree=$1 file
     mkdir "$tree/DEBIAN"
-    for file in control templates preinst postinst prerm postrm; do
+    for file in control templates config preinst postinst prerm postrm; do
         format_fill "$tree" "debian/$file" >"$tree/DEBIAN/$file"
     done
-    chmod 755 "$tree"/DEBIAN/{pre,post}{inst,rm}
+    chmod 755 "$tree"/DEBIAN/{config,{pre,post}{inst,rm}}
     # Debian's zsh does not look in site-functions below /usr.
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
     package_deb "$tree" "$version"

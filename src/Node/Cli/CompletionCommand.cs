@@ -30,7 +30,8 @@ internal static class CompletionCommand
             found=("${(@f)$("${words[1]}" "[suggest:$point]" "$line" 2>/dev/null)}")
             compadd -a found || _files
         }
-        compdef _qublk qublk
+        # Loaded from a directory of completions, this file is itself the first call of the function.
+        if [[ $funcstack[1] == _qublk ]]; then _qublk; else compdef _qublk qublk; fi
         """;
 
     private const string Fish = """
