@@ -1,0 +1,294 @@
+package PVE::Storage::Custom::QublkPlugin;
+
+# The Proxmox VE storage type "qublk". Disk vm-100-disk-0 of storage "fast" is the volume fast.vm-100-disk-0,
+# so a storage sees neither the disks of another nor volumes that Proxmox VE did not create.
+
+use strict;
+use warnings;
+
+use JSON::PP qw(decode_json);
+use List::Util qw(any first max min sum0);
+
+use PVE::Cluster;
+use PVE::INotify;
+use PVE::Tools;
+
+use base qw(PVE::Storage::Plugin);
+
+use constant {
+    NEWEST_API => 15,
+    BUSY => 6, # An exit code of qublk.
+    RELEASE_LIMIT_SECONDS => 10,
+    DEFAULT_REPLICAS => 3,
+};
+
+push @PVE::Storage::Plugin::SHARED_STORAGE, 'qublk';
+
+# Proxmox VE refuses a version above its own. Versions 10 to 15 differ in nothing that this plugin uses.
+sub api { return min(PVE::Storage::APIVER(), NEWEST_API); }
+
+sub type { return 'qublk'; }
+
+sub plugindata {
+    return {
+        content => [{ images => 1 }, { images => 1 }],
+        format => [{ raw => 1 }, 'raw'],
+        'sensitive-properties' => {},
+    };
+}
+
+# All storage types share one set of property names.
+sub properties {
+    return {
+        'qublk-replicas' => {
+            description => 'Number of replicas of each new disk; 3 unless the cluster has fewer nodes.',
+            type => 'integer',
+            minimum => 1,
+            maximum => 7,
+        },
+        'qublk-frontend' => {
+            description => 'How QEMU reaches a disk: as a ublk device, or by NBD.',
+            type => 'string',
+            enum => ['ublk', 'nbd'],
+            default => 'ublk',
+        },
+    };
+}
+
+sub options {
+    return {
+        'qublk-frontend' => { optional => 1, fixed => 1 },
+        map { $_ => { optional => 1 } } qw(qublk-replicas nodes disable content shared bwlimit),
+    };
+}
+
+# --- The command qublk ---
+
+# The daemons of Proxmox VE run in taint mode.
+my sub trusted { return ($_[0] =~ /\A(.*)\z/s)[0]; }
+
+# Returns the exit code, and the answer or else the message.
+my sub attempt {
+    my ($output, $error) = ('', '');
+    my $code = PVE::Tools::run_command(
+        ['qublk', (map { trusted($_) } @_), '--json'],
+        outfunc => sub { $output .= "$_[0]\n" },
+        errfunc => sub { $error .= "$_[0]\n" },
+        noerr => 1,
+    );
+    return (0, decode_json(trusted($output))) if $code == 0;
+    chomp(my $message = eval { decode_json($error)->{message} } // $error);
+    return ($code, $message || 'the command does not run; install the package qublk');
+}
+
+my sub qublk {
+    my ($code, $answer) = attempt(@_);
+    die "qublk: $answer\n" if $code;
+    return $answer;
+}
+
+my sub cluster {
+    my $cluster = qublk('status');
+    die "qublk: this host belongs to no cluster; see: qublk node join --help\n" if !$cluster->{node};
+    return $cluster;
+}
+
+my sub volume_name {
+    my ($storeid, $volname) = @_;
+    return "$storeid.$volname";
+}
+
+my sub find_volume {
+    my ($cluster, $name) = @_;
+    return first { $_->{name} eq $name } $cluster->{volumes}->@*;
+}
+
+# The nodes on which a volume can be used: none, one, or two during a migration.
+my sub holders_of {
+    my ($volume) = @_;
+    return map { $volume->{sharing}->{$_}->{node} } qw(source destination) if $volume->{sharing};
+    return $volume->{attachment} ? ($volume->{attachment}->{node}) : ();
+}
+
+my sub frontend_of { return $_[0]->{'qublk-frontend'} // 'ublk'; }
+
+my sub refuse_snapshot { die "qublk: volumes have no snapshots\n" if $_[0]; }
+
+# --- The storage ---
+
+sub on_add_hook {
+    my ($class, $storeid, $scfg) = @_;
+    die "qublk: the storage's name begins the names of its volumes, so '$storeid' may have only "
+        . "lowercase letters, digits and '-', and at most 24 of them\n"
+        if $storeid !~ /\A[a-z][a-z0-9-]{0,23}\z/;
+    return;
+}
+
+sub activate_storage {
+    cluster();
+    return 1;
+}
+
+# In bytes of disks: the space of all nodes, divided by the number of replicas.
+sub status {
+    my ($class, $storeid, $scfg) = @_;
+    my $cluster = cluster();
+    my @nodes = grep { $_->{standing} ne 'removed' } $cluster->{nodes}->@*;
+    my $replicas = $scfg->{'qublk-replicas'} // min(DEFAULT_REPLICAS, scalar(@nodes));
+    my $total = int(sum0(map { $_->{totalBytes} } @nodes) / $replicas);
+    my $free = int(sum0(map { max(0, $_->{freeBytes} - ($_->{promisedBytes} // 0)) } @nodes) / $replicas);
+    return ($total, $free, $total - $free, 1);
+}
+
+# --- Disks ---
+
+sub parse_volname {
+    my ($class, $volname) = @_;
+    my ($name, $vmid) = $volname =~ /\A(vm-(\d+)-[a-z0-9][a-z0-9.-]*)\z/
+        or die "qublk: '$volname' is not vm-VMID-NAME with a NAME of lowercase letters, digits, '-' and '.'\n";
+    return ('images', $name, $vmid, undef, undef, undef, 'raw');
+}
+
+sub path {
+    my ($class, $scfg, $volname, $storeid, $snapname) = @_;
+    refuse_snapshot($snapname);
+    my ($vtype, $name, $vmid) = $class->parse_volname($volname);
+    my $volume = volume_name($storeid, $name);
+    my $run = trusted($ENV{QUBLK_RUN_DIR} || '/run/qublk');
+    my $path = frontend_of($scfg) eq 'ublk'
+        ? "$run/devices/$volume"
+        : "nbd+unix:///$volume?socket=$run/volumes/$volume.nbd";
+    return wantarray ? ($path, $vmid, $vtype) : $path;
+}
+
+sub list_images {
+    my ($class, $storeid, $scfg, $vmid, $vollist) = @_;
+    my @images;
+    for my $volume (cluster()->{volumes}->@*) {
+        next if $volume->{standing} eq 'deleting';
+        my ($volname, $owner) = $volume->{name} =~ /\A\Q$storeid\E\.(vm-(\d+)-.+)\z/ or next;
+        my $volid = "$storeid:$volname";
+        next if $vollist ? !any { $_ eq $volid } @$vollist : defined($vmid) && $owner != $vmid;
+        push @images, { volid => $volid, vmid => $owner, format => 'raw', size => $volume->{sizeBytes} };
+    }
+    return \@images;
+}
+
+sub alloc_image {
+    my ($class, $storeid, $scfg, $vmid, $format, $name, $kibibytes) = @_;
+    die "qublk: disks are raw, not $format\n" if $format ne 'raw';
+    $name ||= $class->find_free_diskname($storeid, $scfg, $vmid, $format);
+    die "qublk: the name '$name' must begin with vm-$vmid-\n" if ($class->parse_volname($name))[2] != $vmid;
+    my @replicas = $scfg->{'qublk-replicas'} ? ('--replicas', $scfg->{'qublk-replicas'}) : ();
+    # Guests see sectors of 512 bytes.
+    qublk('volume', 'create', volume_name($storeid, $name), '--size', int($kibibytes * 1024),
+        '--block-size', 512, @replicas);
+    return $name;
+}
+
+sub free_image {
+    my ($class, $storeid, $scfg, $volname) = @_;
+    my $name = volume_name($storeid, $volname);
+    my $volume = find_volume(cluster(), $name) or return;
+    qublk('volume', 'detach', $name) if holders_of($volume); # Refused while it is in use.
+    qublk('volume', 'delete', $name, '--yes');
+    return;
+}
+
+sub volume_size_info {
+    my ($class, $scfg, $storeid, $volname) = @_;
+    my $bytes = qublk('volume', 'show', volume_name($storeid, $volname))->{sizeBytes};
+    return wantarray ? ($bytes, 'raw', $bytes, undef) : $bytes;
+}
+
+sub volume_resize {
+    my ($class, $scfg, $storeid, $volname, $bytes, $running, $snapname) = @_;
+    refuse_snapshot($snapname);
+    die "qublk: QEMU cannot grow an NBD disk that it uses; shut the guest down first\n"
+        if $running && frontend_of($scfg) eq 'nbd';
+    qublk('volume', 'resize', volume_name($storeid, $volname), $bytes);
+    return;
+}
+
+sub volume_has_feature {
+    my ($class, $scfg, $feature, $storeid, $volname, $snapname) = @_;
+    return !$snapname && ($feature eq 'copy' || $feature eq 'sparseinit') ? 1 : undef;
+}
+
+sub volume_snapshot { refuse_snapshot(1); }
+sub volume_snapshot_rollback { refuse_snapshot(1); }
+sub volume_snapshot_delete { refuse_snapshot(1); }
+sub create_base { die "qublk: disks cannot be the base of linked clones; make full clones\n"; }
+sub clone_image { return create_base(); }
+sub rename_volume { die "qublk: disks cannot be renamed, or given to another guest\n"; }
+
+# --- Disks follow their guests ---
+
+# Whether a guest belongs to this host, and whether it is arriving here. A guest belongs to the source until
+# the end of its migration, and the HA manager gives it to another host only after it has fenced the old one.
+my sub whereabouts {
+    my ($vmid) = @_;
+    PVE::Cluster::cfs_update();
+    my $guest = PVE::Cluster::get_vmlist()->{ids}->{$vmid} or return 'unknown';
+    return 'here' if $guest->{node} eq PVE::INotify::nodename();
+    my $lock = PVE::Cluster::get_guest_config_property('lock', $vmid)->{$vmid}->{lock} // '';
+    return $lock eq 'migrate' ? 'arriving' : 'elsewhere';
+}
+
+# The commands that make a volume usable on this node. qublk refuses to take it from a node that uses it,
+# unless it is forced; that is done only for a guest of this host, to a node that does not answer.
+my sub activation {
+    my ($cluster, $volume, $frontend, $whereabouts) = @_;
+    my ($name, $here) = ($volume->{name}, $cluster->{node});
+    my @attach = ('volume', 'attach', $name, "--$frontend");
+    my @others = grep { $_ ne $here } holders_of($volume);
+    return \@attach if !@others;
+    return ['volume', 'share', $name, $here] if $whereabouts eq 'arriving';
+    die "qublk: volume $name is attached to node $others[0], and its guest does not belong to this host\n"
+        if $whereabouts ne 'here';
+
+    my %answers = map { $_->{name} => $_->{isReachable} } $cluster->{nodes}->@*;
+    my @steps;
+    if ($volume->{sharing}) {
+        # A migration was broken off. A silent node goes first, so that one that answers is left.
+        my ($gone) = sort { !!$answers{$a} <=> !!$answers{$b} } @others;
+        push @steps, ['volume', 'unshare', $name, $gone, $answers{$gone} ? () : ('--force', '--yes')];
+        @others = grep { $_ ne $gone } @others;
+    }
+    return (@steps, \@attach) if !@others;
+    return (@steps, ['volume', 'detach', $name], \@attach) if $answers{ $others[0] };
+    return (@steps, [@attach, '--takeover', '--yes']);
+}
+
+sub activate_volume {
+    my ($class, $storeid, $scfg, $volname, $snapname) = @_;
+    refuse_snapshot($snapname);
+    my $vmid = ($class->parse_volname($volname))[2];
+    my $cluster = cluster();
+    my $volume = find_volume($cluster, volume_name($storeid, $volname))
+        or die "qublk: there is no disk $storeid:$volname\n";
+    qublk(@$_) for activation($cluster, $volume, frontend_of($scfg), whereabouts($vmid));
+    return 1;
+}
+
+# After a migration this runs on the source; after a failed one, on the destination.
+sub deactivate_volume {
+    my ($class, $storeid, $scfg, $volname, $snapname) = @_;
+    return 1 if $snapname;
+    my $name = volume_name($storeid, $volname);
+
+    # Proxmox VE does not always wait for QEMU's exit, and the other host may deactivate at the same time.
+    my $limit = time() + RELEASE_LIMIT_SECONDS;
+    while (1) {
+        my $cluster = cluster();
+        my $volume = find_volume($cluster, $name);
+        return 1 if !$volume || !any { $_ eq $cluster->{node} } holders_of($volume);
+        my ($code, $answer) =
+            attempt('volume', $volume->{sharing} ? ('unshare', $name, $cluster->{node}) : ('detach', $name));
+        return 1 if $code == 0;
+        die "qublk: $answer\n" if $code != BUSY || time() > $limit;
+        sleep(1);
+    }
+}
+
+1;

@@ -1,0 +1,117 @@
+using Ublk.Testing;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Hypervisors;
+
+/// <summary>
+/// QEMU, libvirt and the Proxmox VE plugin on NBD exports. The scripts beside this file do the work, so that
+/// the VM scenario "hypervisors" can do the same on ublk devices.
+/// </summary>
+public sealed class HypervisorTests : IDisposable
+{
+    private const UnixFileMode Open = (UnixFileMode)0b111_101_101;
+
+    private static readonly string s_scripts = Path.Combine(Checkout.Root, "tests", "Cluster", "Hypervisors");
+
+    private readonly string _work = Directory.CreateTempSubdirectory("ublk-hypervisor-").FullName;
+
+    public HypervisorTests()
+    {
+        // QEMU runs as another user under libvirt.
+        File.SetUnixFileMode(_work, Open);
+        string program = Path.Combine(_work, "qublk");
+        File.WriteAllText(program, $"#!/bin/sh\nexec '{string.Join("' '", Qublk.Command)}' \"$@\"\n");
+        File.SetUnixFileMode(program, Open);
+    }
+
+    [Fact]
+    public async Task QemuMigratesAGuestThereAndBack()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(() => PythonAsync("qemu_migration.py", cluster.Nodes.Select(DirectoryOf)));
+    }
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public async Task VirshStartsMigratesAndDestroysAGuest()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "namespaces and libvirtd need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(isApart: true, set: node =>
+        {
+            // The guest's socket has the same path on every host, so each needs its own /var/lib.
+            string own = Directory.CreateDirectory(Path.Combine(DirectoryOf(node), "lib")).FullName;
+            node.Program =
+            [
+                "unshare", "--mount", "--propagation", "slave",
+                "sh", "-c", "mount --bind \"$0\" /var/lib && exec \"$@\"", own, .. Qublk.Command,
+            ];
+        });
+        await cluster.GuardAsync(() => PythonAsync("libvirt_migration.py", cluster.Nodes.Select(
+            (node, i) => $"{DirectoryOf(node)},{cluster.Network.SpaceOf(i).Name}")));
+    }
+
+    [Fact]
+    public async Task TheProxmoxPluginMakesDisksFollowTheirGuest()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(() => RunAsync(
+        [
+            "perl", "-T", Path.Combine(s_scripts, "proxmox.t"), "nbd",
+            .. cluster.Nodes.Select(node => node.Run), $"{cluster.Beta.ProcessId}",
+        ]));
+    }
+
+    /// <summary>The libvirt hook relies on this: QEMU must be able to connect again.</summary>
+    [Fact]
+    public async Task ASocketInASetgidDirectoryIsOpenToItsGroupAfterARestart()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            string socket = Path.Combine(_work, "db.nbd");
+            await node.DoAsync("volume", "create", "db", "--size", "8M");
+            await node.DoAsync("volume", "attach", "db", "--nbd", socket);
+            UnixFileMode usual = File.GetUnixFileMode(socket);
+
+            File.SetUnixFileMode(_work, Open | UnixFileMode.SetGroup);
+            await node.TerminateAsync();
+            await node.StartAsync();
+            await TestCluster.UntilServedAsync(node, "db", node);
+            Assert.Equal(usual | UnixFileMode.GroupWrite, File.GetUnixFileMode(socket));
+        });
+    }
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public async Task TheProxmoxPackageHoldsThePluginAndPassesLintian()
+    {
+        string package = await RunAsync(
+            [Path.Combine(Checkout.Root, "eng", "package-proxmox"), "--version", "1.0", "--output", _work]);
+        Assert.Contains(
+            "./usr/share/perl5/PVE/Storage/Custom/QublkPlugin.pm",
+            await RunAsync(["dpkg-deb", "--contents", package.Trim()]));
+        await RunAsync(["lintian", "--fail-on", "error,warning", package.Trim()]);
+    }
+
+    public void Dispose() => Directory.Delete(_work, recursive: true);
+
+    private static string DirectoryOf(TestNode node) => Path.GetDirectoryName(node.Run)!;
+
+    private Task<string> PythonAsync(string script, IEnumerable<string> nodes) =>
+        RunAsync(["/usr/bin/python3", "-B", Path.Combine(s_scripts, script), "nbd", _work, .. nodes]);
+
+    private async Task<string> RunAsync(string[] command)
+    {
+        // Perl's taint mode refuses a PATH with a directory that anybody can write to, as a user's may have.
+        string dotnet = Path.GetFullPath(
+            Path.Combine(Path.GetDirectoryName(typeof(object).Assembly.Location)!, "..", "..", ".."));
+        var variables = new Dictionary<string, string>(StringComparer.Ordinal)
+        {
+            ["PATH"] = $"{_work}:/usr/sbin:/usr/bin:/sbin:/bin:{dotnet}",
+        };
+        Outcome outcome = (await Qublk.ProgramAsync(variables, command)).Done();
+        TestContext.Current.TestOutputHelper?.WriteLine(outcome.Output);
+        return outcome.Output;
+    }
+}

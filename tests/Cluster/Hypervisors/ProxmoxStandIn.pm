@@ -1,0 +1,50 @@
+package ProxmoxStandIn;
+
+# The little of Proxmox VE that the storage plugin calls. A test says which host it is, and where guests are.
+
+use strict;
+use warnings;
+
+use File::Temp;
+use IPC::Open3;
+
+our $host;
+our %guests; # VMID => { node => HOST, lock => LOCK }
+our $api = 15;
+
+$INC{"PVE/$_.pm"} = __FILE__ for qw(Cluster INotify Tools Storage/Plugin);
+
+sub PVE::Storage::APIVER { return $api; }
+sub PVE::INotify::nodename { return $host; }
+sub PVE::Cluster::cfs_update { return; }
+sub PVE::Cluster::get_vmlist { return { ids => \%guests }; }
+
+sub PVE::Cluster::get_guest_config_property {
+    my ($property, $vmid) = @_;
+    my $value = $guests{$vmid}->{$property};
+    return defined($value) ? { $vmid => { $property => $value } } : {};
+}
+
+sub PVE::Tools::run_command {
+    my ($command, %options) = @_;
+    my $errors = File::Temp->new;
+    my $pid = open3(my $input, my $output, '>&' . fileno($errors), @$command);
+    close($input);
+    $options{outfunc}->(s/\n\z//r) for <$output>;
+    waitpid($pid, 0);
+    my $code = $? >> 8;
+    seek($errors, 0, 0);
+    $options{errfunc}->(s/\n\z//r) for <$errors>;
+    die "@$command: exit code $code\n" if $code && !$options{noerr};
+    return $code;
+}
+
+sub PVE::Storage::Plugin::find_free_diskname {
+    my ($class, $storeid, $scfg, $vmid) = @_;
+    my %taken = map { $_->{volid} => 1 } $class->list_images($storeid, $scfg, $vmid)->@*;
+    my $number = 0;
+    $number++ while $taken{"$storeid:vm-$vmid-disk-$number"};
+    return "vm-$vmid-disk-$number";
+}
+
+1;

@@ -1,0 +1,94 @@
+"""Two libvirt daemons with the hook and the domains of deploy/libvirt, steered by virsh alone. See rig.py."""
+import subprocess
+
+from rig import HERE, VOLUME, Guest, arguments, attempt, run, say, until
+
+frontend, work, nodes = arguments()
+guest = Guest(work / 'serial')
+
+
+class Host:
+    def __init__(self, node, domain):
+        self.node = node
+        self.socket = node.directory / 'libvirt/run/libvirt/libvirt-sock'
+        self.uri = f'qemu+unix:///system?socket={self.socket}'
+        self.process = subprocess.Popen(
+            ['setpriv', '--pdeathsig', 'KILL', 'nsenter', f'--net=/run/netns/{node.netns}',
+             'unshare', '--mount', '--propagation', 'slave', '--uts', '--pid', '--mount-proc', '--kill-child',
+             # Something must reap the processes that libvirtd detaches.
+             'sh', '-c', '"$@" & wait', 'sh', HERE / 'libvirt-host.sh', node.name, node.directory, work])
+        until(lambda: self.socket.exists() or self.process.poll() is not None, 'libvirtd listens')
+        self.virsh('define', domain)
+
+    def virsh(self, *words):
+        return run('virsh', '--connect', self.uri, *words)
+
+    def refuses(self, reason, *words):
+        done = attempt('virsh', '--connect', self.uri, *words)
+        assert done.returncode != 0 and reason in done.stderr, f'{words}: {done.stdout}{done.stderr}'
+        say(f'virsh {words[0]} fails on {self.node.name}: {done.stderr.strip()}')
+
+    def start(self):
+        guest.boots += 1
+        self.virsh('start', 'guest')
+        guest.goes_on(f'on {self.node.name}')
+
+    def destroy(self):
+        self.virsh('destroy', 'guest')
+        assert self.node.volume().get('attachment') is None
+
+
+def write_domain():
+    """The sample domain, but emulated, small, and with a log."""
+    text = (HERE.parents[2] / f'deploy/libvirt/guest-{frontend}.xml').read_text()
+    for old, new in [
+        ("<domain type='kvm'>", "<domain type='qemu'><uuid>6f1c0a52-3d5e-4b0c-9a57-0c1d2e3f4a5b</uuid>"),
+        ("<memory unit='GiB'>2<", "<memory unit='MiB'>16<"),
+        ("<serial type='pty'/>", f"<serial type='file'><source path='{guest.log}' append='on'>"
+                                 "<seclabel model='dac' relabel='no'/></source></serial>"),
+    ]:
+        assert old in text, old
+        text = text.replace(old, new)
+    (work / 'guest.xml').write_text(text)
+    return work / 'guest.xml'
+
+
+def migrate(source, target):
+    epoch = source.node.writes()
+    source.virsh('migrate', '--live', 'guest', target.uri)
+    guest.goes_on(f'on {target.node.name}')
+    assert target.node.writes() > epoch
+
+
+def fail_to_disturb(source, target):
+    epoch = source.node.writes()
+    # The second QEMU starts, but listens where the first does not look for it.
+    source.refuses('Connection refused', 'migrate', '--live', 'guest', target.uri, '--listen-address', '127.0.0.1')
+    assert source.node.writes() == epoch
+    # This calls the hook as a live migration does, but starts no guest: it must not clear the way for one.
+    source.virsh('migrate', '--offline', '--persistent', 'guest', target.uri)
+    target.refuses(f'is attached to node {source.node.name}', 'start', 'guest')
+    guest.goes_on(f'on {source.node.name}, undisturbed')
+    assert source.node.writes() == epoch
+
+
+def main():
+    (work / 'hosts').write_text(''.join(f'{node.address} {node.name}\n' for node in nodes))
+    guest.log.chmod(0o666)
+    domain = write_domain()
+    alpha, beta = Host(nodes[0], domain), Host(nodes[1], domain)
+    say('the guest is defined on two hosts')
+    guest.install(alpha.node, frontend)
+    alpha.node.qublk('volume', 'detach', VOLUME)
+
+    alpha.start()
+    migrate(alpha, beta)
+    fail_to_disturb(beta, alpha)
+    migrate(beta, alpha)
+    alpha.destroy()
+    beta.start()
+    beta.destroy()
+    guest.check_images(nodes)
+
+
+main()
