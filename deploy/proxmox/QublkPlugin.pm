@@ -76,7 +76,7 @@ my sub attempt {
         errfunc => sub { $error .= "$_[0]\n" },
         noerr => 1,
     );
-    return (0, decode_json(trusted($output))) if $code == 0;
+    return (0, $output ? decode_json(trusted($output)) : undef) if $code == 0;
     chomp(my $message = eval { decode_json($error)->{message} } // $error);
     return ($code, $message || 'the command does not run; install the package qublk');
 }

@@ -20,6 +20,7 @@ no warnings 'once';
 my $plugin = 'PVE::Storage::Custom::QublkPlugin';
 my $storage = { type => 'qublk', 'qublk-frontend' => $frontend };
 my $disk = 'vm-100-disk-0';
+my $in_use = $frontend eq 'nbd' ? qr/NBD clients use/ : qr/in use/;
 
 sub on {
     ($ProxmoxStandIn::host, $ENV{QUBLK_RUN_DIR}) = ($_[0], $run{ $_[0] });
@@ -116,9 +117,9 @@ subtest 'a guest starts' => sub {
 
 subtest 'other hosts cannot take its disk' => sub {
     refused(sub { activate('beta') }, qr/does not belong to this host/);
-    refused(sub { on('beta')->free_image('fast', $storage, $disk) }, qr/in use/);
+    refused(sub { on('beta')->free_image('fast', $storage, $disk) }, $in_use);
     guest_on('beta');
-    refused(sub { activate('beta') }, qr/in use/);
+    refused(sub { activate('beta') }, $in_use);
     deactivate('beta');
     held_by('alpha', 'it stays');
     $qemu->('read -P 1 0 4k');
