@@ -86,4 +86,12 @@ need_scenario_tools() {
         dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
         nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3 \
         nft:nftables
+    need_hypervisor_tools
+}
+
+# What tests/Cluster/Hypervisors needs. These packages of libvirt bring no service and no network.
+need_hypervisor_tools() {
+    need_packages qemu-system-x86_64:qemu-system-x86 qemu-io:qemu-utils as:binutils prove:perl \
+        libvirtd:libvirt-daemon virsh:libvirt-clients /usr/bin/python3:python3 \
+        '/usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so:libvirt-daemon-driver-qemu'
 }

@@ -85,6 +85,11 @@ internal sealed class NbdService
                     MaxConnections = connections, SilenceLimit = limits.StallLimit + s_stallMargin,
                 });
             IConnectionListener listener = await ListenAsync(listeners, offer.Address).ConfigureAwait(false);
+            if (offer.Address.SocketPath is { } path)
+            {
+                SocketPath.AdmitGroup(path);
+            }
+
             if (tls is null && offer.Address.At(listener.EndPoint).WarningWithoutTls() is { } warning)
             {
                 (warn ?? Note)(warning);

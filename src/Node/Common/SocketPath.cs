@@ -20,4 +20,18 @@ internal static class SocketPath
                 $"'{path}' is too long for the name of a socket, or empty; choose a shorter QUBLK_RUN_DIR");
         }
     }
+
+    /// <summary>
+    /// Lets a socket's group connect if it has that group from a setgid directory. Ownership that is given to
+    /// the socket itself would last only until the server restarts.
+    /// </summary>
+    /// <param name="path">Path of a socket that this process has bound.</param>
+    public static void AdmitGroup(string path)
+    {
+        string directory = Path.GetDirectoryName(Path.GetFullPath(path))!;
+        if (File.GetUnixFileMode(directory).HasFlag(UnixFileMode.SetGroup))
+        {
+            File.SetUnixFileMode(path, File.GetUnixFileMode(path) | UnixFileMode.GroupWrite);
+        }
+    }
 }
