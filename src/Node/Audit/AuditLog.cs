@@ -71,7 +71,11 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     }
 
     /// <summary>Queues a record.</summary>
-    public void Add(string kind, string subject, string text) => _ = Enqueue(RecordOf(kind, subject, text));
+    public void Add(string kind, string subject, string text) => Add(kind, subject, text, null);
+
+    /// <summary>Queues a record of what somebody did.</summary>
+    public void Add(string kind, string subject, string text, Caller? caller) =>
+        _ = Enqueue(RecordOf(kind, subject, text, caller));
 
     /// <summary>
     /// Adds a record, and waits until it is durable. Before there is a node, it only queues.
@@ -79,8 +83,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     /// <exception cref="IOException">The record is not durable.</exception>
     public async Task AppendAsync(string kind, string subject, string text, string? drill, Caller? caller)
     {
-        Task<string?> written = Enqueue(
-            RecordOf(kind, subject, text) with { Drill = drill, Uid = caller?.Uid, Login = caller?.Login });
+        Task<string?> written = Enqueue(RecordOf(kind, subject, text, caller) with { Drill = drill });
         if (_writing is null)
         {
             return;
@@ -100,11 +103,12 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         ? tail.Read(request) ?? _segments.Read(request, tail.Head)
         : _segments.Read(request, _segments.ReadHead()); // Other nodes ask before the log is open.
 
-    private AuditRecord RecordOf(string kind, string subject, string text) => new()
+    private AuditRecord RecordOf(string kind, string subject, string text, Caller? caller = null) => new()
     {
         Seq = 0, PreviousSha256 = "", Node = "", DaemonNonce = 0, At = time.GetUtcNow(),
         BoottimeNs = BootClock.NowNs, BootId = BootClock.BootId, Kind = kind, Subject = subject,
         Text = text.Length <= MostCharacters ? text : text[..MostCharacters] + "...",
+        Uid = caller?.Uid, Login = caller?.Login, Access = caller?.Access, From = caller?.From,
     };
 
     private Task<string?> Enqueue(AuditRecord record)

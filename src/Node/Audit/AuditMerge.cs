@@ -105,7 +105,7 @@ internal sealed class AuditMerge(
             await ListAsync(since, ended).ConfigureAwait(false);
             _isCutOff = false;
         }
-        catch (CommandException failure)
+        catch (CommandException failure) when (failure.Code != ExitCode.NoPermission)
         {
             if (!_isCutOff)
             {

@@ -6,8 +6,8 @@ using Ublk.Node.Contracts;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// Calls the local daemon's operations over its socket, and throws the errors that it returns. Requests that
-/// fail local validation are not sent.
+/// Calls a daemon's operations, and throws the errors that it returns. Requests that fail local validation
+/// are not sent.
 /// </summary>
 internal sealed partial class AdminClient : IClusterOperations, IDisposable
 {
@@ -17,7 +17,21 @@ internal sealed partial class AdminClient : IClusterOperations, IDisposable
 
     /// <summary>Creates the client without connecting.</summary>
     /// <param name="socketPath">Path of the daemon's socket.</param>
-    public AdminClient(string socketPath) => _connection = new AdminConnection(socketPath);
+    public AdminClient(string socketPath)
+        : this(new SocketLink(socketPath))
+    {
+    }
+
+    /// <summary>Creates the client without connecting.</summary>
+    /// <param name="link">The way to the daemon; disposed with the client.</param>
+    public AdminClient(IAdminLink link)
+    {
+        _connection = new AdminConnection(link);
+        IsRemote = link is not SocketLink;
+    }
+
+    /// <summary>Whether it asks any node of a remote cluster, so that there is no "this node".</summary>
+    public bool IsRemote { get; }
 
     public void Dispose() => _connection.Dispose();
 

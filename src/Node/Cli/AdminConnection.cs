@@ -1,5 +1,5 @@
+using System.Net;
 using System.Net.ServerSentEvents;
-using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -10,7 +10,7 @@ using Ublk.Node.Daemon;
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// HTTP over the daemon's socket. Every failure becomes a <see cref="CommandException"/>, with the exit code
+/// HTTP over a link to a daemon. Every failure becomes a <see cref="CommandException"/>, with the exit code
 /// that the daemon sent, if that code is known.
 /// </summary>
 internal sealed class AdminConnection : IDisposable
@@ -19,14 +19,13 @@ internal sealed class AdminConnection : IDisposable
     private const string Connected = "qublk.connected";
 
     private readonly HttpClient _http;
-    private readonly string _path;
+    private readonly IAdminLink _link;
 
     /// <summary>Creates the HTTP client without connecting.</summary>
-    /// <param name="socketPath">Path of the daemon's socket.</param>
-    public AdminConnection(string socketPath)
+    /// <param name="link">The way to the daemon; disposed with the connection.</param>
+    public AdminConnection(IAdminLink link)
     {
-        _path = socketPath;
-        UnixDomainSocketEndPoint place = SocketPath.EndPointOf(socketPath);
+        _link = link;
         _http = new HttpClient(new SocketsHttpHandler
         {
             UseProxy = false,
@@ -37,18 +36,22 @@ internal sealed class AdminConnection : IDisposable
             PooledConnectionLifetime = TimeSpan.Zero,
             ConnectCallback = (context, cancellationToken) =>
                 context.InitialRequestMessage.Options.TryAdd(Connected, true)
-                    ? ConnectAsync(place, cancellationToken)
+                    ? link.ConnectAsync(cancellationToken)
                     : throw new IOException("it closed the connection"),
         })
         {
-            // The host name is ignored: every connection goes to the socket.
+            // The host name is ignored: the link makes every connection, and encrypts it if need be.
             BaseAddress = new Uri("http://localhost/v1/"),
             // Some operations take long; the operator can cancel the wait.
             Timeout = Timeout.InfiniteTimeSpan,
         };
     }
 
-    public void Dispose() => _http.Dispose();
+    public void Dispose()
+    {
+        _http.Dispose();
+        _link.Dispose();
+    }
 
     /// <summary>Sends a DELETE request.</summary>
     /// <param name="path">Path of the resource.</param>
@@ -101,36 +104,22 @@ internal sealed class AdminConnection : IDisposable
         throw Lost("it closed the event stream");
     }
 
-    private static async ValueTask<Stream> ConnectAsync(
-        UnixDomainSocketEndPoint place, CancellationToken cancellationToken)
-    {
-        var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            await socket.ConnectAsync(place, cancellationToken).ConfigureAwait(false);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
-
     // Returns once the response headers arrive; throws unless the status is a success.
     private async Task<HttpResponseMessage> AskAsync(
         HttpMethod method, string path, HttpContent? body, CancellationToken cancellationToken)
     {
-        using var request = new HttpRequestMessage(method, path) { Content = body };
-        HttpResponseMessage response;
-        try
+        using HttpContent? sent = body;
+        HttpResponseMessage response =
+            await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);
+
+        // Only a node that has not begun the request answers like this.
+        for (int tried = 1;
+            response is { StatusCode: HttpStatusCode.ServiceUnavailable, Headers.RetryAfter: not null } &&
+                _link.TryAnother(tried);
+            tried++)
         {
-            response = await _http.SendAsync(
-                request, HttpCompletionOption.ResponseHeadersRead, cancellationToken).ConfigureAwait(false);
-        }
-        catch (HttpRequestException failure)
-        {
-            throw Unreachable(failure);
+            response.Dispose();
+            response = await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);
         }
 
         if (response.IsSuccessStatusCode)
@@ -143,6 +132,22 @@ internal sealed class AdminConnection : IDisposable
             ? Refusal(Read(
                 await TextOfAsync(response, cancellationToken).ConfigureAwait(false), AdminJson.Line.Problem))
             : Stranger($"it replied with HTTP status {(int)response.StatusCode}");
+    }
+
+    private async Task<HttpResponseMessage> SendOnceAsync(
+        HttpMethod method, string path, HttpContent? body, CancellationToken cancellationToken)
+    {
+        try
+        {
+            // Not disposed: that would dispose of the body, which another node may need.
+            return await _http.SendAsync(
+                new HttpRequestMessage(method, path) { Content = body },
+                HttpCompletionOption.ResponseHeadersRead, cancellationToken).ConfigureAwait(false);
+        }
+        catch (HttpRequestException failure)
+        {
+            throw failure.InnerException as CommandException ?? Lost(failure.Message);
+        }
     }
 
     private async Task<string> TextOfAsync(
@@ -189,20 +194,10 @@ internal sealed class AdminConnection : IDisposable
             Enum.IsDefined(code) && code != ExitCode.Success ? code : ExitCode.Failure, problem.Detail);
     }
 
-    private CommandException Unreachable(HttpRequestException failure) =>
-        (failure.InnerException as SocketException)?.SocketErrorCode switch
-        {
-            SocketError.AccessDenied => new CommandException(ExitCode.NoPermission,
-                $"this user has no permission to use {_path}; run as root"),
-            { } => new CommandException(ExitCode.Failure,
-                $"no daemon answers at {_path}; start it: systemctl start qublk, or qublk serve --data DIR"),
-            null => Lost(failure.Message),
-        };
-
     private CommandException Lost(string why) => new(ExitCode.Failure,
-        $"the daemon at {_path} disconnected without a reply ({why}); the request may have been carried " +
-        "out, see 'qublk status'");
+        $"the daemon at {_link.Place} disconnected without a reply ({why}); the request may have been " +
+        "carried out, see 'qublk status'");
 
     private CommandException Stranger(string why) => new(ExitCode.Failure,
-        $"the process at {_path} is not a qublk daemon, or is a different version ({why})");
+        $"the process at {_link.Place} is not a qublk daemon, or is a different version ({why})");
 }

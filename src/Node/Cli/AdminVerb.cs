@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Cli.Remote;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
@@ -84,6 +85,7 @@ internal static class AdminVerb
     public static Command AsksDaemon(this Command command)
     {
         command.Options.Add(Socket);
+        command.Options.Add(ClusterChoice.AfterVerb);
         return command;
     }
 
@@ -94,9 +96,9 @@ internal static class AdminVerb
     {
         command.Run(async (parse, output, ended) =>
         {
-            using var cluster = new AdminClient(PathOf(parse));
-            var session = new AdminSession(
-                parse, output, (CommandSurroundings)parse.InvocationConfiguration, cluster, ended);
+            var around = (CommandSurroundings)parse.InvocationConfiguration;
+            using AdminClient cluster = ClientOf(parse, around.Time);
+            var session = new AdminSession(parse, output, around, cluster, ended);
             try
             {
                 return await body(session).ConfigureAwait(false);
@@ -109,6 +111,11 @@ internal static class AdminVerb
         });
         return command;
     }
+
+    /// <summary>The client for the daemon or the remote cluster that a command line names.</summary>
+    /// <exception cref="CommandException">It names none that can be used.</exception>
+    public static AdminClient ClientOf(ParseResult parse, TimeProvider time) =>
+        ClusterChoice.Of(parse) is { } remote ? new(remote.Open(time)) : new(PathOf(parse));
 
     /// <summary>Path of the daemon's socket.</summary>
     /// <param name="parse">The command line.</param>

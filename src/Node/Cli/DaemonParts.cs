@@ -1,8 +1,10 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Audit;
+using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
 using Ublk.Node.Daemon.Drilling;
+using Ublk.Node.Daemon.Remote;
 using Ublk.Node.Identity;
 using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
@@ -11,8 +13,8 @@ namespace Ublk.Node.Cli;
 
 /// <summary>The parts of a running daemon, with the order in which they start and stop.</summary>
 internal sealed class DaemonParts(
-    NodeLifecycle host, AuditLog audit, AdminServer admin, NodeMonitoring monitoring, ControlLoop control,
-    Task upkeep, CancellationTokenSource ending) : IDisposable
+    NodeLifecycle host, AuditLog audit, AdminServer admin, RemoteServer? remote, NodeMonitoring monitoring,
+    ControlLoop control, Task upkeep, CancellationTokenSource ending) : IDisposable
 {
     public NodeLifecycle Host => host;
 
@@ -43,17 +45,21 @@ internal sealed class DaemonParts(
         // Before the node, so that a port in use stops the daemon before it has taken any volume.
         NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
             new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
+        var services = new AdminServices(
+            operations, drills, new MonitorDesk(operations.Cluster, load, around),
+            new AccessDesk(operations.Cluster, settings.Remote, around), audit);
+        RemoteServer? remote = settings.Remote is not { } listen ? null : await RemoteServer.StartAsync(
+            new ListenerOptions(listen), new RemoteNode(host, operations.Cluster), services, logs, time)
+            .ConfigureAwait(false);
         AdminServer admin = await AdminServer.StartAsync(
-            settings.AdminSocket, new AdminServices(
-                operations, drills, new MonitorDesk(operations.Cluster, load, around), audit),
-            logs, time, CancellationToken.None).ConfigureAwait(false);
+            settings.AdminSocket, services, logs, time, CancellationToken.None).ConfigureAwait(false);
         ShownSettings.Keep(settings);
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
         Task upkeep = Task.WhenAll(
             operations.RunAsync(settings.OrphanLife, ending.Token), load.RunAsync(ending.Token));
         _ = drills.ResumeAsync(host.Started);
-        return new DaemonParts(host, audit, admin, monitoring, control, upkeep, ending);
+        return new DaemonParts(host, audit, admin, remote, monitoring, control, upkeep, ending);
     }
 
     /// <summary>Finishes the requests in flight, and stops all parts.</summary>
@@ -64,6 +70,7 @@ internal sealed class DaemonParts(
         await control.DisposeAsync().ConfigureAwait(false);
         await host.StopAsync().ConfigureAwait(false);
         await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
+        await (remote?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
         await monitoring.DisposeAsync().ConfigureAwait(false);
         await audit.CloseAsync().ConfigureAwait(false);
     }

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Remote;
 using Ublk.Node.Drills;
 
 namespace Ublk.Node.Daemon;
@@ -11,7 +12,7 @@ namespace Ublk.Node.Daemon;
 /// <param name="services">Executes the request.</param>
 /// <param name="audit">Records it; null if it changes nothing.</param>
 /// <param name="ended">Cancelled when the client disconnects.</param>
-/// <param name="stopping">Cancelled when the client disconnects or the daemon stops.</param>
+/// <param name="stopping">Also cancelled when the daemon stops, or a remote access ends.</param>
 internal sealed class AdminCall(
     HttpContext context, AdminServices services, RequestAudit? audit, CancellationToken ended,
     CancellationToken stopping)
@@ -29,6 +30,8 @@ internal sealed class AdminCall(
     public IDrillOperations Drills => services.Drills;
 
     public IMonitorOperations Monitor => services.Monitor;
+
+    public IAccessOperations Accesses => services.Accesses;
 
     /// <summary>Who sent the request.</summary>
     public Caller Caller => RequestAudit.CallerOf(context);
@@ -50,6 +53,9 @@ internal sealed class AdminCall(
 
     /// <summary>The login that the path names.</summary>
     public string Login => RequestRules.Login(PathValue("login"));
+
+    /// <summary>The access that the path names.</summary>
+    public string Access => AccessRequest.NameOf(PathValue("access"));
 
     /// <summary>The replica that the path names.</summary>
     public uint Replica => RequestRules.Replica(PathValue("id"));
@@ -121,10 +127,11 @@ internal sealed class AdminCall(
                 next = all.MoveNextAsync().AsTask();
             }
         }
-        catch (Exception failure) when (failure is not OperationCanceledException)
+        catch (Exception failure) when (
+            (failure is OperationCanceledException ? RemoteCall.Of(context)?.Ended : failure) is { } cause)
         {
-            string json = JsonSerializer.Serialize(problemOf(failure), AdminJson.Line.Problem);
-            await response.WriteAsync($"event: {ProblemEvent}\ndata: {json}\n\n", Stopping)
+            string json = JsonSerializer.Serialize(problemOf(cause), AdminJson.Line.Problem);
+            await response.WriteAsync($"event: {ProblemEvent}\ndata: {json}\n\n", Ended)
                 .ConfigureAwait(false);
         }
     }
@@ -134,11 +141,15 @@ internal sealed class AdminCall(
     public Task<T> ReadAsync<T>(JsonTypeInfo<T> type) =>
         RequestReader.ReadAsync(context.Request, type, Ended);
 
-    /// <summary>Puts the request into the audit log, without a join token.</summary>
-    /// <param name="body">Its valid body.</param>
-    public Task RecordAsync<T>(T body) => audit?.BeginAsync(JsonSerializer.Serialize(
-        body is NodeRequest { Token: not null } join ? join with { Token = "TOKEN" } : body,
-        AdminJson.Line.GetTypeInfo(typeof(T))!)) ?? Task.CompletedTask;
+    /// <summary>Checks that the caller may send a body, and records it, without a join token.</summary>
+    /// <param name="body">The request's valid body.</param>
+    public Task RecordAsync<T>(T body)
+    {
+        RemoteCall.Of(context)?.RequireFor(body);
+        return audit?.BeginAsync(JsonSerializer.Serialize(
+            body is NodeRequest { Token: not null } join ? join with { Token = "TOKEN" } : body,
+            AdminJson.Line.GetTypeInfo(typeof(T))!)) ?? Task.CompletedTask;
+    }
 
     private static Task AnswerAsync(HttpResponse response, int status, string type, byte[] json)
     {

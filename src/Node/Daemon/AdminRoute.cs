@@ -10,6 +10,9 @@ namespace Ublk.Node.Daemon;
 /// <param name="Handle">The request handler.</param>
 internal sealed record AdminRoute(string Method, string Path, int Status, Func<AdminCall, Task> Handle)
 {
+    /// <summary>Its method and path.</summary>
+    public string Name => $"{Method} {Path}";
+
     /// <summary>Type of the body; null for none.</summary>
     public JsonTypeInfo? Request { get; init; }
 

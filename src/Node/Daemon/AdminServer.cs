@@ -9,11 +9,12 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Remote;
 
 namespace Ublk.Node.Daemon;
 
 /// <summary>
-/// Answers the admin API over a unix socket.
+/// Answers the admin API over a unix socket, or over HTTPS.
 /// </summary>
 internal sealed class AdminServer
 {
@@ -31,12 +32,14 @@ internal sealed class AdminServer
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
 
-    private AdminServer(WebApplication host, AdminServices services, TimeProvider time, ILogger logger)
+    private AdminServer(WebApplication host, AdminServices services, TimeProvider time, ILoggerFactory logs)
     {
         _host = host;
         _services = services;
         _time = time;
-        _logger = logger;
+
+        // Operators filter their logs by this category, so it does not follow the namespace.
+        _logger = logs.CreateLogger("Ublk.Node.Admin.AdminServer");
     }
 
     /// <summary>Starts the server.</summary>
@@ -52,13 +55,28 @@ internal sealed class AdminServer
     {
         string path = Path.GetFullPath(socketPath);
         await AdminSocket.MakeWayAsync(path, time, cancellationToken).ConfigureAwait(false);
-        WebApplication host = BuildHost(path, logs);
+        WebApplicationBuilder builder = ListenAt(path, QuietHost.CreateBuilder(logs));
+        return await StartAsync(builder, gate: null, services, logs, time, cancellationToken)
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Starts the server on a host that has a listener.</summary>
+    /// <param name="builder">The host.</param>
+    /// <param name="gate">Lets requests in; null for all.</param>
+    /// <param name="services">Executes requests.</param>
+    /// <param name="logs">The daemon's log.</param>
+    /// <param name="time">Clock.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public static async Task<AdminServer> StartAsync(
+        WebApplicationBuilder builder, RemoteGate? gate, AdminServices services, ILoggerFactory logs,
+        TimeProvider time, CancellationToken cancellationToken)
+    {
+        builder.Services.AddRoutingCore();
+        WebApplication host = builder.Build();
         try
         {
-            // Operators filter their logs by this category, so it does not follow the namespace.
-            var server = new AdminServer(
-                host, services, time, logs.CreateLogger("Ublk.Node.Admin.AdminServer"));
-            server.Map();
+            var server = new AdminServer(host, services, time, logs);
+            server.Map(gate);
             await host.StartAsync(cancellationToken).ConfigureAwait(false);
             return server;
         }
@@ -79,10 +97,8 @@ internal sealed class AdminServer
         await _host.DisposeAsync().ConfigureAwait(false);
     }
 
-    private static WebApplication BuildHost(string socketPath, ILoggerFactory logs)
+    private static WebApplicationBuilder ListenAt(string socketPath, WebApplicationBuilder builder)
     {
-        WebApplicationBuilder builder = QuietHost.CreateBuilder(logs);
-        builder.Services.AddRoutingCore();
         builder.Services.Configure<SocketTransportOptions>(
             options => options.CreateBoundListenSocket = _ => AdminSocket.Bind(socketPath));
         builder.WebHost.UseKestrelCore().ConfigureKestrel(options =>
@@ -91,16 +107,21 @@ internal sealed class AdminServer
             options.Limits.MaxRequestBodySize = MaxReadBytes;
             options.ListenUnixSocket(socketPath, listen => listen.Protocols = HttpProtocols.Http1);
         });
-        return builder.Build();
+        return builder;
     }
 
-    private void Map()
+    private void Map(RemoteGate? gate)
     {
+        if (gate is not null)
+        {
+            _host.Use(gate.AnswerAsync);
+        }
+
         _host.Use((context, next) => ObserveAsync(context, next));
         foreach (AdminRoute route in AdminApi.Routes(failure => ProblemOf(failure, volume: null)))
         {
             RequestDelegate answer = context => AnswerAsync(context, route);
-            _host.MapMethods(route.Path, [route.Method], answer);
+            _host.MapMethods(route.Path, [route.Method], answer).WithMetadata(route);
         }
     }
 
@@ -121,8 +142,9 @@ internal sealed class AdminServer
             await (audit?.BeginAsync("") ?? Task.CompletedTask).ConfigureAwait(false);
         }
 
+        var remote = RemoteCall.Of(context);
         using var stopping = CancellationTokenSource.CreateLinkedTokenSource(
-            context.RequestAborted, _host.Lifetime.ApplicationStopping);
+            context.RequestAborted, _host.Lifetime.ApplicationStopping, remote?.Revoked ?? default);
         try
         {
             await route.Handle(
@@ -133,6 +155,12 @@ internal sealed class AdminServer
         {
             await audit.FailAsync(failure).ConfigureAwait(false);
             throw;
+        }
+        catch (OperationCanceledException) when (
+            !context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested &&
+            remote?.Ended is { } ended)
+        {
+            throw ended;
         }
     }
 

@@ -7,6 +7,8 @@ namespace Ublk.Node.Daemon;
 /// <param name="Operations">Executes requests about nodes and volumes.</param>
 /// <param name="Drills">Executes requests about drills and audit logs.</param>
 /// <param name="Monitor">Executes requests about load and log levels.</param>
+/// <param name="Accesses">Executes requests about remote access.</param>
 /// <param name="Audit">Records the requests that change something.</param>
 internal sealed record AdminServices(
-    IClusterOperations Operations, IDrillOperations Drills, IMonitorOperations Monitor, AuditLog Audit);
+    IClusterOperations Operations, IDrillOperations Drills, IMonitorOperations Monitor,
+    IAccessOperations Accesses, AuditLog Audit);

@@ -44,13 +44,7 @@ internal static class ListenPorts
             }
             catch (SocketException failure)
             {
-                throw new CommandException(
-                    failure.SocketErrorCode switch
-                    {
-                        SocketError.AddressAlreadyInUse => ExitCode.Busy,
-                        SocketError.AccessDenied => ExitCode.NoPermission,
-                        _ => ExitCode.Failure,
-                    },
+                throw new CommandException(PublicListener.CodeOf(failure),
                     $"cannot listen at {place}: {failure.Message}; choose other ports with --address " +
                     "HOST:PORT, another address with the daemon's --listen, or stop the process that uses " +
                     "the port");

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Sockets;
 using Microsoft.Extensions.Configuration;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
@@ -20,6 +21,9 @@ internal sealed record NodeSettings
 {
     /// <summary>Default path of the optional configuration file.</summary>
     public const string DefaultConfiguration = "/etc/qublk/qublk.json";
+
+    /// <summary>The default port for remote administration.</summary>
+    public const int RemotePort = NodePorts.Default + 4;
 
     private const string Prefix = "QUBLK_";
 
@@ -79,6 +83,9 @@ internal sealed record NodeSettings
     /// <summary>Where the node serves its metrics and status page; null for nowhere.</summary>
     public IPEndPoint? Web { get; init; }
 
+    /// <summary>Where the node serves the admin API over HTTPS; null for nowhere.</summary>
+    public IPEndPoint? Remote { get; init; }
+
     /// <summary>Who is told of this node's events: webhooks (HTTP URLs) and programs (file URLs).</summary>
     public IReadOnlyList<Uri> Notify { get; init; } = [];
 
@@ -120,11 +127,12 @@ internal sealed record NodeSettings
         }
 
         string usualRun = configuration["RUN_DIR"] is { Length: > 0 } given ? given : "/run/qublk";
+        IPAddress listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address");
         return new NodeSettings
         {
             Data = Parse(configuration, "data", "/var/lib/qublk", TryPath, "a path"),
             Run = Path.GetFullPath(Parse(configuration, "run", usualRun, TryPath, "a path")),
-            Listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address"),
+            Listen = listen,
             Address = Parse<string?>(configuration, "address", null, TryNode, "HOST or HOST:PORT"),
             DataAddress = Parse<string?>(
                 configuration, Spelled(configuration, "data-address"), null, TryHost,
@@ -152,6 +160,7 @@ internal sealed record NodeSettings
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
             Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
                 $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),
+            Remote = RemoteOf(configuration, listen),
             Notify = Parse<Uri[]>(configuration, "notify", [], TryReceivers, "receivers"),
             NotifySeverity = Parse(
                 configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
@@ -173,6 +182,18 @@ internal sealed record NodeSettings
         };
     }
 
+    // With 'on', clients of IPv4 and IPv6 are served unless 'listen' names one address.
+    private static IPEndPoint? RemoteOf(IConfigurationRoot configuration, IPAddress listen) =>
+        configuration["remote"]?.ToLowerInvariant() switch
+        {
+            "on" or "true" => new IPEndPoint(
+                listen.Equals(IPAddress.Any) && Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : listen,
+                RemotePort),
+            "false" => null,
+            _ => Parse<IPEndPoint?>(configuration, "remote", null, TryRemote,
+                $"on, off, or an IP address with or without a port, such as 0.0.0.0:{RemotePort}"),
+        };
+
     // The name of an environment variable cannot have a dash.
     private static string Spelled(IConfigurationRoot configuration, string name) =>
         configuration[name] is null ? name.Replace('-', '_') : name;
@@ -186,7 +207,7 @@ internal sealed record NodeSettings
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
-            "web", "notify", "notify-severity", "telemetry", "polling",
+            "web", "notify", "notify-severity", "telemetry", "polling", "remote",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -227,12 +248,17 @@ internal sealed record NodeSettings
         return isOne;
     }
 
-    private static bool TryWeb(string text, out IPEndPoint? web)
+    private static bool TryWeb(string text, out IPEndPoint? web) => TryListener(text, WebPort, out web);
+
+    private static bool TryRemote(string text, out IPEndPoint? remote) =>
+        TryListener(text, RemotePort, out remote);
+
+    private static bool TryListener(string text, int usualPort, out IPEndPoint? place)
     {
         // A number alone would pass as an address.
         text = text.Replace("localhost", "127.0.0.1", StringComparison.Ordinal);
-        bool isAddress = IPEndPoint.TryParse(text, out web) && text.AsSpan().ContainsAny('.', ':');
-        web = web is { Port: 0 } ? new IPEndPoint(web.Address, WebPort) : web;
+        bool isAddress = IPEndPoint.TryParse(text, out place) && text.AsSpan().ContainsAny('.', ':');
+        place = place is { Port: 0 } ? new IPEndPoint(place.Address, usualPort) : place;
         return isAddress || text is "off" or "";
     }
 

@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Http;
 using Ublk.Node.Audit;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Remote;
 
 namespace Ublk.Node.Daemon;
 
@@ -22,6 +23,11 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     /// <summary>Who sent a request.</summary>
     public static Caller CallerOf(HttpContext context)
     {
+        if (RemoteCall.Of(context) is { } remote)
+        {
+            return remote.Caller;
+        }
+
         var peer = PeerCredentials.Of(context.Features.Get<IConnectionSocketFeature>()!.Socket);
         return new Caller(peer.User, LoginOf(peer.Process));
     }
@@ -31,6 +37,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     public Task BeginAsync(string body)
     {
         _caller = CallerOf(context);
+        RemoteCall.Of(context)?.IsRecorded = true;
         return RecordAsync("request", body.Length == 0 ? "" : $" {body}");
     }
 

@@ -20,9 +20,11 @@ internal sealed class ClusterAuthority : IDisposable
     /// </summary>
     public const string SharedName = "qublk";
 
+    /// <summary>The key usage of a TLS client. Source: RFC 5280, section 4.2.1.12.</summary>
+    public const string ClientUse = "1.3.6.1.5.5.7.3.2";
+
     private const string NamePrefix = "node-";
     private const string ServerUse = "1.3.6.1.5.5.7.3.1"; // RFC 5280, section 4.2.1.12.
-    private const string ClientUse = "1.3.6.1.5.5.7.3.2";
     private const int SerialBytes = 16;
 
     /// <summary>The clock skew allowed between nodes when the cluster is created.</summary>

@@ -63,8 +63,11 @@ internal sealed class NodeCredentials
     /// </summary>
     public string Introduction => $"{Line}\n{_directory.FormerKeys}";
 
-    // The stored copy is the fallback for a node that has lost its cluster state.
-    private string Line => _state().Authority?.CertificatePem ?? _keptLine;
+    /// <summary>
+    /// The cluster's authorities (<see cref="AuthorityLine"/>); the stored copy if the node has lost its
+    /// cluster state.
+    /// </summary>
+    public string Line => _state().Authority?.CertificatePem ?? _keptLine;
 
     /// <summary>Saves the cluster's current authorities in the node directory.</summary>
     public void KeepAuthority()

@@ -37,6 +37,7 @@ internal static class ShownSettings
         ["certificates"] = $"{settings.CertificateLife.TotalSeconds}s",
         ["drills"] = ValueWords.Of(settings.Drills),
         ["web"] = settings.Web?.ToString() ?? "off",
+        ["remote"] = settings.Remote?.ToString() ?? "off",
         ["notify"] = string.Join(", ", settings.Notify.Select(Receivers.NameOf)),
         ["notify-severity"] = ValueWords.Of(settings.NotifySeverity),
         ["telemetry"] = ValueWords.Of(settings.Telemetry),

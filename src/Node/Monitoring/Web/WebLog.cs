@@ -12,13 +12,6 @@ internal static partial class WebLog
     [LoggerMessage(111, LogLevel.Warning, "the web listener refuses {Client}: wrong login or password")]
     public static partial void WrongLogin(ILogger log, IPAddress? client);
 
-    [LoggerMessage(112, LogLevel.Warning, "the web listener refuses {Client}: too many connections")]
-    public static partial void TooMany(ILogger log, IPAddress client);
-
-    [LoggerMessage(113, LogLevel.Information,
-        "the web listener refuses {Client}: it has no certificate until the node runs in a cluster")]
-    public static partial void NoCertificate(ILogger log, IPAddress client);
-
     [LoggerMessage(114, LogLevel.Error,
         "a request to the web listener failed because of a defect of this program")]
     public static partial void Defect(ILogger log, Exception failure);

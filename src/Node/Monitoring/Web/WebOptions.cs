@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Security;
+using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Monitoring.Web;
@@ -16,18 +17,8 @@ internal sealed record WebCredentials(SslStreamCertificateContext Certificate, C
 /// HTTP without logins.
 /// </param>
 internal sealed record WebOptions(IPEndPoint Listen, Func<WebCredentials?>? Credentials)
+    : ListenerOptions(Listen)
 {
-    public int MaxConnections { get; init; } = 256;
-
-    /// <summary>So that one host cannot lock out the others.</summary>
-    public int MaxConnectionsOfHost { get; init; } = 64;
-
-    /// <summary>Time for the TLS handshake, and again for the headers of a request.</summary>
-    public TimeSpan RequestLimit { get; init; } = TimeSpan.FromSeconds(10);
-
     /// <summary>Time for making a reply, and for the client to take it.</summary>
     public TimeSpan ReplyLimit { get; init; } = TimeSpan.FromSeconds(60);
-
-    /// <summary>Longer than the usual minute between scrapes, which then need no handshake.</summary>
-    public TimeSpan IdleLimit { get; init; } = TimeSpan.FromSeconds(75);
 }

@@ -1,14 +1,6 @@
 using System.Net;
-using System.Net.Security;
-using System.Net.Sockets;
-using System.Security.Authentication;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
-using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Common;
@@ -27,33 +19,26 @@ internal sealed class WebServer : IAsyncDisposable
     // A reply changes nothing, so the daemon's stop waits for none.
     private static readonly TimeSpan s_stopLimit = TimeSpan.FromMilliseconds(200);
 
-    private readonly WebOptions _options;
-    private readonly ConnectionQuota _quota;
     private readonly ILogger _log;
-    private readonly Socket _socket;
+    private readonly PublicListener _listener;
     private readonly WebApplication _host;
 
     private WebServer(WebOptions options, ILoggerFactory logs)
     {
-        _options = options;
-        _quota = new ConnectionQuota(options.MaxConnections, options.MaxConnectionsOfHost);
         _log = logs.CreateLogger("qublk");
-        _socket = Bind(options.Listen);
-        Address = (IPEndPoint)_socket.LocalEndPoint!;
+        _listener = new PublicListener(options, "web", "metrics and the status page", _log)
+        {
+            Certificate = options.Credentials is { } credentials ? () => credentials()?.Certificate : null,
+        };
         WebApplicationBuilder builder = QuietHost.CreateBuilder(logs);
         builder.Services.AddRoutingCore();
         LargeReplyCompression.AddTo(builder.Services);
-        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(Configure);
-        builder.Services.Configure<SocketTransportOptions>(transport =>
-        {
-            transport.CreateBoundListenSocket = _ => _socket;
-            transport.MaxReadBufferSize = MaxRequestBytes;
-        });
+        _listener.AddTo(builder, MaxRequestBytes);
         _host = builder.Build();
     }
 
     /// <summary>Where it listens.</summary>
-    public IPEndPoint Address { get; }
+    public IPEndPoint Address => _listener.Address;
 
     /// <summary>Starts the server; null if the settings ask for none.</summary>
     /// <exception cref="CommandException">The port cannot be bound.</exception>
@@ -100,78 +85,6 @@ internal sealed class WebServer : IAsyncDisposable
         using var limit = new CancellationTokenSource(s_stopLimit);
         await _host.StopAsync(limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _host.DisposeAsync().ConfigureAwait(false);
-        _socket.Dispose();
-    }
-
-    // Bound here, because Kestrel would log a failure with a stack trace and without a remedy.
-    private static Socket Bind(IPEndPoint listen)
-    {
-        try
-        {
-            return SocketTransportOptions.CreateDefaultBoundListenSocket(listen);
-        }
-        catch (SocketException failure)
-        {
-            throw new CommandException(
-                failure.SocketErrorCode switch
-                {
-                    SocketError.AddressAlreadyInUse => ExitCode.Busy,
-                    SocketError.AccessDenied => ExitCode.NoPermission,
-                    _ => ExitCode.Failure,
-                },
-                $"cannot serve metrics and the status page at {listen}: {failure.Message}; choose a free " +
-                "port on an address of this host with --web ADDRESS:PORT, or use --web off");
-        }
-    }
-
-    private void Configure(KestrelServerOptions kestrel)
-    {
-        kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxRequestBodySize = MaxRequestBytes;
-        kestrel.Limits.RequestHeadersTimeout = _options.RequestLimit;
-        kestrel.Limits.KeepAliveTimeout = _options.IdleLimit;
-        kestrel.Listen(Address, listen =>
-        {
-            listen.Protocols = HttpProtocols.Http1;
-            listen.Use(next => connection => AdmitAsync(connection, next));
-            if (_options.Credentials is { } credentials)
-            {
-                listen.UseHttps(new TlsHandshakeCallbackOptions
-                {
-                    OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
-                    {
-                        ServerCertificateContext = credentials()!.Certificate,
-                        EnabledSslProtocols = SslProtocols.Tls13,
-                    }),
-                    HandshakeTimeout = _options.RequestLimit,
-                });
-            }
-        });
-    }
-
-    // A connection that is refused here is closed before it costs a handshake.
-    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate next)
-    {
-        IPAddress client = ((IPEndPoint)connection.RemoteEndPoint!).Address;
-        if (_options.Credentials is { } credentials && credentials() is null)
-        {
-            WebLog.NoCertificate(_log, client);
-            return;
-        }
-
-        if (!_quota.TryEnter(client))
-        {
-            WebLog.TooMany(_log, client);
-            return;
-        }
-
-        try
-        {
-            await next(connection).ConfigureAwait(false);
-        }
-        finally
-        {
-            _quota.Leave(client);
-        }
+        _listener.Dispose();
     }
 }

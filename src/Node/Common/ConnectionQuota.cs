@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace Ublk.Node.Monitoring.Web;
+namespace Ublk.Node.Common;
 
 /// <summary>Counts open connections, in all and for each host. Thread-safe.</summary>
 /// <param name="most">The limit for all hosts together.</param>

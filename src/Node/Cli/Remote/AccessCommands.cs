@@ -1,0 +1,161 @@
+using System.CommandLine;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Identity;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Cli.Remote;
+
+/// <summary>The verb <c>access</c>: who may administer the cluster from another host.</summary>
+internal static class AccessCommands
+{
+    /// <summary>The command group.</summary>
+    public static Command Build() =>
+        new Command("access", "Remote administration over HTTPS: create, import and revoke access files")
+        {
+            Create(), List(), Revoke(), AccessFileCommands.Import(), AccessFileCommands.Refresh(),
+        }.AsksDaemon();
+
+    private static Command Create()
+    {
+        Argument<string> name = Name();
+        Option<AccessRole?> role = AdminVerb.WordOption<AccessRole>("--role",
+            "read: look only; operate: also attach, detach, move, share, scrub, drill and maintain; " +
+            "administer: everything");
+        role.Required = true;
+        var expires = new Option<long>("--expires")
+        {
+            Description = "End the access after this time, such as 90d (default: never)",
+            HelpName = "DURATION", CustomParser = ArgumentParsers.Duration,
+        };
+        var to = new Option<string?>("--output")
+        {
+            Description = "Write a new file that only this user can read, instead of printing it",
+            HelpName = "FILE",
+        };
+        var ifNotExists = new Option<bool>("--if-not-exists")
+        {
+            Description = "Succeed, without a file, if the access exists with that role",
+        };
+        return new Command("create", "Create an access, and print its file with the key, only this once")
+        {
+            name, role, expires, to, ifNotExists,
+        }.Runs(async session =>
+        {
+            string? path = session.Value(to) is { } given ? Path.GetFullPath(given) : null;
+            var key = AccessKey.Create(AccessRequest.NameOf(session.Value(name)));
+            AccessRequest request = AccessRequest.Checked(new AccessRequest(
+                session.Value(name), session.Value(role)!.Value, key.Hash,
+                session.Value(expires) is > 0 and long seconds ? seconds : null));
+            return session.Value(ifNotExists) &&
+                await FindAsync(session, request.Name).ConfigureAwait(false) is { } known
+                ? Keep(session, known, request.Role)
+                : await CreateAsync(session, request, key, path).ConfigureAwait(false);
+        });
+    }
+
+    private static int Keep(AdminSession session, AccessView known, AccessRole role)
+    {
+        string? problem = known.Role != role ? $"has the role {ValueWords.Of(known.Role)}"
+            : known.ExpiresAt <= session.Around.Time.GetUtcNow() ? "has expired" : null;
+        return problem is not null
+            ? throw new CommandException(ExitCode.Busy, $"access {known.Name} exists, but {problem}; " +
+                $"revoke it first: qublk access revoke {known.Name}")
+            : session.Answer(known, AdminJson.Default.AccessView, (_, output) =>
+                output.Remark($"access {known.Name} exists already; its file cannot be made again"));
+    }
+
+    private static async Task<int> CreateAsync(
+        AdminSession session, AccessRequest request, AccessKey key, string? path)
+    {
+        if (Path.Exists(path))
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"{path} exists, and may hold the only copy of a key; name a new file");
+        }
+
+        RemoteView cluster = await session.Cluster.RemoteAsync(session.Ended).ConfigureAwait(false);
+        AccessView access =
+            await session.Cluster.CreateAccessAsync(request, session.Ended).ConfigureAwait(false);
+        var file = AccessFile.Of(access, key, cluster);
+        try
+        {
+            if (path is null)
+            {
+                session.Output.Text(file.Text());
+            }
+            else
+            {
+                AccessFiles.Write(path, file);
+                _ = session.Answer(access, AdminJson.Default.AccessView, (_, output) => output.Say(path));
+            }
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is { } code)
+        {
+            // Nobody has its key, and it would block its name.
+            await session.Cluster.RevokeAccessAsync(access.Name, session.Ended).ConfigureAwait(false);
+            throw new CommandException(
+                code, $"the access file cannot be written, so no access was made: {failure.Message}");
+        }
+
+        if (!session.Output.IsJson)
+        {
+            session.Output.Remark($"access {access.Name} may {file.Role}; the file holds its key, so hand " +
+                "it over in private; then, on the other host: qublk access import FILE --as NAME");
+        }
+
+        AccessFileCommands.RemarkOn(cluster, session.Output);
+        return (int)ExitCode.Success;
+    }
+
+    private static Command List() => new Command("list", "List all accesses").Runs(async session =>
+        session.Answer(
+            await session.Cluster.AccessesAsync(session.Ended).ConfigureAwait(false),
+            AdminJson.Default.IReadOnlyListAccessView,
+            (accesses, output) => Show(accesses, session.Around.Time.GetUtcNow(), output)));
+
+    private static Command Revoke()
+    {
+        Argument<string> name = Name();
+        var ifExists = new Option<bool>("--if-exists") { Description = "Succeed if there is no such access" };
+        return new Command("revoke", "Revoke an access, on all nodes and open connections") { name, ifExists }
+            .Runs(async session =>
+            {
+                string access = session.Value(name);
+                try
+                {
+                    await session.Cluster.RevokeAccessAsync(access, session.Ended).ConfigureAwait(false);
+                    session.Output.Say($"access {access} is revoked");
+                }
+                catch (CommandException none) when (none.Code == ExitCode.NotFound && session.Value(ifExists))
+                {
+                    // A daemon without a cluster gives that code too, and fails here again.
+                    _ = await FindAsync(session, access).ConfigureAwait(false);
+                    session.Output.Say($"there is no access {access}");
+                }
+
+                return (int)ExitCode.Success;
+            });
+    }
+
+    private static async Task<AccessView?> FindAsync(AdminSession session, string name) =>
+        (await session.Cluster.AccessesAsync(session.Ended).ConfigureAwait(false))
+            .FirstOrDefault(access => access.Name == name);
+
+    private static Argument<string> Name() => new("NAME") { Description = "Name of the access" };
+
+    private static void Show(IReadOnlyList<AccessView> accesses, DateTimeOffset now, Output output)
+    {
+        if (accesses.Count == 0)
+        {
+            output.Say("no accesses; create one with 'qublk access create NAME --role read'");
+            return;
+        }
+
+        output.Table(["ACCESS", "ROLE", "CREATED", "EXPIRES"], accesses.Select(access => new[]
+        {
+            access.Name, ValueWords.Of(access.Role), $"{access.CreatedAt:u}",
+            access.ExpiresAt is { } end ? $"{end:u}{(end <= now ? " (expired)" : "")}" : "never",
+        }));
+    }
+}

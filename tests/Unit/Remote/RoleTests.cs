@@ -1,0 +1,111 @@
+using System.Net;
+using System.Text.RegularExpressions;
+using Ublk.Node.Cli.Remote;
+using Ublk.Node.Daemon;
+using Ublk.Node.Metadata;
+using Ublk.Tests.Unit.Admin;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Remote;
+
+/// <summary>What each role may do, asked over HTTPS.</summary>
+public sealed class RoleTests
+{
+    // A new GET route fails the test until somebody has decided that it shows no secret.
+    private static readonly string[] s_read =
+    [
+        "GET /v1/status", "GET /v1/nodes", "GET /v1/nodes/{name}", "GET /v1/balance", "GET /v1/remote",
+        "GET /v1/volumes", "GET /v1/volumes/{name}", "GET /v1/volumes/{name}/explain",
+        "POST /v1/nodes/{name}/audit", "GET /v1/what-if", "GET /v1/nodes/{name}/what-if", "GET /v1/drills",
+        "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
+        "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
+    ];
+
+    private static readonly string[] s_operate =
+    [
+        "POST /v1/volumes/{name}/attach", "POST /v1/volumes/{name}/detach", "POST /v1/volumes/{name}/move",
+        "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
+        "POST /v1/nodes/{name}/maintain",
+        "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",
+    ];
+
+    private static readonly string[] s_local =
+    [
+        "POST /v1/node", "GET /v1/volumes/{name}/survey", "POST /v1/volumes/{name}/reserve", "GET /v1/log",
+        "PATCH /v1/log",
+    ];
+
+    [Theory]
+    [InlineData("nobody")]
+    [InlineData("Read")]
+    [InlineData("Operate")]
+    [InlineData("Administer")]
+    public async Task EveryRouteNeedsItsRole(string name)
+    {
+        await using RemoteHost host = await RemoteHost.StartAsync();
+        AccessRole? role = Enum.TryParse(name, out AccessRole known) ? known : null;
+        using HttpClient http = host.HttpWith(role is null ? null : host.Admit(known).LoadCertificate());
+        foreach (AdminRoute route in AdminApi.Routes(_ => throw new InvalidOperationException()))
+        {
+            AccessRole needed = s_read.Contains(route.Name) ? AccessRole.Read
+                : s_operate.Contains(route.Name) ? AccessRole.Operate : AccessRole.Administer;
+            string expected = role is null ? "401" : s_local.Contains(route.Name) ? "local"
+                : role < needed ? "403" : "let in";
+            int calls = host.Operations.Calls.Count;
+            using var request = new HttpRequestMessage(
+                new HttpMethod(route.Method), Regex.Replace(route.Path.Replace("{id}", "1"), "{\\w+}", "a"));
+            using HttpResponseMessage reply =
+                await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+            string seen = reply.StatusCode switch
+            {
+                HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden => $"{(int)reply.StatusCode}",
+                HttpStatusCode.BadRequest
+                    when (await reply.Content.ReadAsStringAsync()).Contains("own host") => "local",
+                _ => "let in",
+            };
+            Assert.Equal($"{route.Name}: {expected}", $"{route.Name}: {seen}");
+            Assert.True(seen == "let in" || calls == host.Operations.Calls.Count, $"{route.Name} was run");
+        }
+    }
+
+    [Theory]
+    [InlineData("--nbd /etc/nologin")]
+    [InlineData("--nbd 192.0.2.1:10809")]
+    [InlineData("--nbd --tls-cert /a --tls-key /b --tls-ca /c")]
+    public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string options)
+    {
+        await using RemoteHost host = await RemoteHost.StartAsync();
+        AccessFile operate = host.Admit(AccessRole.Operate);
+        CommandResult refused = await host.RunAsync(operate, $"volume attach web --node a {options}");
+        Assert.Equal(4, refused.Code);
+        Assert.Contains("naming an NBD address or TLS files on a node needs administer", refused.Error);
+        Assert.Empty(host.Operations.Calls);
+
+        Assert.Equal(0, (await host.RunAsync(operate, "volume attach web --node a --nbd")).Code);
+        Assert.Equal(0, (await host.RunAsync(
+            host.Admit(AccessRole.Administer), $"volume attach web --node a {options}")).Code);
+        Assert.Single(await host.AuditAsync(), line => line.StartsWith(
+            "remote-refused by access operate from 127.0.0.1: POST /v1/volumes/web/attach refused: access",
+            StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("volume attach web", "qublk volume attach NAME --node NODE")]
+    [InlineData("node rotate", "qublk node rotate NAME")]
+    [InlineData("log level", "--node NAME")]
+    [InlineData("log level debug", "--node NAME")]
+    [InlineData("events --after 1", "--cluster")]
+    [InlineData("node init --address 192.0.2.1", "'node init' works only on the host where it runs")]
+    [InlineData("bench web", "'bench' works only")]
+    [InlineData("local list", "'local list' works only")]
+    [InlineData("status --socket /nonexistent", "different daemons")]
+    [InlineData("status --cluster other", "given twice")]
+    public async Task NothingIsDoneToWhicheverNodeAnswers(string line, string advice)
+    {
+        await using RemoteHost host = await RemoteHost.StartAsync();
+        CommandResult result = await host.RunAsync(host.Admit(AccessRole.Administer), line);
+        Assert.Contains(advice, result.Error);
+        Assert.Equal(2, result.Code);
+        Assert.Empty(host.Operations.Calls);
+    }
+}
