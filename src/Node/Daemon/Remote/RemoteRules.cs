@@ -22,6 +22,7 @@ internal static class RemoteRules
         ["POST /v1/volumes/{name}/unshare"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/scrub"] = AccessRole.Operate,
         ["POST /v1/nodes/{name}/maintain"] = AccessRole.Operate,
+        ["POST /v1/nodes/{name}/end-maintenance"] = AccessRole.Operate,
 
         // Not /v1/drills/allow: an administrator's ban on drills must hold.
         ["POST /v1/drills"] = AccessRole.Operate,
@@ -45,9 +46,6 @@ internal static class RemoteRules
         ["GET /v1/log"] = "name the node: qublk log level --node NAME",
         ["PATCH /v1/log"] = "name the node: qublk log level LEVEL --node NAME",
     }.ToFrozenDictionary(StringComparer.Ordinal);
-
-    /// <summary>The routes that the tables name.</summary>
-    public static IEnumerable<string> Named => s_roles.Keys.Concat(s_local.Keys);
 
     /// <summary>The least role that may use a route.</summary>
     public static AccessRole RoleFor(AdminRoute route) => s_roles.GetValueOrDefault(
