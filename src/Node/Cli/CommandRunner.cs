@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Runtime.InteropServices;
+using Ublk.Node.Cli.Remote;
 using Ublk.Node.Common;
 
 namespace Ublk.Node.Cli;
@@ -66,6 +67,7 @@ internal static class CommandRunner
         var output = new Output(parse.GetValue(Json), around.Output, around.Error);
         try
         {
+            ClusterChoice.RequireFit(parse);
             return await body(output).ConfigureAwait(false);
         }
         catch (Exception exception) when (ExitCodes.Of(exception) is { } code)

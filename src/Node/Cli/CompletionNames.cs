@@ -11,6 +11,7 @@ namespace Ublk.Node.Cli;
 internal sealed class CompletionNames
 {
     private static readonly TimeSpan s_limit = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan s_remoteLimit = TimeSpan.FromSeconds(2);
 
     /// <summary>Names of nodes that were not removed.</summary>
     public IReadOnlyList<string> Nodes { get; private set; } = [];
@@ -19,20 +20,20 @@ internal sealed class CompletionNames
     public IReadOnlyList<string> Volumes { get; private set; } = [];
 
     /// <summary>Fetches the names from the daemon.</summary>
-    /// <param name="socketPath">Path of its socket.</param>
+    /// <param name="open">Makes its client.</param>
     /// <param name="time">Clock.</param>
-    public async Task AskAsync(string socketPath, TimeProvider time)
+    public async Task AskAsync(Func<AdminClient> open, TimeProvider time)
     {
         Nodes = Volumes = [];
-        using var limit = new CancellationTokenSource(s_limit, time);
         try
         {
-            using var cluster = new AdminClient(socketPath);
+            using AdminClient cluster = open();
+            using var limit = new CancellationTokenSource(cluster.IsRemote ? s_remoteLimit : s_limit, time);
             ClusterView status = await cluster.StatusAsync(limit.Token).ConfigureAwait(false);
             Nodes = [.. status.Nodes.Select(node => node.Name)];
             Volumes = [.. status.Volumes.Select(volume => volume.Name)];
         }
-        catch (Exception failure) when (failure is CommandException or OperationCanceledException)
+        catch (Exception failure) when (failure is OperationCanceledException || ExitCodes.Of(failure) is { })
         {
             // An error message would disturb the user's typing.
         }

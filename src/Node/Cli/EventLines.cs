@@ -12,7 +12,7 @@ internal static class EventLines
 
     public static string Text(AuditRecord record) => Plain(
         $"{record.At:u}  {SeverityOf(record.Kind),-8} {record.Node,-12} {record.Subject,-16} {record.Text}" +
-        (record.Uid is { } uid ? $" (by {new Caller(uid, record.Login)})" : ""));
+        (Caller.Of(record) is { } caller ? $" (by {caller})" : ""));
 
     public static string Json(EventView happened) => Json(happened, AdminJson.Line.EventView, happened.Kind);
 

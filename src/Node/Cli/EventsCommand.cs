@@ -54,11 +54,11 @@ internal sealed class EventsCommand(CompletionNames names)
 
     private async Task<int> RunAsync(AdminSession session)
     {
-        bool isAudit = session.Value(_since) > 0 || session.Value(_follow);
+        bool isAudit = session.Value(_since) > 0 || Follows(session);
         if (isAudit ? session.Value(_after) is not null : session.Value(_node) is not null)
         {
             throw new CommandException(ExitCode.Usage, isAudit
-                ? "--after counts this daemon's events; leave it out with --since or --follow"
+                ? "--after counts this daemon's events; leave it out with --since, --follow or --cluster"
                 : "--node needs --since or --follow");
         }
 
@@ -77,6 +77,10 @@ internal sealed class EventsCommand(CompletionNames names)
             return (int)ExitCode.Success;
         }
     }
+
+    // A remote cluster has no "this daemon".
+    private bool Follows(AdminSession session) =>
+        session.Value(_follow) || (session.Cluster.IsRemote && session.Value(_since) == 0);
 
     private async Task<int> PrintLiveAsync(AdminSession session, EventFilter filter)
     {
@@ -98,7 +102,7 @@ internal sealed class EventsCommand(CompletionNames names)
         var logs = new AuditMerge(
             ended => NodesAsync(session, ended), session.Cluster.AuditAsync, session.Output.Remark,
             session.Around.Time);
-        await foreach (AuditRecord one in (session.Value(_follow)
+        await foreach (AuditRecord one in (Follows(session)
             ? logs.FollowAsync(since, session.Ended) : logs.ReadAsync(since, session.Ended))
             .ConfigureAwait(false))
         {

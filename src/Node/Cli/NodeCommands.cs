@@ -181,8 +181,9 @@ internal sealed class NodeCommands(CompletionNames names)
             AdminJson.Default.NodeView, (node, output) => output.Say(done(node))));
     }
 
-    private static async Task<string> ThisNodeAsync(AdminSession session) =>
-        (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
+    private static async Task<string> ThisNodeAsync(AdminSession session) => session.Cluster.IsRemote
+        ? throw new CommandException(ExitCode.Usage, "name the remote node: qublk node rotate NAME")
+        : (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
         throw new CommandException(ExitCode.NotFound,
             "this node belongs to no cluster, so it has no key; see 'qublk node init --help'");
 

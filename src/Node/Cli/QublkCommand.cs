@@ -4,6 +4,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
+using Ublk.Node.Cli.Remote;
 using Ublk.Node.Cli.Support;
 using Ublk.Node.Cli.Top;
 using Ublk.Node.Common;
@@ -23,6 +24,7 @@ internal sealed class QublkCommand
             "Replicated block devices for Linux: in a cluster ('node', 'token', 'volume'), or on a single " +
             "host ('local', 'replica')");
         _root.Options.Add(CommandRunner.Json);
+        _root.Options.Add(ClusterChoice.BeforeVerb);
         Command[] verbs =
         [
             ClusterCommands.Status(),
@@ -30,6 +32,7 @@ internal sealed class QublkCommand
             new NodeCommands(_names).Build(),
             TokenCommands.Build(),
             LoginCommands.Build(),
+            AccessCommands.Build(),
             new VolumeCommands(_names).Build(),
             new EventsCommand(_names).Build(),
             new TopCommand().Build(),
@@ -71,7 +74,8 @@ internal sealed class QublkCommand
         if (parse.GetResult(_root.Directives.OfType<SuggestDirective>().First()) is not null)
         {
             ParseResult line = _root.Parse(arguments[^1]);
-            await _names.AskAsync(AdminVerb.PathOf(line), around.Time).ConfigureAwait(false);
+            await _names.AskAsync(() => AdminVerb.ClientOf(line, around.Time), around.Time)
+                .ConfigureAwait(false);
             return await parse.InvokeAsync(around, ended).ConfigureAwait(false);
         }
 

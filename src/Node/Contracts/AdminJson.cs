@@ -26,6 +26,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
+        typeof(WordConverter<AccessRole>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -61,6 +62,9 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(DrillsView))]
 [JsonSerializable(typeof(FilePart))]
 [JsonSerializable(typeof(LoginRequest))]
+[JsonSerializable(typeof(AccessRequest))]
+[JsonSerializable(typeof(IReadOnlyList<AccessView>))]
+[JsonSerializable(typeof(RemoteView))]
 [JsonSerializable(typeof(LoadView))]
 [JsonSerializable(typeof(LogChange))]
 [JsonSerializable(typeof(LogView))]

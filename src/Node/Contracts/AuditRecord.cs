@@ -33,11 +33,17 @@ internal sealed record AuditRecord
     /// <summary>The drill that it belongs to; null for none.</summary>
     public string? Drill { get; init; }
 
-    /// <summary>The user ID of the process that asked; null if the cluster acted by itself.</summary>
+    /// <summary>The user ID of the process that asked; null if no process of this host did.</summary>
     public uint? Uid { get; init; }
 
     /// <summary>The name under which that user logged in; null if unknown.</summary>
     public string? Login { get; init; }
+
+    /// <summary>The access with which a remote client asked; null for none.</summary>
+    public string? Access { get; init; }
+
+    /// <summary>That client's IP address.</summary>
+    public string? From { get; init; }
 }
 
 /// <summary>The last record of a node's audit log.</summary>
@@ -46,11 +52,23 @@ internal sealed record AuditRecord
 internal sealed record AuditHead(ulong Seq, string Sha256);
 
 /// <summary>Who sent an admin request.</summary>
-/// <param name="Uid">The user ID of the process.</param>
+/// <param name="Uid">The user ID of the process; null for a remote client.</param>
 /// <param name="Login">The name under which the user logged in, which sudo keeps; null if unknown.</param>
-internal sealed record Caller(uint Uid, string? Login)
+internal sealed record Caller(uint? Uid, string? Login)
 {
-    public override string ToString() => Login is null ? $"uid {Uid}" : $"{Login} as uid {Uid}";
+    /// <summary>The access of a remote client; null for a stranger, or a process of this host.</summary>
+    public string? Access { get; init; }
+
+    /// <summary>The IP address of a remote client.</summary>
+    public string? From { get; init; }
+
+    /// <summary>Who caused a record; null if it names nobody.</summary>
+    public static Caller? Of(AuditRecord record) => record is { Uid: null, Access: null, From: null } ? null
+        : new Caller(record.Uid, record.Login) { Access = record.Access, From = record.From };
+
+    public override string ToString() => Uid is null
+        ? (Access is null ? "a stranger" : $"access {Access}") + (From is null ? "" : $" from {From}")
+        : Login is null ? $"uid {Uid}" : $"{Login} as uid {Uid}";
 }
 
 /// <summary>A request for records of a node's audit log.</summary>

@@ -29,7 +29,7 @@ internal static class EventKinds
         "attached", "detached", "resumed", "configured", "hook", "scrubbed", "scrub-difference", "job-began",
         "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
-        "drill-verdict", "notify-test",
+        "drill-verdict", "notify-test", "remote-call", "remote-refused",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.
@@ -52,7 +52,7 @@ internal static class EventKinds
     private static readonly string[] s_nodePrefixes =
     [
         "node-", "daemon-", "key-", "orphan-", "metadata-", "disk-", "certificate-", "authority-", "audit-",
-        "notify-",
+        "notify-", "remote-",
     ];
 
     /// <summary>Every kind that this release emits.</summary>

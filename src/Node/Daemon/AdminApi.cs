@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Remote;
 
 namespace Ublk.Node.Daemon;
 
@@ -30,6 +31,7 @@ internal static class AdminApi
             call => call.Operations.BalanceAsync(call.Ended)),
         .. Tokens(),
         .. Logins(),
+        .. AccessApi.Routes(),
         .. Volumes(),
         .. VolumeOrders(),
         .. Replicas(),

@@ -28,6 +28,8 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(EndJobStep), "end-job-step")]
 [JsonDerivedType(typeof(AcceptLoss), "accept-loss")]
 [JsonDerivedType(typeof(ReplaceNode), "replace-node")]
+[JsonDerivedType(typeof(AddAccess), "add-access")]
+[JsonDerivedType(typeof(RevokeAccess), "revoke-access")]
 [JsonDerivedType(typeof(AddLogin), "add-login")]
 [JsonDerivedType(typeof(RevokeLogin), "revoke-login")]
 internal abstract record ClusterCommand;

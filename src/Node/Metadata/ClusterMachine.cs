@@ -40,6 +40,8 @@ internal static partial class ClusterMachine
                 EndJobStep end => Apply(state, end),
                 AcceptLoss loss => Apply(state, loss),
                 ReplaceNode replace => Apply(state, replace),
+                AddAccess add => Apply(state, add),
+                RevokeAccess revoke => Apply(state, revoke),
                 AddLogin add => Apply(state, add),
                 RevokeLogin revoke => Apply(state, revoke),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),

@@ -209,6 +209,7 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
             var view = new MetadataView(State, Voters, null);
             bool isKept = _kept is { } kept && kept.State.Revision == view.State.Revision &&
                 kept.State.Logins.Count == view.State.Logins.Count &&
+                kept.State.Accesses.Count == view.State.Accesses.Count &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
             if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
             {

@@ -304,6 +304,14 @@ internal sealed record ClusterState
     [JsonPropertyName("logins")]
     public IReadOnlyList<LoginRecord>? RecordedLogins { get; init; }
 
+    /// <summary>The remote clients, sorted by name.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<AccessRecord> Accesses => RecordedAccesses ?? [];
+
+    /// <summary>The accesses as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("accesses")]
+    public IReadOnlyList<AccessRecord>? RecordedAccesses { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
@@ -317,6 +325,9 @@ internal sealed record ClusterState
 
     /// <summary>A volume by its name; null if there is none.</summary>
     public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
+
+    /// <summary>An access by its name; null if there is none.</summary>
+    public AccessRecord? Access(string name) => Accesses.FirstOrDefault(access => access.Name == name);
 
     /// <summary>A login by its name; null if there is none.</summary>
     public LoginRecord? Login(string name) => Logins.FirstOrDefault(login => login.Name == name);

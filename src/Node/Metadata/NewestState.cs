@@ -26,8 +26,9 @@ internal sealed class NewestState(ClusterState first)
                 return false;
             }
 
-            // An older release drops the logins from a state that it stores or passes on.
-            bool hasMore = isWhole || state.Logins.Count > now.Logins.Count;
+            // An older release drops the logins and accesses from a state that it stores or passes on.
+            bool hasMore = isWhole || state.Logins.Count > now.Logins.Count ||
+                state.Accesses.Count > now.Accesses.Count;
             if (state.Revision < now.Revision || (state.Revision == now.Revision && !hasMore))
             {
                 return true;

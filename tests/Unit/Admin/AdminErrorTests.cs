@@ -41,6 +41,7 @@ public sealed class AdminErrorTests
         ["POST /v1/drills/stop"] = """{"forbids":true}""",
         ["POST /v1/drills/20260101-000000-abcd/probes"] = """{"isHealthCheck":true,"problem":"x"}""",
         ["POST /v1/logins"] = """{"name":"guest"}""",
+        ["POST /v1/accesses"] = $$"""{"name":"guest","role":"read","keySha256":"{{new string('a', 64)}}"}""",
         ["PATCH /v1/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/nodes/a/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",

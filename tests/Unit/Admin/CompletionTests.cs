@@ -33,7 +33,7 @@ public sealed class CompletionTests
         slow.Operations.Gate = new TaskCompletionSource().Task;
         var time = new FakeTimeProvider();
         var names = new CompletionNames();
-        Task asked = names.AskAsync(slow.SocketPath, time);
+        Task asked = names.AskAsync(() => new AdminClient(slow.SocketPath), time);
         await AdminApiTests.Until(() => slow.Operations.Calls.Count == 1);
         Assert.False(asked.IsCompleted);
         time.Advance(TimeSpan.FromMilliseconds(300));

@@ -137,6 +137,7 @@ public sealed class OpenApiTests
         Same<Verdict>();
         Same<WhatIfOutcome>();
         Same<LogThreshold>();
+        Same<AccessRole>();
 
         Stages<PrimaryStage>("AttachmentView");
         Stages<ReplicaStage>("ReplicaView");

@@ -48,7 +48,8 @@ internal static class DrillCommands
             "daemon and without the network") { all }.Runs(async session =>
         {
             var stop = new DrillStop(session.Value(all));
-            bool hasAgent = await StopAgentAsync(session, stop).ConfigureAwait(false);
+            bool hasAgent =
+                !session.Cluster.IsRemote && await StopAgentAsync(session, stop).ConfigureAwait(false);
             for (int attempt = 1; ; attempt++)
             {
                 try

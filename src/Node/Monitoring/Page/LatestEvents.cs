@@ -83,5 +83,5 @@ internal sealed record EventRow(
 {
     public static EventRow Of(AuditRecord record) => new(
         record.Node, record.Seq, record.At, ValueWords.Of(EventKinds.SeverityOf(record.Kind)), record.Text,
-        record.Uid is { } uid ? $"{new Caller(uid, record.Login)}" : null);
+        Caller.Of(record)?.ToString());
 }
