@@ -145,7 +145,8 @@ internal static class AdminTables
                 $"{volume.Replicas.Count(IsWell)} of {volume.Replicas.Count}", Missing(volume.Replicas),
                 volume.NextLoss?.Replace('-', ' ') ?? None, volume.WriteQuorum.ToString(),
                 ValueWords.Of(volume.Failover),
-                volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
+                volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
+                : volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
             }));
     }
 
@@ -177,6 +178,11 @@ internal static class AdminTables
         else
         {
             output.Row("attached", $"nowhere; attach it with 'qublk volume attach {volume.Name}'");
+        }
+
+        if (volume.Sharing is { } sharing)
+        {
+            output.Row("shared", $"by {VolumeSharingCommands.Describe(sharing)}, since {sharing.Since:u}");
         }
 
         output.Say("");

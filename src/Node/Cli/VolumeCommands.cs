@@ -14,10 +14,11 @@ internal sealed class VolumeCommands(CompletionNames names)
     /// <summary>The command group.</summary>
     public Command Build()
     {
+        var sharing = new VolumeSharingCommands(names);
         var volume = new Command("volume", "Replicated volumes: create, attach, move, grow, show, delete")
         {
             Create(), List(), Show(), Explain(), Delete(),
-            Attach(), Detach(), Move(), Resize(), Set(),
+            Attach(), Detach(), Move(), sharing.Share(), sharing.Unshare(), Resize(), Set(),
         };
         foreach (Command verb in new VolumeReplicaCommands(names).Build())
         {

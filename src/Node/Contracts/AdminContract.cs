@@ -231,6 +231,9 @@ internal sealed record VolumeView
 
     /// <summary>Null while the volume is detached.</summary>
     public AttachmentView? Attachment { get; init; }
+
+    /// <summary>Null unless two nodes share the volume; the attachment is then that of the writer.</summary>
+    public SharingView? Sharing { get; init; }
 }
 
 /// <summary>The stage of a job.</summary>

@@ -34,6 +34,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(AttachRequest))]
 [JsonSerializable(typeof(DetachRequest))]
 [JsonSerializable(typeof(MoveRequest))]
+[JsonSerializable(typeof(ShareRequest))]
+[JsonSerializable(typeof(UnshareRequest))]
 [JsonSerializable(typeof(ResizeRequest))]
 [JsonSerializable(typeof(ReplicaRequest))]
 [JsonSerializable(typeof(VolumeSettings))]

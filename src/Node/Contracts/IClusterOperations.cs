@@ -88,6 +88,12 @@ internal interface IClusterOperations
     /// <summary>Detaches a volume and attaches it to another node, with the same frontends.</summary>
     Task<VolumeView> MoveAsync(string volume, MoveRequest request, CancellationToken cancellationToken);
 
+    /// <summary>Gives an attached volume the same frontends on a second node.</summary>
+    Task<VolumeView> ShareAsync(string volume, ShareRequest request, CancellationToken cancellationToken);
+
+    /// <summary>Removes a shared volume from one of its two nodes.</summary>
+    Task<VolumeView> UnshareAsync(string volume, UnshareRequest request, CancellationToken cancellationToken);
+
     Task<VolumeView> ResizeAsync(string volume, ResizeRequest request, CancellationToken cancellationToken);
 
     Task<VolumeView> SetAsync(string volume, VolumeSettings settings, CancellationToken cancellationToken);

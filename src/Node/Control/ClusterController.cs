@@ -150,7 +150,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private TakeOverAction? TakeOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
-        bool isManual = volume.Failover != FailoverPolicy.Auto;
+        AttachmentRecord? standby = volume.Sharing?.Standby is { } partner &&
+            _watch.IsThere(partner.Node, moment.NowMs) ? partner : null;
+        bool isManual = volume.Failover != FailoverPolicy.Auto &&
+            (standby is null || !volume.Sharing!.IsTurnWanted);
         if (isManual || !IsFree<TakeOverAction>(volume, moment.NowMs))
         {
             return null;
@@ -161,7 +164,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string host = from?.Name ?? $"{attachment.Node}";
         string silent = $"node {host}, which has volume {volume.Name}, is silent";
         NodeRecord? to = null;
-        string? problem = FailoverRules.ProblemOf(volume, moment.UnixMs) ??
+        string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs) ??
             Hosts.Choose(moment.State, volume, moment.NowMs, out to);
         if (problem is not null || to is null)
         {
@@ -176,9 +179,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             TakesOver = true,
             IsDevice = attachment.IsDevice,
-            Nbd = HostChoice.NbdOn(attachment.Nbd, from, to),
-            SecureNbd = attachment.SecureNbd is { } secure
-                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null,
+            Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
+            SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
+                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),
             Reason = $"node {host} was silent",
             NowMs = moment.UnixMs,
         })

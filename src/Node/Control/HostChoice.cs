@@ -27,6 +27,13 @@ internal sealed class HostChoice(NodeWatch watch)
             return shortage;
         }
 
+        // The volume's client is on one of the two nodes that share it.
+        if (volume.Sharing?.Standby.Node is { } standby && watch.IsThere(standby, nowMs))
+        {
+            chosen = state.Node(standby);
+            return null;
+        }
+
         AttachmentRecord attachment = volume.Attachment!;
         NodeRecord[] fit = [.. state.Nodes.Where(node => IsFit(node, attachment, nowMs))];
         if (fit.Length == 0)

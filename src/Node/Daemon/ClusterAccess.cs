@@ -212,6 +212,12 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task DetachAsync(
         string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
     {
+        if (!isForced && Metadata.State.Volume(volume) is { } record &&
+            SharingRules.ObstacleOf(Metadata.State, record) is { } shared)
+        {
+            throw new CommandException(ExitCode.Busy, shared);
+        }
+
         try
         {
             var order = new DetachOrder(volume, isForced) { IsOnlyTemporary = attachment.IsTemporary };

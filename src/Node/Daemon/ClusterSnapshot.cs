@@ -192,6 +192,9 @@ internal sealed class ClusterSnapshot
             Health = "unknown",
             Replicas = [.. volume.Replicas.Select(replica => ViewOf(volume, replica))],
             Attachment = AttachmentViewOf(volume),
+            Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
+                DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
+                SharerOf(volume, SharingRules.DestinationOf(volume))),
         };
     }
 
@@ -300,6 +303,15 @@ internal sealed class ClusterSnapshot
                 : status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null,
             Damage = status?.Damage ?? place?.Damage,
         };
+    }
+
+    private SharerView SharerOf(VolumeRecord volume, uint node)
+    {
+        AttachmentReport? report = node == _lost ? null : _attachments.GetValueOrDefault((node, volume.Name));
+        return new SharerView(
+            MemberOf(node)?.Name ?? $"{node}", !volume.IsStandby(node), report?.Device, report?.Nbd,
+            report is { Device: not null } or { Nbd: not null } ? report.Problem
+            : _answers.Problems.GetValueOrDefault(node) ?? "its daemon has not started the volume");
     }
 
     private AttachmentView? AttachmentViewOf(VolumeRecord volume)

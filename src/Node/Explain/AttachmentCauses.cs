@@ -137,7 +137,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> Leaving(VolumeSituation s)
     {
-        if (s.Phase == VolumePhase.Serving && s.AttachedNode is { } name &&
+        if (s.Phase == VolumePhase.Serving && s.AttachedNode is { } name && s.Facts.View.Sharing is null &&
             s.Node(name) is { Standing: NodeStanding.Cordoned or NodeStanding.Draining } node)
         {
             string how = node.Standing == NodeStanding.Draining ? "is being drained" : "is cordoned";

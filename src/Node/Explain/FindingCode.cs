@@ -80,6 +80,16 @@ internal static class FindingCode
     /// <remarks>Run <c>qublk volume move VOLUME NODE</c> with an active node.</remarks>
     public const string AttachedOnLeaving = "attached-on-leaving-node";
 
+    /// <summary>
+    /// Two nodes have the volume for a live migration. After an hour, this note becomes a warning.
+    /// </summary>
+    /// <remarks>Run <c>qublk volume unshare VOLUME NODE</c> for the node without the guest.</remarks>
+    public const string Shared = "shared";
+
+    /// <summary>One of the two nodes that share the volume does not answer, or does not serve it.</summary>
+    /// <remarks>Start its daemon, or run <c>qublk volume unshare VOLUME NODE --force</c>.</remarks>
+    public const string SharedWithAbsent = "shared-with-absent-node";
+
     // The writer.
 
     /// <summary>The writer is asking the replicas for a new epoch. I/O waits.</summary>

@@ -34,6 +34,8 @@ internal static class OperatorCommand
 
     public static Advice Move(string volume, string node) => new($"qublk volume move {volume} {node}");
 
+    public static Advice Unshare(string volume, string node) => new($"qublk volume unshare {volume} {node}");
+
     public static Advice Scrub(string volume) => new($"qublk volume scrub {volume}");
 
     public static Advice AddReplica(string volume) => new($"qublk volume add-replica {volume}");

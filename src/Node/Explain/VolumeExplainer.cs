@@ -10,6 +10,7 @@ internal static class VolumeExplainer
     [
         .. QuorumCauses.Now,
         .. AttachmentCauses.All,
+        .. SharingCauses.All,
         .. WriterCauses.All,
         .. FailoverCauses.All,
         .. ScrubCauses.All,

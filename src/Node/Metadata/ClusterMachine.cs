@@ -29,6 +29,10 @@ internal static partial class ClusterMachine
                 DeleteVolume delete => Apply(state, delete),
                 AttachVolume attach => Apply(state, attach),
                 DetachVolume detach => Apply(state, detach),
+                ShareVolume share => Apply(state, share),
+                UnshareVolume unshare => Apply(state, unshare),
+                WantTurn want => Apply(state, want),
+                PassTurn pass => Apply(state, pass),
                 AddReplica add => Apply(state, add),
                 DropReplica drop => Apply(state, drop),
                 Configure configure => Apply(state, configure),
@@ -238,7 +242,7 @@ internal static partial class ClusterMachine
     // A volume being deleted does not block removal: its replicas disappear with the removed node.
     private static VolumeRecord? HolderOf(ClusterState state, uint node) => state.Volumes.FirstOrDefault(
         volume => volume.Standing != VolumeStanding.Deleting &&
-            (volume.Attachment?.Node == node || volume.Replicas.Any(replica => replica.Node == node)));
+            (volume.AttachmentOn(node) is not null || volume.Replicas.Any(replica => replica.Node == node)));
 
     private static string? ProblemOf(NodeSpecification? node) => node is null ? "no node"
         : ClusterRules.ProblemOfName(node.Name) ?? ClusterRules.ProblemOfAddress(node.Address) ??

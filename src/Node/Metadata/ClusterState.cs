@@ -185,6 +185,12 @@ internal sealed record AttachmentRecord
 
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
+
+    /// <summary>
+    /// Writes up to this epoch are no news to its clients, because it shared the volume with their writer;
+    /// null if it never shared it.
+    /// </summary>
+    public ulong? SharedUpTo { get; init; }
 }
 
 /// <summary>A volume.</summary>
@@ -238,8 +244,18 @@ internal sealed record VolumeRecord
     /// <summary>Where it is attached; null if detached.</summary>
     public AttachmentRecord? Attachment { get; init; }
 
+    /// <summary>Its second node during a live migration; otherwise null.</summary>
+    public SharingRecord? Sharing { get; init; }
+
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
+
+    /// <summary>Whether a node shares it, and does not have the turn.</summary>
+    public bool IsStandby(uint node) => Sharing?.Standby.Node == node;
+
+    /// <summary>Its frontends on a node, with the turn or without; null if it has none there.</summary>
+    public AttachmentRecord? AttachmentOn(uint node) =>
+        Attachment?.Node == node ? Attachment : IsStandby(node) ? Sharing!.Standby : null;
 }
 
 /// <summary>

@@ -209,7 +209,10 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     }
 
     /// <summary>The limits of a volume whose disks add none of their own.</summary>
-    private protected static BlockLimits LimitsOf(int blockBytes, bool hasChecksums, int maxRequests)
+    /// <param name="blockBytes">Its logical block in bytes.</param>
+    /// <param name="hasChecksums">Whether its replicas keep checksums.</param>
+    /// <param name="maxRequests">Maximum requests in flight.</param>
+    public static BlockLimits LimitsOf(int blockBytes, bool hasChecksums, int maxRequests)
     {
         const int PageBytes = 4096;
         const long MaxRangeBytes = 1L << 30;

@@ -35,6 +35,9 @@ public sealed class NodeFindingTests
             await alpha.ServeAsync("all", "--quorum", "3");
             await alpha.TellsAsync("all", "healthy", "tolerates-no-loss");
             await cluster.FollowAsync("all", "tolerates-no-loss");
+            await alpha.DoAsync("volume", "share", "all", "beta");
+            await alpha.TellsAsync("all", "shared");
+            await alpha.DoAsync("volume", "unshare", "all", "beta");
             await cluster.FollowAsync("one", "detached");
             await cluster.FollowAsync("one", "single-replica");
             await alpha.TellsAsync("new", "creating").WhileRepeatingAsync(async () =>

@@ -102,6 +102,8 @@ public sealed class AdminCommandTests
     [InlineData("volume show web", Volume, "volume web")]
     [InlineData("volume explain web", Explanation, "explain web")]
     [InlineData("volume move web b", Attached, "move web {'node':'b'}")]
+    [InlineData("volume share web b --nbd /b", Attached, "share web {'node':'b','nbd':'/b'}")]
+    [InlineData("volume unshare web b", Attached, "unshare web {'node':'b','isForced':false}")]
     [InlineData("volume resize web 1M", "web has 10 GiB", "resize web {'sizeBytes':1048576}")]
     [InlineData("volume detach web", "web is detached", "detach web {'isForced':false}")]
     [InlineData("volume attach web", Attached, "attach web {'ublk':true,'takesOver':false}")]

@@ -25,6 +25,8 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/attach"] = """{"node":"a","ublk":true,"nbd":"/x","takesOver":false}""",
         ["POST /v1/volumes/web/detach"] = """{"isForced":true}""",
         ["POST /v1/volumes/web/move"] = """{"node":"a"}""",
+        ["POST /v1/volumes/web/share"] = """{"node":"a"}""",
+        ["POST /v1/volumes/web/unshare"] = """{"node":"a"}""",
         ["POST /v1/volumes/web/resize"] = """{"sizeBytes":4096}""",
         ["POST /v1/volumes/web/replicas"] = """{"node":"a","writeQuorum":1}""",
         ["POST /v1/volumes/web/replicas/1/remove"] = """{"node":null,"writeQuorum":1}""",

@@ -132,6 +132,14 @@ internal sealed partial class FakeOperations : IClusterOperations
         string volume, MoveRequest request, CancellationToken cancellationToken) =>
         DoAsync($"move {volume} {Text(request, s_json.MoveRequest)}", Answer, cancellationToken);
 
+    public Task<VolumeView> ShareAsync(
+        string volume, ShareRequest request, CancellationToken cancellationToken) =>
+        DoAsync($"share {volume} {Text(request, s_json.ShareRequest)}", Answer, cancellationToken);
+
+    public Task<VolumeView> UnshareAsync(
+        string volume, UnshareRequest request, CancellationToken cancellationToken) =>
+        DoAsync($"unshare {volume} {Text(request, s_json.UnshareRequest)}", Answer, cancellationToken);
+
     public Task<VolumeView> ResizeAsync(
         string volume, ResizeRequest request, CancellationToken cancellationToken) =>
         DoAsync($"resize {volume} {Text(request, s_json.ResizeRequest)}", Answer, cancellationToken);

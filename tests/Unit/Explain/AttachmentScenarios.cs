@@ -97,5 +97,15 @@ internal static class AttachmentScenarios
         })),
         new("attached-on-draining-node", "healthy",
             Healthy.Node("alpha", node => node with { Standing = NodeStanding.Draining })),
+        new("shared", "healthy", Shared(minutes: 2)),
+        new("shared-for-long", "healthy", Shared(minutes: 61)),
+        new("shared-with-absent-node", "healthy", Shared(minutes: 2, "connection refused")),
     ];
+
+    private static VolumeStory Shared(int minutes, string? problem = null) => Healthy.View(view => view with
+    {
+        Sharing = new(
+            VolumeStory.Now.AddMinutes(-minutes), new("alpha", IsWriter: true, "/dev/ublkb0"),
+            new("beta", IsWriter: false, Problem: problem)),
+    });
 }

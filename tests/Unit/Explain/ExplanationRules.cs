@@ -25,7 +25,7 @@ internal static partial class ExplanationRules
         Verb($"qublk volume remove-replica {Name} [0-9]+"),
         Verb($"qublk volume accept-loss {Name} --keep {Name}( --is-off {Name})+"),
         Verb($"qublk node join TOKEN --address HOST --replaces {Name}"),
-        Verb($"qublk volume move {Name} {Name}"),
+        Verb($"qublk volume (move|unshare) {Name} {Name}"),
         Verb($"qublk volume set {Name} (--failover auto|--quorum [0-9]+)"),
         Verb($"qublk volume replace-replica {Name} [0-9]+( --node {Name})?"),
         Verb($"qublk volume attach {Name} --node {Name}( --ublk)?( --nbd( /[^ ]+| '[^']+')?)?( --takeover)?"),

@@ -46,6 +46,16 @@ public sealed class ClusterFindingTests
     }
 
     [Fact]
+    public void ANodeThatSharesItIsSilent()
+    {
+        using RealVolume volume = new RealVolume().Ready().GivenTo(2, isDevice: true);
+        volume.State.Done(
+            new ShareVolume("v", new AttachmentRecord { Node = 4, Nonce = 4, Epoch = 0, Nbd = "" }, 0));
+        _ = volume.Silent.Add(4);
+        volume.UntilTold(FindingCode.SharedWithAbsent);
+    }
+
+    [Fact]
     public void ItsHostDoesNotServeIt()
     {
         using RealVolume volume = new RealVolume().Ready().GivenTo(2);

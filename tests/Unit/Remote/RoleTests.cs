@@ -24,6 +24,7 @@ public sealed class RoleTests
     private static readonly string[] s_operate =
     [
         "POST /v1/volumes/{name}/attach", "POST /v1/volumes/{name}/detach", "POST /v1/volumes/{name}/move",
+        "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare",
         "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
         "POST /v1/nodes/{name}/maintain", "POST /v1/nodes/{name}/end-maintenance",
         "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",
