@@ -85,7 +85,8 @@ internal static class RemoteRules
             ExitCode.Usage, "a remote attach must name its node: qublk volume attach NAME --node NODE"),
 
         // The daemon would create or read those files as root, or offer the volume's data to the network.
-        AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } =>
+        AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } or
+            ShareRequest { Nbd.Length: > 0 } =>
             RefusalOf(access, AccessRole.Administer, "naming an NBD address or TLS files on a node"),
         _ => null,
     };
