@@ -61,6 +61,9 @@ internal sealed class ClusterAuthority : IDisposable
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(
             X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, critical: true));
+
+        // A cluster's authorities share their name. By this, curl and others tell them apart.
+        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
         DateTimeOffset now = time.GetUtcNow();
         return new ClusterAuthority(request.CreateSelfSigned(now - s_skew, now + s_ownLife), time);
     }
@@ -131,6 +134,12 @@ internal sealed class ClusterAuthority : IDisposable
             X509KeyUsageFlags.DigitalSignature, critical: true));
         certificate.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(
             [new Oid(ServerUse), new Oid(ClientUse)], critical: false));
+        if (_root.Extensions.OfType<X509SubjectKeyIdentifierExtension>().FirstOrDefault() is { } issuer)
+        {
+            certificate.CertificateExtensions.Add(
+                X509AuthorityKeyIdentifierExtension.CreateFromSubjectKeyIdentifier(issuer));
+        }
+
         DateTimeOffset now = _time.GetUtcNow();
         byte[] serial = RandomNumberGenerator.GetBytes(SerialBytes);
         serial[0] &= 0x7f; // Positive: RFC 5280, section 4.1.2.2.

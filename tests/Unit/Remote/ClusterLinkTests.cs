@@ -1,8 +1,11 @@
+using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Ublk.Node.Cli.Remote;
+using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Tests.Unit.Admin;
+using Ublk.Tests.Unit.Uring;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Remote;
@@ -87,6 +90,24 @@ public sealed class ClusterLinkTests
         CommandResult status = await host.RunAsync(file, "status");
         Assert.Equal((0, ""), (status.Code, status.Error));
         Assert.Contains(await host.AuditAsync(), line => line.Contains("GET /authorities.pem"));
+    }
+
+    [Fact]
+    public async Task CurlFindsTheAuthorityOfANodeThatHasNotRenewedYet()
+    {
+        await using RemoteHost host = await RemoteHost.StartAsync();
+        host.ReplaceAuthority(renews: false);
+        using var temp = new TempDirectory();
+        string path = Path.Combine(temp.Root, "authorities.pem");
+        await File.WriteAllTextAsync(
+            path, AuthorityLine.CertificatesIn(host.AuthorityLine).ExportCertificatePems());
+        using Process curl = Process.Start("curl",
+        [
+            "-sSf", "--noproxy", "*", "--cacert", path, "--connect-to", $"qublk:443:{host.Address}",
+            "--output", "/dev/null", "https://qublk/authorities.pem",
+        ]);
+        await curl.WaitForExitAsync().WaitAsync(AdminHost.Patience);
+        Assert.Equal(0, curl.ExitCode);
     }
 
     private static Socket Bound()

@@ -87,11 +87,15 @@ internal sealed class RemoteHost : IRemoteNode, IAsyncDisposable
             new RemoteView("c1", AuthorityLine, [Address], [], []));
     }
 
-    /// <summary>Replaces the authority, and renews the node's certificate.</summary>
-    public void ReplaceAuthority()
+    /// <summary>Replaces the authority, and perhaps renews the node's certificate.</summary>
+    public void ReplaceAuthority(bool renews = true)
     {
         using var now = ClusterAuthority.Load(AuthorityLine, _authority.KeyPem, TimeProvider.System);
-        Certify(now.Succeed(s_cluster, AuthorityLine));
+        _authority = now.Succeed(s_cluster, AuthorityLine);
+        if (renews)
+        {
+            Certify(_authority);
+        }
     }
 
     /// <summary>A client that verifies the node as the manual says, and keeps its connection.</summary>

@@ -19,6 +19,7 @@ public sealed class RoleTests
         "POST /v1/nodes/{name}/audit", "GET /v1/what-if", "GET /v1/nodes/{name}/what-if", "GET /v1/drills",
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
+        "GET /v1/upgrade",
     ];
 
     private static readonly string[] s_operate =
@@ -70,24 +71,23 @@ public sealed class RoleTests
     }
 
     [Theory]
-    [InlineData("--nbd /etc/nologin")]
-    [InlineData("--nbd 192.0.2.1:10809")]
-    [InlineData("--nbd --tls-cert /a --tls-key /b --tls-ca /c")]
-    public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string options)
+    [InlineData("attach web --node a --nbd /etc/nologin")]
+    [InlineData("attach web --node a --nbd 192.0.2.1:10809")]
+    [InlineData("attach web --node a --nbd --tls-cert /a --tls-key /b --tls-ca /c")]
+    [InlineData("share web b --nbd /etc/nologin")]
+    public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string line)
     {
         await using RemoteHost host = await RemoteHost.StartAsync();
         AccessFile operate = host.Admit(AccessRole.Operate);
-        CommandResult refused = await host.RunAsync(operate, $"volume attach web --node a {options}");
+        CommandResult refused = await host.RunAsync(operate, $"volume {line}");
         Assert.Equal(4, refused.Code);
         Assert.Contains("naming an NBD address or TLS files on a node needs administer", refused.Error);
         Assert.Empty(host.Operations.Calls);
 
         Assert.Equal(0, (await host.RunAsync(operate, "volume attach web --node a --nbd")).Code);
-        Assert.Equal(0, (await host.RunAsync(
-            host.Admit(AccessRole.Administer), $"volume attach web --node a {options}")).Code);
-        Assert.Single(await host.AuditAsync(), line => line.StartsWith(
-            "remote-refused by access operate from 127.0.0.1: POST /v1/volumes/web/attach refused: access",
-            StringComparison.Ordinal));
+        Assert.Equal(0, (await host.RunAsync(host.Admit(AccessRole.Administer), $"volume {line}")).Code);
+        Assert.Single(await host.AuditAsync(), record =>
+            record.StartsWith("remote-refused by access operate") && record.Contains("needs administer"));
     }
 
     [Theory]

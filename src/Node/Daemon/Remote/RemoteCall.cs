@@ -14,12 +14,13 @@ internal sealed class RemoteCall : IAsyncDisposable
     private readonly IRemoteNode _node;
     private readonly TimeProvider _time;
     private readonly CancellationTokenSource _revoked = new();
-    private readonly ITimer _timer;
+    private readonly CancellationTokenSource _over = new();
+    private readonly Task _watching;
 
     public RemoteCall(AccessRecord access, Caller caller, IRemoteNode node, TimeProvider time)
     {
         (_access, Caller, _node, _time) = (access, caller, node, time);
-        _timer = time.CreateTimer(_ => Look(), null, s_lookPeriod, s_lookPeriod);
+        _watching = WatchAsync();
     }
 
     public Caller Caller { get; }
@@ -54,15 +55,19 @@ internal sealed class RemoteCall : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _timer.DisposeAsync().ConfigureAwait(false);
+        await _over.CancelAsync().ConfigureAwait(false);
+        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _over.Dispose();
         _revoked.Dispose();
     }
 
-    private void Look()
+    private async Task WatchAsync()
     {
-        if (Ended is not null)
+        while (Ended is null)
         {
-            _revoked.Cancel();
+            await Task.Delay(s_lookPeriod, _time, _over.Token).ConfigureAwait(false);
         }
+
+        await _revoked.CancelAsync().ConfigureAwait(false);
     }
 }
