@@ -30,11 +30,7 @@ internal static class ClusterCommands
         return new Command("cluster", "Cluster-wide settings")
         {
             new Command("set", "Change cluster settings; existing volumes are not changed") { overcommit }
-                .Runs(async session => session.Answer(
-                    await session.Cluster.ChangeClusterAsync(
-                        new ClusterChange(session.Value(overcommit)), session.Ended).ConfigureAwait(false),
-                    AdminJson.Default.ClusterView, (cluster, output) => output.Say(
-                        $"free space may be promised to volumes {AdminTables.Times(cluster.Overcommit)}"))),
+                .Changes(session => SetAsync(session, new ClusterChange(session.Value(overcommit)))),
         }.AsksDaemon();
     }
 
@@ -45,8 +41,19 @@ internal static class ClusterCommands
         return new Command("job",
             "Watch a job until it ends, and exit with the job's exit code") { id }
             .AsksDaemon().BeginsWork().Runs(async session => await session.FollowAsync(
-                await session.Cluster.JobAsync(session.Value(id), 0, session.Ended).ConfigureAwait(false))
-                .ConfigureAwait(false));
+                await session.Cluster.JobAsync(session.Value(id), 0, session.Ended).ConfigureAwait(false),
+                isChanged: null).ConfigureAwait(false));
+    }
+
+    private static async Task<int> SetAsync(AdminSession session, ClusterChange change)
+    {
+        ClusterView? before = await session.BeforeAsync(() => session.Cluster.StatusAsync(session.Ended))
+            .ConfigureAwait(false);
+        return session.Answer(
+            before?.Overcommit != change.Overcommit,
+            await session.Cluster.ChangeClusterAsync(change, session.Ended).ConfigureAwait(false),
+            AdminJson.Default.ClusterView, (cluster, output) => output.Say(
+                $"free space may be promised to volumes {AdminTables.Times(cluster.Overcommit)}"));
     }
 
     private static double ParseFactor(ArgumentResult result)

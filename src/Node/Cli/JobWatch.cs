@@ -8,44 +8,66 @@ namespace Ublk.Node.Cli;
 /// <summary>Watches a job of the daemon until it ends or the operator stops waiting.</summary>
 internal static class JobWatch
 {
-    /// <summary>Returns without waiting for the job.</summary>
-    public static Option<bool> NoWait { get; } = new("--no-wait")
-    {
-        Description = "Do not wait for the job to finish; watch it with 'qublk job ID'",
-    };
-
-    /// <summary>Adds the options of commands that start a job.</summary>
+    /// <summary>Adds the options that say how long a command waits.</summary>
     /// <param name="command">The verb.</param>
     public static Command BeginsWork(this Command command)
     {
-        command.Options.Add(NoWait);
+        CommandWait.AddTo(command);
         return command;
     }
 
     /// <summary>Shows a job's progress and result.</summary>
     /// <param name="session">The run of the verb.</param>
     /// <param name="job">The job.</param>
+    /// <param name="isChanged">Whether it has anything to do; null if the command only watches it.</param>
+    /// <param name="volume">The volume whose replicas --wait waits for; null for none.</param>
     /// <returns>The exit code.</returns>
-    public static async Task<int> FollowAsync(this AdminSession session, JobView job)
+    public static async Task<int> FollowAsync(
+        this AdminSession session, JobView job, bool? isChanged = true, string? volume = null)
     {
-        if (session.Value(NoWait))
+        using var wait = new CommandWait(session);
+        if (wait.IsWaived)
         {
-            return session.Answer(job, AdminJson.Default.JobView, Begun);
+            return session.Answer(isChanged, job, AdminJson.Default.JobView, Begun);
         }
 
         try
         {
-            JobView last = session.Output.Progress(session.Around.Time) is { } progress
-                ? await DrawAsync(session, job, progress).ConfigureAwait(false)
-                : await TellAsync(session, job).ConfigureAwait(false);
-            return Ended(session, last);
+            job = await session.WatchAsync(wait, job).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
         {
-            return session.Output.Fail(ExitCode.Interrupted,
-                $"stopped waiting; the job continues, watch it with 'qublk job {job.Id}'");
+            return session.Output.Fail(ExitCode.Interrupted, $"stopped waiting; {Continues(job)}");
         }
+
+        if (job.Stage == JobStage.Failed && !session.Output.IsJson)
+        {
+            return session.Output.Fail(CodeOf(job), Line(job));
+        }
+
+        if (job.Stage == JobStage.Done && wait.IsFull && volume is not null)
+        {
+            _ = await session.SettleAsync(
+                wait, await session.Cluster.VolumeAsync(volume, session.Ended).ConfigureAwait(false))
+                .ConfigureAwait(false);
+        }
+
+        _ = session.Answer(
+            isChanged, job, AdminJson.Default.JobView, (last, output) => output.Say(Line(last)));
+        return (int)CodeOf(job);
     }
+
+    /// <summary>Shows a job's progress, and returns the job when it has ended.</summary>
+    public static Task<JobView> WatchAsync(this AdminSession session, CommandWait wait, JobView job) =>
+        wait.LimitAsync(
+            ended => session.Output.Progress(session.Around.Time) is { } progress
+                ? DrawAsync(session with { Ended = ended }, job, progress)
+                : TellAsync(session with { Ended = ended }, job),
+            () => Continues(job));
+
+    /// <summary>The exit code for a job that has ended.</summary>
+    public static ExitCode CodeOf(JobView job) =>
+        job is { Stage: JobStage.Failed, ExitCode: 0 } ? ExitCode.Failure : (ExitCode)job.ExitCode;
 
     private static async Task<JobView> DrawAsync(AdminSession session, JobView job, Progress progress)
     {
@@ -55,7 +77,7 @@ internal static class JobWatch
         return await progress.StartAsync(async context =>
         {
             ProgressTask bar = context.AddTask(Markup.Escape(Line(job)), maxValue: 1);
-            return await WatchAsync(session, job, now =>
+            return await PollAsync(session, job, now =>
             {
                 bar.Description = Markup.Escape(Line(now));
                 bar.IsIndeterminate = now.Progress is null;
@@ -68,7 +90,7 @@ internal static class JobWatch
     private static Task<JobView> TellAsync(AdminSession session, JobView job)
     {
         string said = "";
-        return WatchAsync(session, job, now =>
+        return PollAsync(session, job, now =>
         {
             if (!session.Output.IsJson && now.Stage == JobStage.Running && now.Step != said)
             {
@@ -78,7 +100,7 @@ internal static class JobWatch
         });
     }
 
-    private static async Task<JobView> WatchAsync(AdminSession session, JobView job, Action<JobView> show)
+    private static async Task<JobView> PollAsync(AdminSession session, JobView job, Action<JobView> show)
     {
         show(job);
         while (job.Stage == JobStage.Running)
@@ -90,22 +112,7 @@ internal static class JobWatch
         return job;
     }
 
-    private static int Ended(AdminSession session, JobView job)
-    {
-        var code = (ExitCode)job.ExitCode;
-        if (job.Stage == JobStage.Failed && code == ExitCode.Success)
-        {
-            code = ExitCode.Failure;
-        }
-
-        if (job.Stage == JobStage.Failed && !session.Output.IsJson)
-        {
-            return session.Output.Fail(code, Line(job));
-        }
-
-        session.Answer(job, AdminJson.Default.JobView, (last, output) => output.Say(Line(last)));
-        return (int)code;
-    }
+    private static string Continues(JobView job) => $"the job continues, watch it with 'qublk job {job.Id}'";
 
     private static void Begun(JobView job, Output output) =>
         output.Say($"job {job.Id} ({job.Title}): {job.Step}; watch it with 'qublk job {job.Id}'");

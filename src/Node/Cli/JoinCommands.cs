@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
@@ -8,6 +9,8 @@ namespace Ublk.Node.Cli;
 /// <summary>The verbs that make this host a node.</summary>
 internal sealed class JoinCommands
 {
+    private const int UsualVoters = 3;
+
     private readonly Option<string?> _name = new("--name")
     {
         Description = "Name of the node (default: the host name)",
@@ -43,13 +46,8 @@ internal sealed class JoinCommands
         Option<string?> address = Address(isRequired: true);
         return new Command("init", "Create a cluster with this node as its first node")
         {
-            address, _dataAddress, _name, _domain,
-        }.Runs(async session => session.Answer(
-            await session.Cluster.BeginNodeAsync(RequestOf(session, address), session.Ended)
-                .ConfigureAwait(false),
-            AdminJson.Default.NodeView, (node, output) => output.Say(
-                $"{node.Name} ({node.Address}) is the first node of a new cluster; to add nodes, create a " +
-                "token with 'qublk token create'")));
+            address, _dataAddress, _name, _domain, Repetition.IfNotExists,
+        }.Changes(session => BeginAsync(session, RequestOf(session, address)));
     }
 
     public Command Join()
@@ -68,7 +66,7 @@ internal sealed class JoinCommands
         Option<string?> address = Address(isRequired: false);
         var command = new Command("join", "Join this node to a cluster")
         {
-            token, address, _dataAddress, _name, _domain, replaces,
+            token, address, _dataAddress, _name, _domain, replaces, Repetition.IfNotExists,
         };
         command.Validators.Add(result =>
         {
@@ -77,28 +75,84 @@ internal sealed class JoinCommands
                 result.AddError("Option '--address' is required.");
             }
         });
-        return command.BeginsWork().Runs(session => JoinAsync(session, RequestOf(session, address) with
+        return command.Changes(session => BeginAsync(session, RequestOf(session, address) with
         {
             Token = ReadToken(session, session.Value(token)), Replaces = session.Value(replaces),
         }));
     }
 
-    private static async Task<int> JoinAsync(AdminSession session, NodeRequest request)
+    private async Task<int> BeginAsync(AdminSession session, NodeRequest request)
     {
-        NodeView node = await session.Cluster.BeginNodeAsync(request, session.Ended).ConfigureAwait(false);
-        if (request.Replaces is null)
+        (NodeView node, bool isNew) = await BeginOnceAsync(session, request).ConfigureAwait(false);
+        if (request.Replaces is not null)
         {
-            return session.Answer(node, AdminJson.Default.NodeView, (_, output) => output.Say(
-                $"{node.Name} ({node.Address}) is node {node.Id} of the cluster"));
+            ClusterView cluster = await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false);
+            if (cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) is { } job)
+            {
+                return await session.FollowAsync(job, isNew).ConfigureAwait(false);
+            }
+
+            if (isNew)
+            {
+                throw new CommandException(
+                    ExitCode.Failure,
+                    $"{node.Name} has joined, but has replaced no node; see 'qublk status'");
+            }
         }
 
-        ClusterView cluster = await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false);
-        return await session.FollowAsync(
-            cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) ??
-            throw new CommandException(ExitCode.Failure,
-                $"{node.Name} has joined, but has replaced no node; see 'qublk status'"))
-                    .ConfigureAwait(false);
+        using var wait = new CommandWait(session);
+        if (wait.IsFull)
+        {
+            node = (await wait.UntilAsync(
+                await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false),
+                session.Cluster.StatusAsync, LackOf).ConfigureAwait(false))
+                .Nodes.FirstOrDefault(one => one.Id == node.Id) ?? node;
+        }
+
+        return session.Answer(isNew, node, AdminJson.Default.NodeView, (view, output) => output.Say(
+            $"{view.Name} ({view.Address}) is " + (isNew && request.Token is null
+                ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"
+                : $"node {view.Id} of the cluster{(isNew ? "" : " already")}")));
     }
+
+    // The daemon refuses a second request before it uses the token, so that may be used up or expired.
+    private async Task<(NodeView Node, bool IsNew)> BeginOnceAsync(AdminSession session, NodeRequest request)
+    {
+        try
+        {
+            return (await session.Cluster.BeginNodeAsync(request, session.Ended).ConfigureAwait(false), true);
+        }
+        catch (CommandException refused) when (
+            refused.Code == ExitCode.Busy && session.Value(Repetition.IfNotExists))
+        {
+            ClusterView cluster = await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false);
+            if (cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is not { } node)
+            {
+                throw;
+            }
+
+            _ = JoinToken.TryParse(request.Token ?? "", out JoinToken? token, out _);
+            bool hasDomain = session.Parse.GetResult(_domain) is { Implicit: false };
+            Repetition.RequireSame(
+                "this node",
+                Difference.Among(
+                    ("cluster", cluster.Cluster, token?.Cluster.ToString()),
+                    ("name", node.Name, request.Name ?? request.Replaces),
+                    ("address", node.Address, NodePorts.Normalize(request.Address)),
+                    ("data-address", node.DataAddress, request.DataAddress is null ? null
+                        : NodePorts.WithPortOf(request.DataAddress, node.Address) ?? ""),
+                    ("domain", node.Domain, hasDomain ? request.Domain : null)),
+                "addresses and the domain can be changed, see 'qublk node set --help'");
+            return (node, false);
+        }
+    }
+
+    // From three nodes on, the metadata survives the loss of one only when three of them keep it.
+    private static string? LackOf(ClusterView cluster) =>
+        cluster.Leader is null ? "the metadata has no leader yet"
+        : cluster.Nodes.Count(node => node.IsVoter) < UsualVoters && UsualVoters <=
+            cluster.Nodes.Count(node => node is { IsReachable: true, Standing: NodeStanding.Active })
+        ? $"fewer than {UsualVoters} nodes keep the metadata yet" : null;
 
     private NodeRequest RequestOf(AdminSession session, Option<string?> address) => new()
     {

@@ -47,15 +47,15 @@ internal static class LocalCommands
             "Serve raw images (files or block devices) as /dev/ublkbN until Ctrl-C or detach");
         options.AddTo(command);
         command.Options.Add(takeOver);
-        command.Options.Add(s_background);
+        AddBackground(command);
         command.Run(async (parse, output) =>
         {
             IReadOnlyList<LocalOptions> wanted = options.Read(parse);
             var run = new RunDirectory();
             if (parse.GetValue(s_background))
             {
-                return await LocalBackground.StartAsync(
-                    output, run, WithoutBackground(), s_time).ConfigureAwait(false);
+                return await StartAsync(parse, output, wanted, parse.GetValue(takeOver))
+                    .ConfigureAwait(false);
             }
 
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
@@ -88,15 +88,15 @@ internal static class LocalCommands
         options.AddTo(command);
         command.Options.Add(takeOver);
         command.Options.Add(wait);
-        command.Options.Add(s_background);
+        AddBackground(command);
         command.Run(async (parse, output) =>
         {
             LocalOptions wanted = options.Read(parse);
             var run = new RunDirectory();
             if (parse.GetValue(s_background))
             {
-                return await LocalBackground.StartAsync(
-                    output, run, WithoutBackground(), s_time).ConfigureAwait(false);
+                return await StartAsync(parse, output, [wanted], parse.GetValue(takeOver))
+                    .ConfigureAwait(false);
             }
 
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
@@ -106,6 +106,34 @@ internal static class LocalCommands
                 .RunAsync([new LocalOrder(wanted, orphan, parse.GetValue(wait))]).ConfigureAwait(false);
         });
         return command;
+    }
+
+    private static void AddBackground(Command command)
+    {
+        command.Options.Add(s_background);
+        command.Options.Add(Repetition.IfNotExists);
+        command.Validators.Add(result =>
+        {
+            if (result.GetValue(Repetition.IfNotExists) && !result.GetValue(s_background))
+            {
+                result.AddError($"{Repetition.IfNotExists.Name} requires {s_background.Name}");
+            }
+        });
+    }
+
+    private static async Task<int> StartAsync(
+        ParseResult parse, Output output, IReadOnlyList<LocalOptions> wanted, bool mayTakeOver)
+    {
+        var run = new RunDirectory();
+        Task<int> InBackgroundAsync() => LocalBackground.StartAsync(output, run, WithoutBackground(), s_time);
+        if (!parse.GetValue(Repetition.IfNotExists))
+        {
+            return await InBackgroundAsync().ConfigureAwait(false);
+        }
+
+        using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
+        return await new LocalRepetition(driver, run, s_time)
+            .StartOnceAsync(output, wanted, mayTakeOver, InBackgroundAsync).ConfigureAwait(false);
     }
 
     private static Command Recover()
@@ -123,7 +151,7 @@ internal static class LocalCommands
         var command = new Command("recover",
             "Take over devices whose serving process died or was stopped while they were in use")
         {
-            devices, image, s_background,
+            devices, image, s_background, Repetition.IfExists,
         };
         command.Run(async (parse, output) =>
         {
@@ -133,9 +161,14 @@ internal static class LocalCommands
             string[] names = parse.GetValue(devices) ?? [];
             List<int> ids = names.Length > 0
                 ? [.. names.Select(operations.Resolve)] : operations.Orphans();
+            bool mayBeNone = parse.GetValue(Repetition.IfExists);
+            ids = mayBeNone ? [.. ids.Intersect(operations.Orphans())] : ids;
             if (ids.Count == 0)
             {
-                throw new CommandException(ExitCode.NotFound, "no device waits for a server");
+                const string None = "no device waits for a server";
+                return mayBeNone
+                    ? output.Answer([], LocalReportJson.Default.ListDeviceReport, (_, _) => output.Say(None))
+                    : throw new CommandException(ExitCode.NotFound, None);
             }
 
             string[] paths = parse.GetValue(image) ?? [];
@@ -201,9 +234,10 @@ internal static class LocalCommands
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
             var operations = new LocalOperations(driver, new RunDirectory(), s_time);
             int id = operations.Resolve(parse.GetValue(s_device)!);
+            long before = operations.Show(id).SizeBytes;
             await operations.ResizeAsync(
                 id, parse.GetValue(size), parse.GetValue(shrink)).ConfigureAwait(false);
-            output.Device(operations.Show(id));
+            output.Device(operations.Show(id) with { Changed = before != parse.GetValue(size) });
             return (int)ExitCode.Success;
         });
         return command;
@@ -221,19 +255,45 @@ internal static class LocalCommands
             Description = s_device.Description,
             Arity = ArgumentArity.OneOrMore,
         };
-        var command = new Command("detach", "Remove devices served by any process") { devices, force };
+        var command = new Command("detach", "Remove devices served by any process")
+        {
+            devices, force, Repetition.IfExists,
+        };
         command.Run(async (parse, output) =>
         {
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
             var operations = new LocalOperations(driver, new RunDirectory(), s_time);
             var detached = new List<DeviceReport>();
-            List<int> ids = [.. parse.GetValue(devices)!.Select(operations.Resolve)];
+            bool IsWaived(Exception failure) =>
+                parse.GetValue(Repetition.IfExists) && ExitCodes.Of(failure) == ExitCode.NotFound;
+
+            // A wrong name is refused before any device is detached.
+            var ids = new List<int>();
+            foreach (string name in parse.GetValue(devices)!)
+            {
+                try
+                {
+                    ids.Add(operations.Resolve(name));
+                }
+                catch (CommandException missing) when (IsWaived(missing))
+                {
+                    output.Say($"{name} is not attached");
+                }
+            }
+
             foreach (int id in ids)
             {
-                DeviceReport device = operations.Show(id);
-                await operations.DetachAsync(id, parse.GetValue(force)).ConfigureAwait(false);
-                detached.Add(device with { State = "detached", Pid = null });
-                output.Say($"{device.Path} detached");
+                try
+                {
+                    DeviceReport device = operations.Show(id);
+                    await operations.DetachAsync(id, parse.GetValue(force)).ConfigureAwait(false);
+                    detached.Add(device with { State = "detached", Pid = null, Changed = true });
+                    output.Say($"{device.Path} detached");
+                }
+                catch (UblkException missing) when (IsWaived(missing))
+                {
+                    output.Say($"there is no device {id}");
+                }
             }
 
             if (output.IsJson)
@@ -256,6 +316,7 @@ internal static class LocalCommands
     {
         var arguments = new List<string>(Environment.GetCommandLineArgs().Skip(1));
         arguments.Remove(s_background.Name);
+        arguments.Remove(Repetition.IfNotExists.Name);
         return arguments;
     }
 }

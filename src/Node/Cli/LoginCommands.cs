@@ -18,18 +18,53 @@ internal static class LoginCommands
     private static Command Create()
     {
         Argument<string> name = Name();
-        return new Command("create", "Create a login and print its random password, only this once") { name }
-            .Runs(async session => session.Answer(
-                await session.Cluster.CreateLoginAsync(new LoginRequest(session.Value(name)), session.Ended)
-                    .ConfigureAwait(false),
-                AdminJson.Default.LoginView, (login, output) =>
-                {
-                    output.Say(login.Password!);
-                    output.Remark($"login {login.Name} may read metrics and the status page; its password " +
-                        "is not shown again");
-                    output.Remark("clients verify nodes with authority.pem from a data directory, and the " +
-                        $"server name '{ClusterAuthority.SharedName}'");
-                }));
+        return new Command("create", "Create a login and print its random password, only this once")
+        {
+            name, Repetition.IfNotExists,
+        }.Changes(async session =>
+        {
+            LoginView login = await CreateAsync(session, session.Value(name)).ConfigureAwait(false);
+            return session.Answer(login.Password is not null, login, AdminJson.Default.LoginView, ShowNew);
+        });
+    }
+
+    private static async Task<LoginView> CreateAsync(AdminSession session, string name)
+    {
+        try
+        {
+            return await session.Cluster.CreateLoginAsync(new LoginRequest(name), session.Ended)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException refused) when (
+            refused.Code == ExitCode.Busy && session.Value(Repetition.IfNotExists))
+        {
+            if (await FindAsync(session, name).ConfigureAwait(false) is { } known)
+            {
+                return known;
+            }
+
+            throw;
+        }
+    }
+
+    private static async Task<LoginView?> FindAsync(AdminSession session, string name) =>
+        (await session.Cluster.LoginsAsync(session.Ended).ConfigureAwait(false))
+            .FirstOrDefault(login => login.Name == name);
+
+    // Scripts take standard output for the password, so it has nothing else.
+    private static void ShowNew(LoginView login, Output output)
+    {
+        if (login.Password is null)
+        {
+            output.Remark($"login {login.Name} exists already, and keeps its password");
+            return;
+        }
+
+        output.Say(login.Password);
+        output.Remark($"login {login.Name} may read metrics and the status page; its password is not shown " +
+            "again");
+        output.Remark("clients verify nodes with authority.pem from a data directory, and the server name " +
+            $"'{ClusterAuthority.SharedName}'");
     }
 
     private static Command List() => new Command("list", "List all logins, without their passwords").Runs(
@@ -40,11 +75,15 @@ internal static class LoginCommands
     private static Command Revoke()
     {
         Argument<string> name = Name();
-        return new Command("revoke", "Revoke a login") { name }.Runs(async session =>
+        return new Command("revoke", "Revoke a login") { name, Repetition.IfExists }.Changes(async session =>
         {
-            await session.Cluster.RevokeLoginAsync(session.Value(name), session.Ended).ConfigureAwait(false);
-            session.Output.Say($"login {session.Value(name)} is revoked");
-            return (int)ExitCode.Success;
+            string login = session.Value(name);
+            bool isChanged = await session.RemoveAsync(
+                () => session.Cluster.RevokeLoginAsync(login, session.Ended),
+                async () => await FindAsync(session, login).ConfigureAwait(false) is not null)
+                .ConfigureAwait(false);
+            return session.Answer(
+                isChanged, login, isChanged ? $"login {login} is revoked" : $"there is no login {login}");
         });
     }
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli;
 
@@ -47,7 +48,7 @@ internal sealed class NodeCommands(CompletionNames names)
             "which should move")
         {
             name, domain, address, data,
-        }.Runs(session => SetAsync(
+        }.Changes(session => SetAsync(
             session, session.Value(name), new AddressChange(session.Value(address), session.Value(data)),
             session.Value(domain) is { } given ? RequestRules.Checked(new NodeChange(given)) : null));
     }
@@ -55,7 +56,7 @@ internal sealed class NodeCommands(CompletionNames names)
     private static async Task<int> SetAsync(
         AdminSession session, string name, AddressChange addresses, NodeChange? change)
     {
-        NodeView? node = null;
+        NodeView? before = await BeforeAsync(session, name).ConfigureAwait(false), node = null;
         var done = new List<string>();
         if (addresses is not (null, null))
         {
@@ -70,6 +71,7 @@ internal sealed class NodeCommands(CompletionNames names)
         }
 
         return session.Answer(
+            Differ(before, node),
             node ?? throw new CommandException(
                 ExitCode.Usage, "--domain, --address or --data-address is required"),
             AdminJson.Default.NodeView,
@@ -109,9 +111,14 @@ internal sealed class NodeCommands(CompletionNames names)
             "Move all attached volumes and replicas off a node, and place no new ones on it")
         {
             name,
-        }.BeginsWork().Runs(async session => await session.FollowAsync(
-            await session.Cluster.DrainAsync(session.Value(name), session.Ended).ConfigureAwait(false))
-            .ConfigureAwait(false));
+        }.Changes(async session =>
+        {
+            NodeView? before = await BeforeAsync(session, session.Value(name)).ConfigureAwait(false);
+            return await session.FollowAsync(
+                await session.Cluster.DrainAsync(session.Value(name), session.Ended).ConfigureAwait(false),
+                before is not { Standing: NodeStanding.Draining, Replicas: 0, Attachments: 0 })
+                .ConfigureAwait(false);
+        });
     }
 
     private static Command Balance()
@@ -122,13 +129,22 @@ internal sealed class NodeCommands(CompletionNames names)
             "volumes stay in use")
         {
             plan,
-        }.BeginsWork().Runs(async session => session.Value(plan)
-            ? session.Answer(
-                await session.Cluster.PlanBalanceAsync(session.Ended).ConfigureAwait(false),
-                AdminJson.Default.IReadOnlyListReplicaMoveView, AdminTables.Moves)
-            : await session.FollowAsync(
-                await session.Cluster.BalanceAsync(session.Ended).ConfigureAwait(false))
-                .ConfigureAwait(false));
+        }.Changes(async session =>
+        {
+            Task<IReadOnlyList<ReplicaMoveView>> PlanAsync() =>
+                session.Cluster.PlanBalanceAsync(session.Ended);
+            if (session.Value(plan))
+            {
+                return session.Answer(
+                    await PlanAsync().ConfigureAwait(false), AdminJson.Default.IReadOnlyListReplicaMoveView,
+                    AdminTables.Moves);
+            }
+
+            bool isChanged = await session.BeforeAsync(PlanAsync).ConfigureAwait(false) is not [];
+            return await session.FollowAsync(
+                await session.Cluster.BalanceAsync(session.Ended).ConfigureAwait(false), isChanged)
+                .ConfigureAwait(false);
+        });
     }
 
     private Command Remove()
@@ -137,14 +153,21 @@ internal sealed class NodeCommands(CompletionNames names)
         return new Command("remove",
             "Remove an empty node from the cluster; it can only join again as a new node")
         {
-            name, AdminVerb.Yes,
-        }.Runs(async session =>
+            name, AdminVerb.Yes, Repetition.IfExists,
+        }.Changes(async session =>
         {
             string node = RequestRules.Node(session.Value(name));
             session.Confirm($"node {node} will be removed from the cluster permanently", "node", node);
-            return session.Answer(
-                await session.Cluster.RemoveNodeAsync(node, session.Ended).ConfigureAwait(false),
-                AdminJson.Default.NodeView, (_, output) => output.Say($"{node} is removed"));
+            NodeView? removed = null;
+            _ = await session.RemoveAsync(
+                async () => removed = await session.Cluster.RemoveNodeAsync(node, session.Ended)
+                    .ConfigureAwait(false),
+                async () => (await session.Cluster.NodesAsync(session.Ended).ConfigureAwait(false))
+                    .Any(one => one.Name == node)).ConfigureAwait(false);
+            return removed is null ? session.Answer(isChanged: false, node, $"there is no node {node}")
+                : session.Answer(
+                    isChanged: true, removed, AdminJson.Default.NodeView,
+                    (_, output) => output.Say($"{node} is removed"));
         });
     }
 
@@ -159,11 +182,12 @@ internal sealed class NodeCommands(CompletionNames names)
         return new Command("rotate", "Give a node a new key and certificate; the old ones are refused")
         {
             name,
-        }.Runs(async session =>
+        }.Changes(async session =>
         {
             string node = session.Parse.GetValue(name) ??
                 await ThisNodeAsync(session).ConfigureAwait(false);
             return session.Answer(
+                isChanged: true,
                 await session.Cluster.RotateAsync(node, session.Ended).ConfigureAwait(false),
                 AdminJson.Default.NodeView, (view, output) => output.Say(
                     $"{view.Name} has a new key and certificate" +
@@ -176,10 +200,23 @@ internal sealed class NodeCommands(CompletionNames names)
         Func<NodeView, string> done)
     {
         Argument<string> name = Name();
-        return new Command(verb, description) { name }.Runs(async session => session.Answer(
-            await order(session, session.Value(name)).ConfigureAwait(false),
-            AdminJson.Default.NodeView, (node, output) => output.Say(done(node))));
+        return new Command(verb, description) { name }.Changes(async session =>
+        {
+            NodeView? before = await BeforeAsync(session, session.Value(name)).ConfigureAwait(false);
+            NodeView after = await order(session, session.Value(name)).ConfigureAwait(false);
+            return session.Answer(
+                Differ(before, after), after, AdminJson.Default.NodeView,
+                (node, output) => output.Say(done(node)));
+        });
     }
+
+    private static Task<NodeView?> BeforeAsync(AdminSession session, string node) =>
+        session.BeforeAsync(() => session.Cluster.NodeAsync(node, session.Ended));
+
+    private static bool Differ(NodeView? before, NodeView? after) =>
+        (before?.Standing, before?.Domain, before?.Address, before?.DataAddress) !=
+        (after?.Standing, after?.Domain, after?.Address, after?.DataAddress) ||
+        (after is { IsReachable: true } && after.Orphans.Count < before?.Orphans.Count);
 
     private static async Task<string> ThisNodeAsync(AdminSession session) =>
         (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??

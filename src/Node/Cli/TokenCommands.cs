@@ -29,7 +29,8 @@ internal static class TokenCommands
         return new Command("create",
             "Create a join token and print it, only this once. Anyone with this token can join " +
             "until it expires") { ttl, uses }
-            .Runs(async session => session.Answer(
+            .Changes(async session => session.Answer(
+                isChanged: true,
                 await session.Cluster.CreateTokenAsync(
                     new TokenRequest(session.Value(ttl), session.Value(uses)), session.Ended)
                     .ConfigureAwait(false),
@@ -49,11 +50,15 @@ internal static class TokenCommands
     private static Command Revoke()
     {
         var id = new Argument<string>("ID") { Description = "Token id, as shown by 'token list'" };
-        return new Command("revoke", "Revoke a token") { id }.Runs(async session =>
+        return new Command("revoke", "Revoke a token") { id, Repetition.IfExists }.Changes(async session =>
         {
-            await session.Cluster.RevokeTokenAsync(session.Value(id), session.Ended).ConfigureAwait(false);
-            session.Output.Say($"token {session.Value(id)} is revoked");
-            return (int)ExitCode.Success;
+            string token = session.Value(id);
+            bool isChanged = await session.RemoveAsync(
+                () => session.Cluster.RevokeTokenAsync(token, session.Ended),
+                async () => (await session.Cluster.TokensAsync(session.Ended).ConfigureAwait(false))
+                    .Any(one => one.Id == token)).ConfigureAwait(false);
+            return session.Answer(
+                isChanged, token, isChanged ? $"token {token} is revoked" : $"there is no token {token}");
         });
     }
 

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Cli.Apply;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
@@ -9,7 +10,8 @@ namespace Ublk.Node.Cli;
 /// <param name="names">Names that can be completed.</param>
 internal sealed class VolumeCommands(CompletionNames names)
 {
-    private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(500);
+    // How long a volume may be detached in the middle of a move.
+    private static readonly TimeSpan s_moveGap = TimeSpan.FromSeconds(3);
 
     /// <summary>The command group.</summary>
     public Command Build()
@@ -35,20 +37,80 @@ internal sealed class VolumeCommands(CompletionNames names)
             "Create a volume that reads as zeros; its block size and checksum setting cannot " +
             "be changed later")
         {
-            name,
+            name, Repetition.IfNotExists,
         };
         options.AddTo(command);
-        return command.Runs(async session => session.Answer(
-            await session.Cluster.CreateVolumeAsync(
-                options.Read(session, session.Value(name)), session.Ended).ConfigureAwait(false),
-            AdminJson.Default.VolumeView, (volume, output) => output.Say(
-                $"{AdminTables.Summary(volume)}; attach it with 'qublk volume attach {volume.Name}'")));
+        return command.Changes(async session =>
+        {
+            using var wait = new CommandWait(session);
+            VolumeSpec wanted = options.Read(session, session.Value(name));
+            (VolumeView view, bool isNew) = await CreateAsync(session, wait, wanted).ConfigureAwait(false);
+            return session.Answer(
+                isNew, await session.SettleAsync(wait, view).ConfigureAwait(false),
+                AdminJson.Default.VolumeView, (volume, output) => output.Say(AdminTables.Summary(volume) +
+                    (isNew ? $"; attach it with 'qublk volume attach {volume.Name}'"
+                        : "; it exists already")));
+        });
     }
 
-    private static Command List() => new Command("list", "List all volumes").Runs(async session =>
-        session.Answer(
-            await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false),
-            AdminJson.Default.IReadOnlyListVolumeView, AdminTables.Volumes));
+    private static async Task<(VolumeView Volume, bool IsNew)> CreateAsync(
+        AdminSession session, CommandWait wait, VolumeSpec wanted)
+    {
+        VolumeRequest request = RequestRules.Checked(wanted.ToRequest());
+        bool mayExist = session.Value(Repetition.IfNotExists);
+        VolumeView? found = mayExist
+            ? await session.WholeAsync(wait, wanted.Name).ConfigureAwait(false) : null;
+        try
+        {
+            if (found is null)
+            {
+                found = await session.Cluster.CreateVolumeAsync(request, session.Ended).ConfigureAwait(false);
+                return (found, true);
+            }
+        }
+        catch (CommandException refused) when (mayExist && refused.Code is ExitCode.Busy or ExitCode.Failure)
+        {
+            // A concurrent run may have taken the name, or the room.
+            found = await session.WholeAsync(wait, wanted.Name).ConfigureAwait(false);
+            if (found is null)
+            {
+                throw;
+            }
+        }
+
+        Repetition.RequireSame(
+            $"volume {wanted.Name}", wanted.DifferencesOf(found), "to change it, see 'qublk apply --help'");
+        return (found, false);
+    }
+
+    private static Command List()
+    {
+        var export = new Option<bool>("--export")
+        {
+            Description = "Describe the volumes in the YAML that 'qublk apply FILE' reads; with --json, in " +
+                "JSON",
+        };
+        return new Command("list", "List all volumes") { export }.Runs(async session =>
+        {
+            IReadOnlyList<VolumeView> volumes =
+                await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false);
+            if (!session.Value(export))
+            {
+                return session.Answer(
+                    volumes, AdminJson.Default.IReadOnlyListVolumeView, AdminTables.Volumes);
+            }
+
+            session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson));
+            foreach (VolumeView volume in volumes.Where(one => one.Attachment?.HasTls() == true))
+            {
+                session.Output.Remark(
+                    $"qublk: volume {volume.Name} uses TLS; add its frontends and TLS files to its " +
+                    "attachment");
+            }
+
+            return (int)ExitCode.Success;
+        });
+    }
 
     private Command Show()
     {
@@ -74,14 +136,17 @@ internal sealed class VolumeCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         return new Command("delete", "Delete a detached volume and all of its data")
         {
-            name, AdminVerb.Yes,
-        }.Runs(async session =>
+            name, AdminVerb.Yes, Repetition.IfExists,
+        }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
             session.Confirm($"volume {volume} will be deleted, with all of its data", "volume", volume);
-            await session.Cluster.DeleteVolumeAsync(volume, session.Ended).ConfigureAwait(false);
-            session.Output.Say($"{volume} is deleted");
-            return (int)ExitCode.Success;
+            bool isChanged = await session.RemoveAsync(
+                () => session.Cluster.DeleteVolumeAsync(volume, session.Ended),
+                async () => (await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false))
+                    .Any(one => one.Name == volume)).ConfigureAwait(false);
+            return session.Answer(
+                isChanged, volume, isChanged ? $"{volume} is deleted" : $"there is no volume {volume}");
         });
     }
 
@@ -112,7 +177,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         };
         var tls = new TlsFileOptions();
         tls.AddTo(command, nbd);
-        return command.Runs(async session =>
+        return command.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
             bool hasNbd = session.Parse.GetResult(nbd) is not null;
@@ -132,6 +197,7 @@ internal sealed class VolumeCommands(CompletionNames names)
                 session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
             }
 
+            VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
             VolumeView view =
                 await session.Cluster.AttachAsync(volume, request, session.Ended).ConfigureAwait(false);
             if (files is null && NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
@@ -140,7 +206,7 @@ internal sealed class VolumeCommands(CompletionNames names)
                 session.Output.Remark($"qublk: {warning}");
             }
 
-            return await ServedAsync(session, view).ConfigureAwait(false);
+            return await AttachedAsync(session, before, view).ConfigureAwait(false);
         });
     }
 
@@ -152,7 +218,7 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "Detach even if the volume is in use (its users get errors) or its " +
                 "node is unreachable",
         };
-        return new Command("detach", "Detach a volume from its node") { name, force, AdminVerb.Yes }.Runs(
+        return new Command("detach", "Detach a volume from its node") { name, force, AdminVerb.Yes }.Changes(
             async session =>
             {
                 string volume = RequestRules.Volume(session.Value(name));
@@ -163,10 +229,10 @@ internal sealed class VolumeCommands(CompletionNames names)
                         $"volume {volume} will be detached by force; its users get errors", "volume", volume);
                 }
 
-                return session.Answer(
-                    await session.Cluster.DetachAsync(volume, new DetachRequest(isForced), session.Ended)
-                        .ConfigureAwait(false),
-                    AdminJson.Default.VolumeView, (_, output) => output.Say($"{volume} is detached"));
+                return await ChangeAsync(
+                    session, volume,
+                    () => session.Cluster.DetachAsync(volume, new DetachRequest(isForced), session.Ended),
+                    view => view.Attachment is null, _ => $"{volume} is detached").ConfigureAwait(false);
             });
     }
 
@@ -179,28 +245,48 @@ internal sealed class VolumeCommands(CompletionNames names)
             "Detach a volume and attach it to another node with the same options")
         {
             name, node,
-        }.Runs(async session => await ServedAsync(session, await session.Cluster.MoveAsync(
-            session.Value(name), new MoveRequest(session.Value(node)), session.Ended)
-            .ConfigureAwait(false)).ConfigureAwait(false));
+        }.Changes(async session =>
+        {
+            string volume = session.Value(name);
+            VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
+            return await AttachedAsync(
+                session, before, await MoveAsync(session, volume, session.Value(node)).ConfigureAwait(false))
+                .ConfigureAwait(false);
+        });
+    }
+
+    private static async Task<VolumeView> MoveAsync(AdminSession session, string volume, string node)
+    {
+        try
+        {
+            return await session.Cluster.MoveAsync(volume, new MoveRequest(node), session.Ended)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
+        {
+            // A concurrent run may be making the same move.
+            using var wait = new CommandWait(session);
+            VolumeView? now = await wait.BrieflyAsync(
+                () => Repetition.FindAsync(() => session.Cluster.VolumeAsync(volume, session.Ended)),
+                view => view is { Attachment: null }, s_moveGap).ConfigureAwait(false);
+            if (now?.Attachment?.Node != node)
+            {
+                throw;
+            }
+
+            return now;
+        }
     }
 
     // If much data must be copied first, the node continues in the background, and this command polls.
-    private static async Task<int> ServedAsync(AdminSession session, VolumeView view)
+    private static async Task<int> AttachedAsync(AdminSession session, VolumeView? before, VolumeView after)
     {
-        bool IsAwaited() => view.Attachment is { } now && !AdminTables.IsServed(now);
-        if (IsAwaited())
-        {
-            Output.Note($"qublk: {AdminTables.Attached(view)}; Ctrl-C ends this wait only");
-        }
-
-        while (IsAwaited())
-        {
-            await Task.Delay(s_lookPause, session.Around.Time, session.Ended).ConfigureAwait(false);
-            view = await session.Cluster.VolumeAsync(view.Name, session.Ended).ConfigureAwait(false);
-        }
-
+        using var wait = new CommandWait(session);
+        bool isChanged = before?.Attachment is not { } old || !old.HasFrontends() ||
+            old.Node != after.Attachment?.Node;
         return session.Answer(
-            view, AdminJson.Default.VolumeView, (view, output) => output.Say(AdminTables.Attached(view)));
+            isChanged, await session.SettleAsync(wait, after, isAttached: true).ConfigureAwait(false),
+            AdminJson.Default.VolumeView, (view, output) => output.Say(AdminTables.Attached(view)));
     }
 
     private Command Resize()
@@ -211,13 +297,12 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "New size, at least the current size: bytes, or with K, M, G, T",
             CustomParser = ArgumentParsers.Size,
         };
-        return new Command("resize", "Make a volume larger, while it is in use") { name, size }.Runs(
-            async session => session.Answer(
-                await session.Cluster.ResizeAsync(
-                    session.Value(name), new ResizeRequest(session.Value(size)), session.Ended)
-                    .ConfigureAwait(false),
-                AdminJson.Default.VolumeView,
-                (view, output) => output.Say($"{view.Name} has {Sizes.Format(view.SizeBytes)}")));
+        return new Command("resize", "Make a volume larger, while it is in use") { name, size }.Changes(
+            session => ChangeAsync(
+                session, session.Value(name),
+                () => session.Cluster.ResizeAsync(
+                    session.Value(name), new ResizeRequest(session.Value(size)), session.Ended),
+                view => view.SizeBytes, view => $"{view.Name} has {Sizes.Format(view.SizeBytes)}"));
     }
 
     private Command Set()
@@ -232,15 +317,33 @@ internal sealed class VolumeCommands(CompletionNames names)
             "the next attach, --failover and --quorum immediately")
         {
             name, ack, loss, failover, quorum,
-        }.Runs(async session => session.Answer(
-            await session.Cluster.SetAsync(session.Value(name), new VolumeSettings
+        }.Changes(session => ChangeAsync(
+            session, session.Value(name),
+            () => session.Cluster.SetAsync(session.Value(name), new VolumeSettings
             {
                 Acknowledges = session.Value(ack),
                 OnQuorumLoss = session.Value(loss),
                 Failover = session.Value(failover),
                 WriteQuorum = session.Value(quorum),
-            }, session.Ended).ConfigureAwait(false),
-            AdminJson.Default.VolumeView,
-            (view, output) => output.Say(AdminTables.Summary(view))));
+            }, session.Ended),
+            view => (view.Acknowledges, view.OnQuorumLoss, view.Failover, view.WriteQuorum),
+            AdminTables.Summary));
     }
+
+    // Sends a request that names a goal. It has changed the volume if the given part differs afterwards.
+    private static async Task<int> ChangeAsync<T>(
+        AdminSession session, string volume, Func<Task<VolumeView>> request, Func<VolumeView, T> part,
+        Func<VolumeView, string> text) where T : IEquatable<T>
+    {
+        VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
+        VolumeView after = await request().ConfigureAwait(false);
+        using var wait = new CommandWait(session);
+        return session.Answer(
+            before is null || !part(before).Equals(part(after)),
+            await session.SettleAsync(wait, after).ConfigureAwait(false), AdminJson.Default.VolumeView,
+            (view, output) => output.Say(text(view)));
+    }
+
+    private static Task<VolumeView?> BeforeAsync(AdminSession session, string volume) =>
+        session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended));
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Cli.Apply;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.State;
@@ -88,23 +89,26 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         }
     }
 
-    /// <summary>What the user asked for.</summary>
+    /// <summary>What the user asked for; an omitted option is null.</summary>
     /// <param name="session">The run of the verb.</param>
     /// <param name="name">Name of the volume.</param>
-    public VolumeRequest Read(AdminSession session, string name) => new()
+    public VolumeSpec Read(AdminSession session, string name) => new()
     {
         Name = name,
         SizeBytes = session.Value(_size),
-        Replicas = session.Value(_replicas),
-        WriteQuorum = session.Value(_quorum),
-        BlockBytes = session.Value(_blockSize),
-        HasChecksums = session.Value(_checksums),
-        Acknowledges = session.Value(_ack) ?? default,
-        OnQuorumLoss = session.Value(_loss) ?? default,
-        Failover = session.Value(_failover) ?? default,
+        Replicas = session.Value(_replicas) is not 0 and int replicas ? replicas : null,
+        WriteQuorum = session.Value(_quorum) is not 0 and int quorum ? quorum : null,
+        BlockBytes = Given(session, _blockSize),
+        HasChecksums = Given(session, _checksums),
+        Acknowledges = session.Value(_ack),
+        OnQuorumLoss = session.Value(_loss),
+        Failover = session.Value(_failover),
         RequiresDomains = session.Value(_domains) == Require,
-        Nodes = session.Value(_nodes) ?? [],
+        Nodes = session.Value(_nodes) is { Length: > 0 } nodes ? nodes : null,
     };
+
+    private static T? Given<T>(AdminSession session, Option<T> option) where T : struct =>
+        session.Parse.GetResult(option) is { Implicit: false } ? session.Value(option) : null;
 
     private static Option<string> FailureDomain()
     {

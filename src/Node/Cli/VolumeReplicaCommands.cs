@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
@@ -24,9 +25,9 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         return new Command("scrub", "Compare all replicas of an attached volume, and repair what differs")
         {
             name,
-        }.BeginsWork().Runs(async session => await session.FollowAsync(
-            await session.Cluster.ScrubAsync(session.Value(name), session.Ended).ConfigureAwait(false))
-            .ConfigureAwait(false));
+        }.Changes(async session => await session.FollowAsync(
+            await session.Cluster.ScrubAsync(session.Value(name), session.Ended).ConfigureAwait(false),
+            volume: session.Value(name)).ConfigureAwait(false));
     }
 
     private Command Add()
@@ -35,13 +36,64 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Option<string?> node = names.NodeOption(AnyNode);
         return new Command("add-replica", "Add a replica, and wait until it counts toward the quorum")
         {
-            name, node, _quorum,
-        }.BeginsWork().Runs(async session =>
+            name, node, _quorum, Repetition.IfNotExists,
+        }.Changes(async session =>
         {
+            string volume = session.Value(name);
             var request = new ReplicaRequest(session.Value(node), session.Value(_quorum));
-            return await session.FollowAsync(await session.Cluster.AddReplicaAsync(
-                session.Value(name), request, session.Ended).ConfigureAwait(false)).ConfigureAwait(false);
+            JobView? job = session.Value(Repetition.IfNotExists)
+                ? await AddOnceAsync(session, volume, request).ConfigureAwait(false)
+                : await session.Cluster.AddReplicaAsync(volume, request, session.Ended).ConfigureAwait(false);
+            return await FollowAsync(
+                session, volume, job, $"{volume} has a replica on {request.Node} already")
+                .ConfigureAwait(false);
         });
+    }
+
+    // Null if the replica is there. While it is being added, the daemon returns the job that does it.
+    private static async Task<JobView?> AddOnceAsync(
+        AdminSession session, string volume, ReplicaRequest request)
+    {
+        string node = request.Node ?? throw new CommandException(ExitCode.Usage,
+            $"{Repetition.IfNotExists.Name} needs --node, which tells the replica from the others; for a " +
+            "number of replicas, see 'qublk apply --help'");
+        async Task<bool> IsThereAsync()
+        {
+            VolumeView? now = await session.NewestAsync(volume).ConfigureAwait(false);
+            if (now is null || !now.Replicas.Any(replica => replica.Node == node && replica.Decides))
+            {
+                return false;
+            }
+
+            Repetition.RequireSame(
+                $"the replica of volume {volume} on node {node}",
+                Difference.Among(
+                    ("quorum", $"{now.WriteQuorum}",
+                        request.WriteQuorum == 0 ? null : $"{request.WriteQuorum}")),
+                $"to change it: qublk volume set {volume} --quorum {request.WriteQuorum}");
+            return true;
+        }
+
+        if (await IsThereAsync().ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        try
+        {
+            return await session.Cluster.AddReplicaAsync(volume, request, session.Ended)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
+        {
+            // A concurrent run may have finished meanwhile.
+            if (!await IsThereAsync().ConfigureAwait(false))
+            {
+                throw;
+            }
+
+            return null;
+        }
     }
 
     private Command Remove()
@@ -50,15 +102,13 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Argument<uint> id = Id();
         return new Command("remove-replica", "Remove one replica of a volume and delete that replica's data")
         {
-            name, id, _quorum, AdminVerb.Yes,
-        }.BeginsWork().Runs(async session =>
+            name, id, _quorum, AdminVerb.Yes, Repetition.IfExists,
+        }.Changes(session =>
         {
-            string volume = RequestRules.Volume(session.Value(name));
-            session.Confirm(
-                $"replica {session.Value(id)} of volume {volume} will be deleted", "volume", volume);
-            return await session.FollowAsync(await session.Cluster.RemoveReplicaAsync(
-                volume, session.Value(id), new ReplicaRequest(null, session.Value(_quorum)), session.Ended)
-                .ConfigureAwait(false)).ConfigureAwait(false);
+            (string volume, uint replica) = (RequestRules.Volume(session.Value(name)), session.Value(id));
+            session.Confirm($"replica {replica} of volume {volume} will be deleted", "volume", volume);
+            return GiveUpAsync(session, volume, replica, () => session.Cluster.RemoveReplicaAsync(
+                volume, replica, new ReplicaRequest(null, session.Value(_quorum)), session.Ended));
         });
     }
 
@@ -70,11 +120,40 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         return new Command("replace-replica",
             "Replace a replica; the old one is removed once the new one counts toward the quorum")
         {
-            name, id, node,
-        }.BeginsWork().Runs(async session => await session.FollowAsync(
-            await session.Cluster.ReplaceReplicaAsync(
+            name, id, node, Repetition.IfExists,
+        }.Changes(session => GiveUpAsync(
+            session, session.Value(name), session.Value(id), () => session.Cluster.ReplaceReplicaAsync(
                 session.Value(name), session.Value(id), new ReplicaRequest(session.Value(node)),
-                session.Ended).ConfigureAwait(false)).ConfigureAwait(false));
+                session.Ended)));
+    }
+
+    // A volume never reuses the number of a replica, so a repeated command cannot hit another one.
+    private static async Task<int> GiveUpAsync(
+        AdminSession session, string volume, uint replica, Func<Task<JobView>> begin)
+    {
+        JobView? job = null;
+        _ = await session.RemoveAsync(
+            async () => job = await begin().ConfigureAwait(false),
+            async () => (await session.Cluster.VolumeAsync(volume, session.Ended).ConfigureAwait(false))
+                .Replicas.Any(one => one.Id == replica)).ConfigureAwait(false);
+        return await FollowAsync(session, volume, job, $"{volume} has no replica {replica}")
+            .ConfigureAwait(false);
+    }
+
+    // Without a job there was nothing to do, but --wait still holds.
+    private static async Task<int> FollowAsync(
+        AdminSession session, string volume, JobView? job, string otherwise)
+    {
+        if (job is not null)
+        {
+            return await session.FollowAsync(job, volume: volume).ConfigureAwait(false);
+        }
+
+        using var wait = new CommandWait(session);
+        _ = await session.SettleAsync(
+            wait, await session.Cluster.VolumeAsync(volume, session.Ended).ConfigureAwait(false))
+            .ConfigureAwait(false);
+        return session.Answer(isChanged: false, volume, otherwise);
     }
 
     private Command AcceptLoss()
@@ -89,7 +168,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
             "are lost, and the volume's users must be restarted")
         {
             name, keep, off, plan, AdminVerb.Yes,
-        }.Runs(async session =>
+        }.Changes(async session =>
         {
             string volume = session.Value(name);
             var request = new LossRequest(session.Value(keep)!, session.Value(off)!);
@@ -101,9 +180,13 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
             }
 
             session.Confirm(loss.Text, "volume", volume);
+            ulong before = loss.Volume.Configuration;
             loss = await session.Cluster.AcceptLossAsync(volume, request, session.Ended)
                 .ConfigureAwait(false);
-            return session.Answer(loss, AdminJson.Default.LossView, (_, output) =>
+            using var wait = new CommandWait(session);
+            loss = loss with { Volume = await session.SettleAsync(wait, loss.Volume).ConfigureAwait(false) };
+            bool isChanged = loss.Volume.Configuration != before;
+            return session.Answer(isChanged, loss, AdminJson.Default.LossView, (_, output) =>
             {
                 output.Say(loss.Text);
                 output.Say(AdminTables.Attached(loss.Volume));

@@ -10,7 +10,9 @@ namespace Ublk.Node.Daemon;
 /// <content>Volumes, and where they are attached.</content>
 internal sealed partial class ClusterOperations
 {
-    private const int UsualReplicas = 3;
+    /// <summary>The replicas of a new volume, unless it asks for a number or there are fewer nodes.</summary>
+    public const int UsualReplicas = 3;
+
     private const int MaxPlacings = 3;
     private static readonly TimeSpan s_forceLimit = TimeSpan.FromSeconds(60);
 
@@ -61,6 +63,8 @@ internal sealed partial class ClusterOperations
 
         int quorum = request.WriteQuorum > 0 ? request.WriteQuorum
             : QuorumRule.Majority(nodes.Count).WriteQuorum;
+
+        // An operator who stops waiting must not leave the volume half created: it is finished or undone.
         _ = await _cluster.ExecuteAsync(
             new CreateVolume(
                 request.Name, id, request.SizeBytes, request.BlockBytes, quorum,
@@ -71,7 +75,7 @@ internal sealed partial class ClusterOperations
                 OnQuorumLoss = request.OnQuorumLoss,
                 Failover = request.Failover,
             },
-            cancellationToken).ConfigureAwait(false);
+            CancellationToken.None).ConfigureAwait(false);
         VolumeRecord volume = VolumeIn(Metadata.State, request.Name);
         try
         {
@@ -87,7 +91,7 @@ internal sealed partial class ClusterOperations
 
         await _cluster.UpdateVolumeAsync(
             volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
-            cancellationToken).ConfigureAwait(false);
+            CancellationToken.None).ConfigureAwait(false);
         _events.Add("volume-created", volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
         return await AfterAsync(volume.Name, cancellationToken).ConfigureAwait(false);
@@ -197,7 +201,8 @@ internal sealed partial class ClusterOperations
             throw new CommandException(ExitCode.Busy, $"node {to.Name} does not answer, or is not active");
         }
 
-        await _cluster.MoveAsync(volume, from, to, cancellationToken).ConfigureAwait(false);
+        // An operator who stops waiting must not leave the volume detached.
+        await _cluster.MoveAsync(volume, from, to, CancellationToken.None).ConfigureAwait(false);
         _events.Add("volume-moved", volume, $"volume {volume} is attached to node {to.Name} now");
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
@@ -210,7 +215,11 @@ internal sealed partial class ClusterOperations
         await _cluster.UpdateAsync(
             state => PrepareGrowthAsync(NewestOf(record, state), request.SizeBytes, cancellationToken),
             cancellationToken).ConfigureAwait(false);
-        await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
+        if (NewestOf(record, Metadata.State).IsChanging)
+        {
+            await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
+        }
+
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
@@ -231,7 +240,8 @@ internal sealed partial class ClusterOperations
                 cancellationToken).ConfigureAwait(false);
         }
 
-        if (settings.WriteQuorum is { } quorum)
+        if (settings.WriteQuorum is { } quorum &&
+            (record.IsChanging || record.Configuration.Group.WriteQuorum != quorum))
         {
             IReadOnlyList<uint> members = record.Configuration.Group.Replicas;
             if (ClusterRules.ProblemOfQuorum(members.Count, quorum) is { } problem)

@@ -1,0 +1,203 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Cli.Apply;
+
+/// <summary>
+/// Carries out the steps of a plan. It keeps no state: it plans a volume again before each of its steps, so
+/// it repeats nothing that an earlier or a concurrent run has done.
+/// </summary>
+/// <param name="session">The run of the verb.</param>
+/// <param name="wait">Its wait.</param>
+/// <param name="file">The described volumes.</param>
+/// <param name="mayMove">Whether --move was given.</param>
+internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFile file, bool mayMove)
+{
+    // How long a concurrent run gets to finish a request that is in this run's way.
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
+
+    /// <summary>The plan for the whole file.</summary>
+    /// <param name="mayWait">Whether to wait for changes under way, unless --no-wait was given.</param>
+    /// <exception cref="CommandException">Something in the file is impossible.</exception>
+    public async Task<ApplyPlan> PlanAsync(bool mayWait)
+    {
+        ApplyPlan plan = await (mayWait ? SettledPlanAsync(file.Volumes) : LookAsync(file.Volumes))
+            .ConfigureAwait(false);
+        return plan.Problems.Count == 0 ? plan
+            : throw new CommandException(
+                ExitCode.Usage, $"nothing was changed:\n{file.Describe(plan.Problems)}");
+    }
+
+    /// <summary>
+    /// Does a step that the operator has seen; returns what was done, or null if it is not due.
+    /// </summary>
+    /// <exception cref="CommandException">It failed.</exception>
+    public async Task<ApplyStep?> DoAsync(ApplyStep shown)
+    {
+        VolumeSpec[] volume = [shown.Wanted];
+        ApplyPlan now = await wait.BrieflyAsync(
+            () => SettledPlanAsync(volume), plan => plan.Problems.Count > 0, s_patience)
+                .ConfigureAwait(false);
+        if (now.Problems.Count > 0)
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"stopped, because the cluster has changed:\n{file.Describe(now.Problems)}");
+        }
+
+        if (now.Steps.FirstOrDefault(shown.Covers) is not { } step)
+        {
+            return null;
+        }
+
+        try
+        {
+            await SendAsync(step).ConfigureAwait(false);
+            return step;
+        }
+        catch (CommandException failure)
+        {
+            bool IsDue(ApplyPlan? plan) => plan is null || plan.Problems.Count > 0 ||
+                plan.Steps.Any(other => step.Covers(other) && other.Replica == step.Replica);
+
+            // A concurrent run that does the same step gets in the way with these codes.
+            bool isFailure = failure.Code is not (ExitCode.Busy or ExitCode.NotFound) || IsDue(
+                await wait.BrieflyAsync(
+                    () => Repetition.FindAsync(() => LookAsync(volume)), IsDue, s_patience)
+                    .ConfigureAwait(false));
+            return !isFailure ? null : throw new CommandException(failure.Code,
+                $"stopped at '{step}': {failure.Message}. The steps before it are done; run the command " +
+                "again for the rest");
+        }
+    }
+
+    /// <summary>
+    /// Checks the result of all steps, and returns what still differs because of --no-wait.
+    /// </summary>
+    /// <exception cref="CommandException">The volumes are not as described.</exception>
+    public async Task<ApplyPlan> CheckAsync()
+    {
+        ApplyPlan left = await wait.BrieflyAsync(
+            () => SettledPlanAsync(file.Volumes), plan => !plan.IsEmpty && !wait.IsWaived, s_patience)
+            .ConfigureAwait(false);
+        return left.IsEmpty || wait.IsWaived ? left : throw new CommandException(ExitCode.Busy,
+            "the cluster has changed meanwhile, and still differs; run the command again:\n" +
+            (left.Problems.Count > 0 ? file.Describe(left.Problems) : string.Join('\n', left.Steps)));
+    }
+
+    /// <summary>With --wait, waits until the replicas of all described volumes are in sync.</summary>
+    public async Task SettleAsync()
+    {
+        foreach (VolumeSpec volume in file.Volumes.Where(volume => wait.IsFull && !volume.IsAbsent))
+        {
+            _ = await session.SettleAsync(
+                wait, await session.Cluster.VolumeAsync(volume.Name, session.Ended).ConfigureAwait(false))
+                .ConfigureAwait(false);
+        }
+    }
+
+    private async Task<ApplyPlan> LookAsync(IReadOnlyList<VolumeSpec> volumes)
+    {
+        if (volumes is [var first, ..])
+        {
+            _ = await session.NewestAsync(first.Name).ConfigureAwait(false);
+        }
+
+        ClusterView cluster = await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false);
+        return cluster.Cluster is null
+            ? throw new CommandException(
+                ExitCode.NotFound, "this node belongs to no cluster yet; see 'qublk node init --help'")
+            : cluster.Leader is null
+            ? throw new CommandException(ExitCode.TimedOut,
+                "the metadata has no leader, so the volumes cannot be compared; see 'qublk status'")
+            : ApplyPlanner.Plan(volumes, cluster, mayMove);
+    }
+
+    private async Task<ApplyPlan> SettledPlanAsync(IReadOnlyList<VolumeSpec> volumes)
+    {
+        ApplyPlan now = await LookAsync(volumes).ConfigureAwait(false);
+        return wait.IsWaived ? now : await wait.UntilAsync(
+            now,
+            async _ =>
+            {
+                // This wait has a limit of its own: a volume may stay half created for ever.
+                if (now.Awaited?.Found is { Standing: not VolumeStanding.Ready } half)
+                {
+                    await session.WholeAsync(wait, half.Name).ConfigureAwait(false);
+                }
+
+                return now = await LookAsync(volumes).ConfigureAwait(false);
+            },
+            plan => plan.Problems.Count > 0 ? null : plan.Awaited?.ToString()).ConfigureAwait(false);
+    }
+
+    private Task SendAsync(ApplyStep step)
+    {
+        (IClusterOperations cluster, CancellationToken ended) = (session.Cluster, session.Ended);
+        (VolumeSpec wanted, string name) = (step.Wanted, step.Wanted.Name);
+        return step.Kind switch
+        {
+            StepKind.Create => cluster.CreateVolumeAsync(wanted.ToRequest(), ended),
+            StepKind.Set => cluster.SetAsync(
+                name,
+                new VolumeSettings
+                {
+                    Acknowledges = wanted.Acknowledges, OnQuorumLoss = wanted.OnQuorumLoss,
+                    Failover = wanted.Failover,
+                },
+                ended),
+            StepKind.ReplaceReplica =>
+                FinishAsync(() => cluster.ReplaceReplicaAsync(name, step.Leaving, step.Replica, ended)),
+            StepKind.AddReplica => FinishAsync(() => cluster.AddReplicaAsync(name, step.Replica, ended)),
+            StepKind.RemoveReplica =>
+                FinishAsync(() => cluster.RemoveReplicaAsync(name, step.Leaving, step.Replica, ended)),
+            StepKind.SetQuorum =>
+                cluster.SetAsync(name, new VolumeSettings { WriteQuorum = wanted.WriteQuorum }, ended),
+            StepKind.Resize => cluster.ResizeAsync(name, new ResizeRequest(wanted.SizeBytes!.Value), ended),
+            StepKind.Detach => cluster.DetachAsync(name, new DetachRequest(), ended),
+            StepKind.Move =>
+                ServeAsync(() => cluster.MoveAsync(name, new MoveRequest(step.Attachment.Node!), ended)),
+            StepKind.Reattach =>
+                ServeAsync(() => ReattachAsync(name, step.Found!.Attachment!, step.Attachment)),
+            StepKind.Attach => ServeAsync(() => cluster.AttachAsync(name, step.Attachment, ended)),
+            StepKind.Delete => cluster.DeleteVolumeAsync(name, ended),
+            _ => throw new InvalidOperationException($"{step.Kind} is no request"),
+        };
+    }
+
+    private async Task FinishAsync(Func<Task<JobView>> begin)
+    {
+        JobView job = await begin().ConfigureAwait(false);
+        if (!wait.IsWaived &&
+            await session.WatchAsync(wait, job).ConfigureAwait(false) is { Stage: JobStage.Failed } failed)
+        {
+            throw new CommandException(JobWatch.CodeOf(failed), failed.Step);
+        }
+    }
+
+    private async Task ServeAsync(Func<Task<VolumeView>> attach) =>
+        await session.SettleAsync(wait, await attach().ConfigureAwait(false), isAttached: true)
+            .ConfigureAwait(false);
+
+    // Ctrl-C does not end this between the two requests, so that the volume is not left detached.
+    private async Task<VolumeView> ReattachAsync(string volume, AttachmentView before, AttachRequest wanted)
+    {
+        _ = await session.Cluster.DetachAsync(volume, new DetachRequest(), CancellationToken.None)
+            .ConfigureAwait(false);
+        try
+        {
+            return await session.Cluster.AttachAsync(volume, wanted, CancellationToken.None)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException failure)
+        {
+            AttachRequest former = Frontends.RequestOf(volume, before);
+            bool isBack = former.HasFrontends() && await Repetition.FindAsync(
+                () => session.Cluster.AttachAsync(volume, former, CancellationToken.None))
+                .ConfigureAwait(false) is not null;
+            throw new CommandException(
+                failure.Code,
+                $"{failure.Message}; the volume is {(isBack ? "attached as before" : "detached")}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+using Ublk.Node.Cli;
+
+namespace Ublk.Tests.Cluster;
+
+/// <summary>Runs command lines in the tests' own process: cheaply, and with an operator who types.</summary>
+internal static class OwnProcess
+{
+    // Options are shared by all command lines of a process, and know the commands that have them.
+    private static readonly QublkCommand s_command = new();
+
+    /// <summary>Runs a command line against a daemon.</summary>
+    /// <param name="node">The daemon.</param>
+    /// <param name="line">Its words, separated by blanks.</param>
+    /// <param name="typed">What the operator types; null for no operator.</param>
+    /// <param name="output">Receives standard output; null for a writer of its own.</param>
+    /// <param name="ended">Ctrl-C.</param>
+    public static async Task<Outcome> TypeAsync(
+        this TestNode node, string line, string? typed = null, StringWriter? output = null,
+        CancellationToken? ended = null)
+    {
+        using StringWriter standard = output ?? new StringWriter(), error = new();
+        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(3));
+        int code = await s_command.InvokeAsync(
+            [.. line.Split(' '), "--socket", Path.Combine(node.Run, "admin.sock")],
+            new CommandSurroundings
+            {
+                Output = standard, Error = error, HasOperator = typed is not null,
+                Input = new StringReader(typed ?? ""),
+            },
+            ended ?? limit.Token);
+        return new Outcome(code, standard.ToString(), code == 0 ? error.ToString() : $"{line}: {error}");
+    }
+
+    /// <summary>Asserts success, and returns the key 'changed'.</summary>
+    public static bool Changed(this Outcome outcome) =>
+        outcome.Done().Json.GetProperty("changed").GetBoolean();
+}

@@ -1,0 +1,29 @@
+using System.Text.RegularExpressions;
+
+namespace Ublk.Testing;
+
+/// <summary>What docs/AUTOMATION.md says, so that tests hold the program to it.</summary>
+public static partial class AutomationPage
+{
+    private static readonly string s_text = File.ReadAllText(
+        Path.Combine(Checkout.Root, "docs", "AUTOMATION.md"));
+
+    /// <summary>
+    /// The commands that change the cluster, and how each is repeated: plain, never or an option.
+    /// </summary>
+    public static IReadOnlyDictionary<string, string> ClusterCommands =>
+        Rows("Commands that change the cluster");
+
+    /// <summary>The same for the other changing commands.</summary>
+    public static IReadOnlyDictionary<string, string> HostCommands => Rows("Commands that change one host");
+
+    /// <summary>The first block of code in a language.</summary>
+    public static string Example(string language) => s_text.Split($"```{language}\n")[1].Split("```")[0];
+
+    private static Dictionary<string, string> Rows(string heading) =>
+        Row().Matches(s_text.Split($"### {heading}")[1].Split("\n#")[0]).ToDictionary(
+            row => row.Groups["command"].Value, row => row.Groups["how"].Value, StringComparer.Ordinal);
+
+    [GeneratedRegex(@"^\| `(?<command>[a-z -]+)` \| `?(?<how>[a-z-]+)`? \|", RegexOptions.Multiline, 1000)]
+    private static partial Regex Row();
+}

@@ -1,0 +1,212 @@
+using Ublk.Node.Cli.Apply;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Runtime;
+using Ublk.Testing;
+using Ublk.Tests.Unit.Admin;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Apply;
+
+/// <summary>
+/// What is planned for a cluster of a, b, c and d, with 100 GiB free on each. Its volume web has 10 GiB on
+/// a, b and c, and is a block device on a.
+/// </summary>
+public sealed class ApplyPlannerTests
+{
+    private static readonly VolumeView s_web = Samples.Volume() with
+    {
+        Failover = FailoverPolicy.Manual,
+        Replicas = [Replica(1, "a"), Replica(2, "b"), Replica(3, "c")],
+        Attachment = Samples.Volume().Attachment! with { Nbd = null },
+    };
+
+    private static readonly ClusterView s_cluster = Samples.Cluster() with
+    {
+        Nodes = Nodes(100L << 30, "a", "b", "c", "d"), Volumes = [s_web], Jobs = [],
+    };
+
+    [Theory]
+    [InlineData("name: web", "")]
+    [InlineData("name: web, size: 10G, nodes: [c, a, b], quorum: 2, attachment: {node: a, ublk: true}", "")]
+    [InlineData("name: old, state: absent", "")]
+    [InlineData("name: new, size: 1G, attachment: {node: d}",
+        "create it with 1 GiB and 3 replicas | attach it to d for a block device")]
+    [InlineData("name: web, size: 11G, ack: applied, failover: auto",
+        "change ack from durable to applied (at the next attach), failover from manual to auto | " +
+        "grow it from 10 GiB to 11 GiB")]
+    [InlineData("name: web, quorum: 3", "change quorum from 2 to 3")]
+    [InlineData("name: web, replicas: 4", "add a replica on d; writes then wait for 3 of 4")]
+    [InlineData("name: web, replicas: 4, quorum: 2", "add a replica on d; writes then wait for 2 of 4")]
+    [InlineData("name: web, replicas: 1, attachment: {node: c}",
+        "remove its replica on b; writes then wait for 2 of 2 | " +
+        "remove its replica on a; writes then wait for 1 of 1 | move it from a to c")]
+    [InlineData("name: web, nodes: [a, d]",
+        "move its replica on c to d | remove its replica on b; writes then wait for 2 of 2")]
+    [InlineData("name: web, attachment: absent", "detach it from a")]
+    [InlineData("name: web, attachment: {node: b, ublk: true}", "move it from a to b")]
+    [InlineData("name: web, attachment: {node: a, nbd: true}", "detach it, and attach it to a again for NBD")]
+    [InlineData(
+        "name: web, attachment: {node: b, nbd: /s}", "detach it from a, and attach it to b for NBD at /s")]
+    [InlineData("name: web, state: absent, attachment: absent",
+        "detach it from a | delete it, with all of its data (10 GiB)")]
+    public void StepsLeadToWhatIsWanted(string volume, string steps) =>
+        Assert.Equal(steps, Steps(volume, s_cluster));
+
+    [Theory]
+    [InlineData("name: web, size: 9G", "it has 10 GiB and cannot shrink; write 'size: 10G'")]
+    [InlineData("name: web, size: 10737418752", "use whole blocks of 4096 bytes")]
+    [InlineData("name: web, size: 111G", "node a has 100 GiB free; make room")]
+    [InlineData("name: web, block-size: 512", "block-size is 4096, not 512, and cannot be changed")]
+    [InlineData("name: web, checksums: false", "write 'checksums: true'")]
+    [InlineData("name: web, replicas: 5", "5 replicas need as many nodes, and the cluster has 4")]
+    [InlineData("name: web, nodes: [a, b, x]", "there is no node x; use a, b, c, d")]
+    [InlineData("name: web, quorum: 4", "a write quorum of 4 is out of range")]
+    [InlineData("name: web, attachment: {node: x}", "there is no node x")]
+    [InlineData("name: web, failover: auto, attachment: {node: x}", "there is no node x")]
+    [InlineData("name: web, state: absent", "it is attached to node a; detach it first")]
+    [InlineData("name: new", "it does not exist; to create it, add 'size'")]
+    [InlineData("name: new, size: 1G, quorum: 4", "a write quorum of 4 is out of range")]
+    [InlineData("name: new, size: 101G", "cannot be placed")]
+    [InlineData("name: one, size: 60G}, {name: two, size: 60G", "volume two: 3 replicas of 60 GiB cannot")]
+    public void WhatIsImpossibleIsRefused(string volume, string problem) =>
+        Assert.Contains(problem, Problems(volume, s_cluster));
+
+    [Theory]
+    [InlineData("name: web, attachment: {node: b}", "qublk volume attach web --node b --takeover")]
+    [InlineData("name: web, attachment: absent", "qublk volume detach web --force")]
+    [InlineData("name: new, size: 1G, nodes: [a]", "node a does not answer")]
+    [InlineData("name: web, nodes: [a, b]", "its replica on c cannot go while the one on a is not in sync")]
+    public void ASilentNodeIsNeverOverruled(string volume, string problem) =>
+        Assert.Contains(problem, Problems(volume, WithoutA()));
+
+    [Fact]
+    public void AnUnavailableReplicaGoesFirst() =>
+        Assert.StartsWith("remove its replica on a;", Steps("name: web, replicas: 2", WithoutA()));
+
+    [Fact]
+    public void AQuorumThatIsNoMajorityIsNotGuessed() => Assert.Contains(
+        "add 'quorum'", Problems("name: web, replicas: 4", With(s_web with { WriteQuorum = 3 })));
+
+    [Fact]
+    public void AVolumeStaysWhereAFailoverHasPutIt()
+    {
+        const string Volume = "name: web, attachment: {node: a, nbd: 'a.example:10809'}";
+        ClusterView cluster = With(s_web with
+        {
+            Failover = FailoverPolicy.Auto,
+            Attachment =
+                s_web.Attachment! with { Node = "b", Device = null, Nbd = "nbd://b.example:10809/web" },
+        });
+        ApplyPlan plan = Plan(Volume, cluster);
+        Assert.True(plan.IsEmpty);
+        Assert.StartsWith("web stays on b", Assert.Single(plan.Notes));
+        Assert.Equal(StepKind.Move, Assert.Single(Plan(Volume, cluster, mayMove: true).Steps).Kind);
+    }
+
+    [Theory]
+    [InlineData("nbd+unix:///web?socket=/run/qublk/volumes/web.nbd", "true", true)]
+    [InlineData("nbd+unix:///web?socket=/a%20b", "'/a b'", true)]
+    [InlineData("nbd+unix:///web?socket=/a", "true", false)]
+    [InlineData("nbd://a.example:7/web", "'0.0.0.0:7'", true)]
+    [InlineData("nbd://a.example:7/web", "'0.0.0.0:8'", false)]
+    [InlineData("nbd://127.0.0.1:7/web", "'0.0.0.0:7'", false)]
+    [InlineData("nbd://[::1]:7/web", "'[::1]:0'", true)]
+    [InlineData("nbds://a.example:7/web", "'a.example:7'", false)]
+    [InlineData("nbds://a.example:7/web", "'a.example:7', tls-cert: /a, tls-key: /b, tls-ca: /c", true)]
+    public void AnExportIsKnownByItsUri(string uri, string nbd, bool isSame)
+    {
+        ClusterView cluster = With(s_web with { Attachment = s_web.Attachment! with { Nbd = uri } });
+        Assert.Equal(
+            isSame, Plan($"name: web, attachment: {{node: a, ublk: true, nbd: {nbd}}}", cluster).IsEmpty);
+        foreach (bool isJson in (bool[])[false, true])
+        {
+            VolumeFile exported = VolumeFile.Parse("f", VolumeExport.Of(cluster.Volumes, isJson));
+            Assert.Equal(s_web.SizeBytes, Assert.Single(exported.Volumes).SizeBytes);
+            Assert.True(ApplyPlanner.Plan(exported.Volumes, cluster, mayMove: true).IsEmpty);
+        }
+    }
+
+    [Fact]
+    public void AChangeUnderWayIsNotBegunAgain()
+    {
+        ClusterView cluster = s_cluster with
+        {
+            Jobs = [Samples.Job(stage: JobStage.Running) with { Title = "new replica of volume web" }],
+        };
+        Assert.StartsWith(
+            "wait for job 4 (new replica of volume web)", Steps("name: web, replicas: 4", cluster));
+        Assert.Single(Plan("name: web, replicas: 4", cluster).Steps);
+        Assert.Equal("", Steps("name: web, replicas: 3", cluster));
+        Assert.Equal(
+            "wait until it is created",
+            Steps("name: web", With(s_web with { Standing = VolumeStanding.Creating })));
+    }
+
+    [Fact]
+    public void TheAttachmentOfAJobIsNotTheUsers()
+    {
+        ClusterView cluster = With(s_web with { Attachment = s_web.Attachment! with { Device = null } });
+        Assert.Equal("", Steps("name: web, attachment: absent", cluster));
+        Assert.Equal("attach it to a for a block device", Steps("name: web, attachment: {node: a}", cluster));
+    }
+
+    [Fact]
+    public void ConsentToADeletionDoesNotCoverANewVolumeOfThatName()
+    {
+        ApplyStep Deletion(string id) =>
+            Plan("name: web, state: absent", With(s_web with { Id = id, Attachment = null })).Steps[0];
+        Assert.True(Deletion("1").Covers(Deletion("1")));
+        Assert.False(Deletion("1").Covers(Deletion("2")));
+    }
+
+    [Fact]
+    public void TheExampleOfTheManualDoesWhatItSays()
+    {
+        ApplyPlan plan = ApplyPlanner.Plan(
+            VolumeFile.Parse("f", AutomationPage.Example("yaml")).Volumes,
+            s_cluster with
+            {
+                Nodes = Nodes(2L << 40, "alpha", "beta", "gamma"),
+                Volumes = [s_web, s_web with { Name = "scratch", Attachment = null }],
+            },
+            mayMove: false);
+        Assert.Empty(plan.Problems);
+        Assert.Equal(
+            AutomationPage.Example("text").TrimEnd().Split('\n').Select(line => line[2..]),
+            plan.Steps.Select(step => step.ToString()));
+    }
+
+    private static ReplicaView Replica(uint id, string node) =>
+        new() { Id = id, Node = node, Decides = true, Stage = ReplicaStage.InSync };
+
+    private static NodeView[] Nodes(long freeBytes, params string[] names) =>
+    [
+        .. names.Select(
+            (name, at) => Samples.Node((uint)at + 1, name) with { FreeBytes = freeBytes, PromisedBytes = 0 }),
+    ];
+
+    private static ClusterView With(VolumeView volume) => s_cluster with { Volumes = [volume] };
+
+    private static ClusterView WithoutA() => With(s_web with
+    {
+        Replicas = [s_web.Replicas[0] with { Stage = null }, .. s_web.Replicas.Skip(1)],
+        Attachment = s_web.Attachment! with { Stage = null, Device = null },
+    }) with
+    {
+        Nodes = [s_cluster.Nodes[0] with { IsReachable = false }, .. s_cluster.Nodes.Skip(1)],
+    };
+
+    private static ApplyPlan Plan(string volume, ClusterView cluster, bool mayMove = false) =>
+        ApplyPlanner.Plan(VolumeFile.Parse("f", $"volumes: [{{{volume}}}]").Volumes, cluster, mayMove);
+
+    private static string Steps(string volume, ClusterView cluster)
+    {
+        ApplyPlan plan = Plan(volume, cluster);
+        Assert.Empty(plan.Problems);
+        return string.Join(" | ", plan.Steps.Select(step => step.Text));
+    }
+
+    private static string Problems(string volume, ClusterView cluster) =>
+        string.Join('\n', Plan(volume, cluster).Problems.Select(problem => problem.Text));
+}
