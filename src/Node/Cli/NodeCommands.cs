@@ -218,8 +218,9 @@ internal sealed class NodeCommands(CompletionNames names)
         (after?.Standing, after?.Domain, after?.Address, after?.DataAddress) ||
         (after is { IsReachable: true } && after.Orphans.Count < before?.Orphans.Count);
 
-    private static async Task<string> ThisNodeAsync(AdminSession session) =>
-        (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
+    private static async Task<string> ThisNodeAsync(AdminSession session) => session.Cluster.IsRemote
+        ? throw new CommandException(ExitCode.Usage, "name the remote node: qublk node rotate NAME")
+        : (await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false)).Node ??
         throw new CommandException(ExitCode.NotFound,
             "this node belongs to no cluster, so it has no key; see 'qublk node init --help'");
 

@@ -1,0 +1,85 @@
+# shellcheck shell=sh
+# What the installation scripts of all formats share. eng/package copies it into each.
+
+say() { printf 'qublk: %s\n' "$@" >&2; }
+
+has_systemd() { [ -d /run/systemd/system ]; }
+
+# setting NAME DEFAULT: a directory from the daemon's settings.
+setting() {
+    value=$(tr -d '\000' 2>/dev/null </etc/qublk/qublk.json | tr '\r' '\n' |
+        sed -e 's|^[[:space:]]*//.*||' -e 's|\\/|/|g' | tr -d '\n' |
+        sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|p')
+    echo "${value:-$2}"
+}
+
+# Fails if the node's files need a newer program than this package has.
+check_level() {
+    data=$(setting data /var/lib/qublk)
+    needed=$(sed -n 's/^ *"level": *\([0-9][0-9]*\).*/\1/p' "$data/node.json" 2>/dev/null) || true
+    [ "${needed:-0}" -gt "@LEVEL@" ] || return 0
+    say "version @VERSION@ has level @LEVEL@, but the node in $data needs level $needed," \
+        "because its cluster has used newer abilities. Nothing was changed." \
+        "Keep the installed version, or install a newer one."
+    return 1
+}
+
+# Prints what depends on the program on this host, each with the command that ends it.
+list_users() {
+    run=$(setting run /run/qublk)
+    for file in "$run"/volumes/*.server "$run"/volumes/*.device; do
+        volume=$(basename "${file%.*}")
+        [ ! -e "$file" ] || echo "volume $volume: qublk volume detach $volume"
+    done | sort -u
+    for file in /run/qublk/local/*.json; do
+        device=/dev/ublkb$(basename "$file" .json)
+        [ ! -b "$device" ] || echo "device $device: qublk local detach $device"
+    done
+}
+
+# Fails while a device or an export is served: without the program, its I/O would wait for ever.
+check_unused() {
+    users=$(list_users)
+    [ -n "$users" ] || return 0
+    if [ -e /run/qublk/remove-anyway ]; then
+        rm -f /run/qublk/remove-anyway
+        say "warning: I/O waits until the program is installed again, on:" "$users"
+        return 0
+    fi
+    say "this host still serves the following. Nothing was removed. Unmount and detach each:"
+    echo "$users" | sed 's/^/  /' >&2
+    say "to remove the program all the same, first run: touch /run/qublk/remove-anyway"
+    return 1
+}
+
+# The devices' driver and permissions, without a reboot. NBD needs neither.
+prepare_kernel() {
+    has_systemd || return 0
+    udevadm control --reload 2>/dev/null || true
+    modprobe --quiet ublk_drv 2>/dev/null ||
+        say "this kernel has no ublk driver, so volumes can be used only over NBD; see 'qublk doctor'"
+}
+
+report_failed_start() { say "the daemon did not start; see 'journalctl -u qublk'"; }
+
+report_old_processes() {
+    has_systemd || return 0
+    systemctl list-units --plain --no-legend --state=running 'qublk-local@*' 'qublk-mirror@*' |
+        while read -r unit _; do say "$unit runs the former version until: systemctl restart '$unit'"; done
+}
+
+# report_shadows [FILE...]: files of an earlier installation, which are used instead of the package's.
+report_shadows() {
+    for file in /etc/systemd/system/qublk.service "$@"; do
+        [ ! -f "$file" ] || say "warning: $file hides the package's file; remove it"
+    done
+}
+
+report_kept_data() {
+    data=$(setting data /var/lib/qublk)
+    [ ! -e "$data/node.json" ] ||
+        say "the node's data stays in $data. Its cluster counts the node as down until 'qublk node remove'."
+}
+
+# shellcheck disable=SC2034 # the scripts use it
+optional_units='qublk-drill.service qublk-drill-plan.timer qublk-drill-volume.timer'
