@@ -21,6 +21,7 @@ public sealed class RepeatTests
             await JoinAsync(cluster);
             await ChangeVolumesAsync(cluster.Alpha, cluster.Beta);
             await ChangeNodesAsync(cluster.Alpha, cluster.Beta);
+            await ShareAsync(cluster.Alpha, cluster.Beta);
             await ChangeTheRestAsync(cluster.Alpha, cluster.Beta);
             await LoseANodeAsync(cluster);
         });
@@ -105,6 +106,14 @@ public sealed class RepeatTests
         await AlwaysAsync(one, "node rotate gamma");
     }
 
+    private async Task ShareAsync(TestNode one, TestNode other)
+    {
+        (await one.TypeAsync("volume attach web --node alpha --nbd")).Done();
+        await RepeatAsync(one, other, "volume share web beta --wait");
+        await RepeatAsync(one, other, "volume unshare web alpha");
+        (await one.TypeAsync("volume detach web")).Done();
+    }
+
     private async Task ChangeTheRestAsync(TestNode one, TestNode other)
     {
         string? token = (await AlwaysAsync(one, "token create")).Json.GetProperty("id").GetString();
@@ -112,6 +121,9 @@ public sealed class RepeatTests
         await RepeatAsync(one, other, "login create viewer --if-not-exists");
         Assert.Equal("", (await one.TypeAsync("login create viewer --if-not-exists")).Done().Output);
         await RepeatAsync(one, other, "login revoke viewer --if-exists");
+        await RepeatAsync(
+            one, other, $"access create desk --role read --if-not-exists --output {one.Run}/desk.json");
+        await RepeatAsync(one, other, "access revoke desk --if-exists");
         await RepeatAsync(one, other, "log level debug --node gamma");
         await RepeatAsync(one, other, "drill stop --wait", isNeeded: false);
         await AlwaysAsync(one, "drill stop --all");

@@ -198,7 +198,7 @@ internal sealed class VolumeCommands(CompletionNames names)
                 session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
             }
 
-            VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
+            VolumeView? before = await session.BeforeAsync(volume).ConfigureAwait(false);
             VolumeView view =
                 await session.Cluster.AttachAsync(volume, request, session.Ended).ConfigureAwait(false);
             if (files is null && NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
@@ -249,7 +249,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         }.Changes(async session =>
         {
             string volume = session.Value(name);
-            VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
+            VolumeView? before = await session.BeforeAsync(volume).ConfigureAwait(false);
             return await AttachedAsync(
                 session, before, await MoveAsync(session, volume, session.Value(node)).ConfigureAwait(false))
                 .ConfigureAwait(false);
@@ -336,7 +336,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         AdminSession session, string volume, Func<Task<VolumeView>> request, Func<VolumeView, T> part,
         Func<VolumeView, string> text) where T : IEquatable<T>
     {
-        VolumeView? before = await BeforeAsync(session, volume).ConfigureAwait(false);
+        VolumeView? before = await session.BeforeAsync(volume).ConfigureAwait(false);
         VolumeView after = await request().ConfigureAwait(false);
         using var wait = new CommandWait(session);
         return session.Answer(
@@ -344,7 +344,4 @@ internal sealed class VolumeCommands(CompletionNames names)
             await session.SettleAsync(wait, after).ConfigureAwait(false), AdminJson.Default.VolumeView,
             (view, output) => output.Say(text(view)));
     }
-
-    private static Task<VolumeView?> BeforeAsync(AdminSession session, string volume) =>
-        session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended));
 }

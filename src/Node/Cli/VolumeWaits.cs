@@ -37,6 +37,10 @@ internal static class VolumeWaits
             volume, ended => session.Cluster.VolumeAsync(volume.Name, ended),
             wait.IsFull ? Unsettled : Unserved);
 
+    /// <summary>A volume before it is changed; null unless 'changed' is going to be printed.</summary>
+    public static Task<VolumeView?> BeforeAsync(this AdminSession session, string volume) =>
+        session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended));
+
     /// <summary>
     /// A volume with every change that the cluster has acknowledged; null if there is none. Of all queries,
     /// only this one makes the daemon update its copy of the metadata first.

@@ -128,6 +128,17 @@ public sealed class ApplyPlannerTests
     }
 
     [Fact]
+    public void ALiveMigrationIsNotDisturbed()
+    {
+        ClusterView cluster = With(s_web with
+        {
+            Sharing = new SharingView(Samples.Later, new SharerView("a", true), new SharerView("b", false)),
+        });
+        Assert.Equal("", Steps("name: web, attachment: {node: b, nbd: true}", cluster));
+        Assert.Contains("it is shared", Problems("name: web, attachment: absent", cluster));
+    }
+
+    [Fact]
     public void AChangeUnderWayIsNotBegunAgain()
     {
         ClusterView cluster = s_cluster with

@@ -19,7 +19,7 @@ public sealed class RepeatableCommandTests
         "status", "node list", "node show", "token list", "login list", "volume list", "volume show",
         "volume explain", "events", "top", "job", "drill plan", "drill list", "drill show", "drill status",
         "drill report", "drill verify", "drill compare", "metadata show", "local list", "local show",
-        "replica inspect", "replica check", "wire decode", "doctor", "completion",
+        "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =

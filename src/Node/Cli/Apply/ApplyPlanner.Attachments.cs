@@ -33,11 +33,15 @@ internal sealed partial class ApplyPlanner
             wanted = wanted.HasFrontends() ? wanted : wanted with { Ublk = true };
             Add(StepKind.Attach, $"attach it to {node} for {Frontends.Describe(wanted)}", wanted);
         }
+        else if (_found!.Sharing is not null)
+        {
+            _notes.Add($"{_wanted.Name} is shared for a live migration, so its attachment was not compared");
+        }
         else if (now.Node == node)
         {
             PlanFrontends(now, wanted);
         }
-        else if (!mayMove && (_wanted.Failover ?? _found!.Failover) == FailoverPolicy.Auto)
+        else if (!mayMove && (_wanted.Failover ?? _found.Failover) == FailoverPolicy.Auto)
         {
             // The cluster may have chosen that node, and its users may have followed.
             Refuse(Key.Attachment, _room.ProblemOfName(node));
@@ -54,7 +58,9 @@ internal sealed partial class ApplyPlanner
 
     private void PlanDetachment(AttachmentView now)
     {
-        Refuse(Key.Attachment, _room.IsReachable(now.Node) ? null
+        Refuse(Key.Attachment, _found!.Sharing is not null
+            ? "it is shared for a live migration; end that first, see 'qublk volume unshare --help'"
+            : _room.IsReachable(now.Node) ? null
             : $"its node {now.Node} does not answer; if that node is down, run " +
             $"'qublk volume detach {_wanted.Name} --force'");
         Add(StepKind.Detach, $"detach it from {now.Node}");
