@@ -1,0 +1,30 @@
+using System.Globalization;
+
+namespace Ublk.Client;
+
+/// <summary>One request.</summary>
+/// <param name="Method">HTTP method.</param>
+/// <param name="Path">Path and query, escaped, without the first slash.</param>
+/// <param name="Body">JSON; null for none.</param>
+internal sealed record Call(HttpMethod Method, string Path, byte[]? Body)
+{
+    /// <summary>Whether it may change something.</summary>
+    public bool IsOrder => Method != HttpMethod.Get;
+
+    /// <summary>A value as one segment of a path.</summary>
+    public static string Segment(object value)
+    {
+        // A URI would resolve these, and the request would reach another operation.
+        string text = Escaped(value);
+        return text is not ("" or "." or "..") ? text
+            : throw new ClusterException(ExitCodes.Usage, $"'{text}' is not a name");
+    }
+
+    /// <summary>The query for the parameters that are not null.</summary>
+    public static string Query(IEnumerable<(string Name, object? Value)> parameters) => string.Concat(
+        parameters.Where(parameter => parameter.Value is not null)
+            .Select((parameter, i) => $"{(i == 0 ? '?' : '&')}{parameter.Name}={Escaped(parameter.Value)}"));
+
+    private static string Escaped(object? value) => value is bool fact ? (fact ? "true" : "false")
+        : Uri.EscapeDataString(Convert.ToString(value, CultureInfo.InvariantCulture) ?? "");
+}

@@ -1,0 +1,176 @@
+// Makes a cluster of four daemons and calls every operation of the admin API on it, through a client that is
+// generated from openapi.json. GeneratedClientTests starts the daemons and describes them in the argument.
+import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
+import { connect, roles, type Doors } from "./client.js";
+import { checkAllWereCalled, document } from "./contract.js";
+import type { components } from "./obj/api.js";
+
+type Schemas = components["schemas"];
+type Reply<T> = { data?: T; error?: Schemas["Problem"]; response: Response };
+type Daemon = { name: string; address: string; socketPath: string; processId: number };
+type Key = { hash: string; cert: string; key: string };
+
+const { daemons, keys }: { daemons: Daemon[]; keys: Key[] } = JSON.parse(process.argv[2]);
+const [alpha, beta, gamma, delta] = daemons;
+const doors: Doors = { socketPath: alpha.socketPath };
+const api = connect(doors);
+const of = (name: string) => ({ params: { path: { name } } });
+const db = of("db");
+const MiB = 1 << 20;
+
+/** Repeats a call until it succeeds with the wanted answer. A busy host may keep the cluster from that a while. */
+async function ok<T>(call: () => Promise<Reply<T>>, isWanted = (_: T) => true): Promise<T> {
+  const deadline = performance.now() + 90_000;
+  for (;;) {
+    const { data, error, response } = await call();
+    if (response.ok && isWanted(data!)) return data!;
+    const mayPass = response.ok || [409, 503].includes(response.status);
+    assert(mayPass && performance.now() < deadline, `${call}: ${JSON.stringify(error ?? data)}`);
+    await setTimeout(200);
+  }
+}
+
+async function finish(start: () => Promise<Reply<Schemas["JobView"]>>) {
+  let job = await ok(start);
+  while (job.stage === "running") {
+    job = await ok(() => api.GET("/v1/jobs/{id}", { params: { path: { id: job.id }, query: { after: job.version } } }));
+  }
+  assert.equal(job.stage, "done", `${job.title}: ${job.step}`);
+}
+
+const healthy = (name: string) => ok(() => api.GET("/v1/volumes/{name}", of(name)), (one) => one.health === "healthy");
+
+async function join() {
+  assert.deepEqual(await ok(() => api.GET("/v1/openapi.json")), document);
+  assert.equal((await ok(() => api.GET("/v1/status"))).cluster, undefined);
+  await ok(() => api.POST("/v1/node", { body: { name: alpha.name, address: alpha.address } }));
+  const { id, token } = await ok(() => api.POST("/v1/tokens", { body: { uses: 4 } }));
+  for (const { name, address, socketPath } of [beta, gamma, delta]) {
+    await ok(() => connect({ socketPath }).POST("/v1/node", { body: { name, address, token } }));
+  }
+  await ok(() => api.GET("/v1/nodes"), (all) => all.filter((node) => node.isVoter).length === 3);
+  await goRemote();
+  assert.deepEqual((await ok(() => api.GET("/v1/tokens"))).map((one) => one.usesLeft), [1]);
+  await ok(() => api.DELETE("/v1/tokens/{id}", { params: { path: { id } } }));
+}
+
+async function goRemote() {
+  for (const [i, role] of roles.entries()) {
+    await ok(() => api.POST("/v1/accesses", { body: { name: role, role, keySha256: keys[i].hash } }));
+  }
+  const { authorities, addresses } =
+    await ok(() => api.GET("/v1/remote"), (view) => view.listening.includes(alpha.name));
+  const [host, port] = addresses.find((address) => address.startsWith(`${alpha.address}:`))!.split(":");
+  doors.remote = Object.fromEntries(
+    roles.map((role, i) => [role, { host, port, servername: "qublk", ca: authorities, ...keys[i] }]));
+  assert.equal((await ok(() => api.GET("/v1/accesses"))).length, roles.length);
+}
+
+async function settings() {
+  assert.equal((await ok(() => api.PATCH("/v1/cluster", { body: { overcommit: 2.5 } }))).overcommit, 2.5);
+  assert((await ok(() => api.POST("/v1/logins", { body: { name: "monitor" } }))).password);
+  assert.deepEqual((await ok(() => api.GET("/v1/logins"))).map((login) => login.name), ["monitor"]);
+  await ok(() => api.DELETE("/v1/logins/{login}", { params: { path: { login: "monitor" } } }));
+  await ok(() => api.PATCH("/v1/log", { body: { level: "warning", forSeconds: 600 } }));
+  assert.equal((await ok(() => api.GET("/v1/nodes/{name}/log", of(alpha.name)))).level, "warning");
+  await ok(() => api.PATCH("/v1/nodes/{name}/log", { ...of(alpha.name), body: { level: "information" } }));
+  assert.equal((await ok(() => api.GET("/v1/log"))).level, "information");
+}
+
+async function volumes() {
+  const nodes = [alpha.name, beta.name, gamma.name];
+  await ok(() => api.POST("/v1/volumes", { body: { name: "db", sizeBytes: 4 * MiB, nodes, hasChecksums: true } }));
+  assert.deepEqual((await ok(() => api.GET("/v1/volumes"))).map((volume) => volume.name), ["db"]);
+  assert.equal((await api.POST("/v1/volumes", { body: { name: "db", sizeBytes: MiB } })).error?.status, 409);
+  assert.equal((await api.GET("/v1/volumes/{name}", of("none"))).error?.exitCode, 5);
+  await ok(() => api.POST("/v1/volumes/{name}/attach", { ...db, body: { node: beta.name, nbd: "" } }));
+  const moved = await ok(() => api.POST("/v1/volumes/{name}/move", { ...db, body: { node: alpha.name } }));
+  assert.equal(moved.attachment?.node, alpha.name);
+  await healthy("db");
+  await ok(() => api.POST("/v1/volumes/{name}/share", { ...db, body: { node: beta.name } }));
+  await ok(() => api.POST("/v1/volumes/{name}/unshare", { ...db, body: { node: beta.name } }));
+  await ok(() => api.PATCH("/v1/volumes/{name}", { ...db, body: { onQuorumLoss: "error", failover: null } }));
+  await ok(() => api.POST("/v1/volumes/{name}/resize", { ...db, body: { sizeBytes: 8 * MiB } }));
+  const { onQuorumLoss, sizeBytes } = await healthy("db");
+  assert.deepEqual([onQuorumLoss, sizeBytes], ["error", 8 * MiB]);
+  assert((await ok(() => api.GET("/v1/volumes/{name}/explain", db))).findings.length > 0);
+  assert.equal((await ok(() => api.GET("/v1/volumes/{name}/survey", db))).replicas.length, 3);
+  assert.equal((await ok(() => api.POST("/v1/volumes/{name}/reserve", db))).clients, 0);
+  await ok(() => api.GET("/v1/load"), (load) => load.nodes.some((node) => node.volumes.length > 0));
+  await finish(() => api.POST("/v1/volumes/{name}/scrub", db));
+}
+
+async function replicas() {
+  const on = async (node: Daemon) => ({
+    path: { name: "db", id: (await healthy("db")).replicas.find((replica) => replica.node === node.name)!.id },
+  });
+  await finish(async () =>
+    api.POST("/v1/volumes/{name}/replicas/{id}/replace", { params: await on(gamma), body: { node: delta.name } }));
+  await finish(async () =>
+    api.POST("/v1/volumes/{name}/replicas/{id}/remove", { params: await on(delta), body: {} }));
+  await finish(() => api.POST("/v1/volumes/{name}/replicas", { ...db, body: { node: gamma.name } }));
+  await healthy("db");
+  await ok(() => api.GET("/v1/balance"));
+  await finish(() => api.POST("/v1/balance"));
+}
+
+async function drills() {
+  await ok(() => api.GET("/v1/what-if"), (plan) => plan.losses.length === daemons.length);
+  await ok(() => api.GET("/v1/nodes/{name}/what-if", of(alpha.name)), (plan) => !plan.isSafe);
+  assert((await ok(() => api.POST("/v1/drills/stop", { body: { forbids: true } }))).forbiddenOn.length > 0);
+  await ok(() => api.POST("/v1/drills/allow"), (all) => all.forbiddenOn.length === 0);
+  const { id } = await ok(
+    () => api.POST("/v1/drills", { body: { scenario: "metadata-restore" } }), (one) => one.stage !== "refused");
+  const path = { drill: id };
+  await ok(() => api.POST("/v1/drills/{drill}/probes", { params: { path }, body: { isHealthCheck: false } }));
+  await ok(() => api.GET("/v1/drills/{drill}", { params: { path } }), (one) => one.stage === "done");
+  const { base64 } = await ok(() =>
+    api.GET("/v1/drills/{drill}/files/{file}", { params: { path: { ...path, file: "report.json" } } }));
+  assert(Buffer.from(base64, "base64").includes(id));
+  await ok(() => api.GET("/v1/drills"), (all) => all.drills.some((one) => one.id === id));
+  await ok(() => api.POST("/v1/drills/clean"));
+}
+
+async function nodes() {
+  const node = of(delta.name);
+  await ok(() => api.GET("/v1/upgrade"), (plan) => plan.isSafe);
+  await finish(() => api.POST("/v1/nodes/{name}/maintain", { ...node, body: {} }));
+  await ok(() => api.POST("/v1/nodes/{name}/end-maintenance", node));
+  await ok(() => api.PATCH("/v1/nodes/{name}", { ...node, body: { domain: "rack-2" } }));
+  await ok(() => api.POST("/v1/nodes/{name}/address", { ...node, body: { dataAddress: delta.address } }));
+  await ok(() => api.POST("/v1/nodes/{name}/clean", { ...node, body: {} }));
+  await ok(() => api.POST("/v1/nodes/{name}/cordon", node));
+  const { domain, standing } = await ok(() => api.GET("/v1/nodes/{name}", node));
+  assert.deepEqual([domain, standing], ["rack-2", "cordoned"]);
+  await finish(() => api.POST("/v1/nodes/{name}/drain", node));
+  await ok(() => api.POST("/v1/nodes/{name}/uncordon", node));
+}
+
+async function loseDelta() {
+  const pair = of("pair");
+  await ok(() => api.POST("/v1/volumes", { body: { name: "pair", sizeBytes: MiB, nodes: [alpha.name, delta.name] } }));
+  process.kill(delta.processId, "SIGKILL");
+  await ok(() => api.GET("/v1/nodes/{name}", of(delta.name)), (node) => !node.isReachable);
+  const { volume } = await ok(() =>
+    api.POST("/v1/volumes/{name}/accept-loss", { ...pair, body: { keep: [alpha.name], off: [delta.name] } }));
+  assert.equal(volume.writeQuorum, 1);
+  await ok(() => api.POST("/v1/nodes/{name}/remove", of(delta.name)));
+}
+
+async function leave() {
+  await ok(() => api.POST("/v1/volumes/{name}/detach", { ...db, body: {} }));
+  await ok(() => api.DELETE("/v1/volumes/{name}", db));
+  await ok(() => api.POST("/v1/nodes/{name}/rotate", of(gamma.name)));
+  assert((await ok(() => api.GET("/v1/events", { params: { query: { after: 0 } } }))).id > 0);
+  const { records } = await ok(() => api.POST("/v1/nodes/{name}/audit", { ...of(alpha.name), body: {} }));
+  assert(records.some((record) => record.access === "operate" && record.text.includes("/move")));
+  await ok(() => api.DELETE("/v1/accesses/{access}", { params: { path: { access: "read" } } }));
+  assert.equal((await api.GET("/v1/status")).error?.status, 401);
+}
+
+for (const step of [join, settings, volumes, replicas, drills, nodes, loseDelta, leave]) {
+  await step();
+  console.log(`${step.name}: done`);
+}
+checkAllWereCalled();
