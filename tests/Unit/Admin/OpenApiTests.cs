@@ -1,8 +1,10 @@
 using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
+using Ublk.Node.Daemon.Remote;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -49,8 +51,7 @@ public sealed class OpenApiTests
     {
         foreach (AdminRoute route in s_routes)
         {
-            JsonElement operation = s_document.GetProperty("paths").GetProperty(route.Path)
-                .GetProperty(route.Method.ToLowerInvariant());
+            JsonElement operation = OperationOf(route);
             JsonElement answer =
                 operation.GetProperty("responses").GetProperty(route.Status.ToString());
             Assert.Equal("#/components/responses/Problem", operation.GetProperty("responses")
@@ -63,6 +64,7 @@ public sealed class OpenApiTests
             if (route.Request is { } request)
             {
                 Assert.Equal(Reference(request.Type), SchemaOf(operation.GetProperty("requestBody")));
+                Assert.True(operation.GetProperty("requestBody").GetProperty("required").GetBoolean());
             }
             else
             {
@@ -76,6 +78,35 @@ public sealed class OpenApiTests
             Assert.Equal(expected, parameters, StringComparer.Ordinal);
         }
     }
+
+    [Fact]
+    public void OperationsHaveASummaryAndAKnownTag() => Assert.All(s_routes, route =>
+    {
+        Assert.NotEmpty(OperationOf(route).GetProperty("summary").GetString()!);
+        Assert.Contains(
+            Assert.Single(Strings(OperationOf(route), "tags")),
+            s_document.GetProperty("tags").EnumerateArray().Select(NameOf), StringComparer.Ordinal);
+    });
+
+    [Fact]
+    public void RolesAreThoseOfTheProgram() => Assert.All(s_routes, route =>
+    {
+        var administrator = new AccessRecord("admin", AccessRole.Administer, "", 0);
+        string expected = RemoteRules.RefusalOf(administrator, route) is not null ? "[{}]"
+            : $$"""[{},{"access":["{{ValueWords.Of(RemoteRules.RoleFor(route))}}"]}]""";
+        JsonElement security = OperationOf(route).TryGetProperty("security", out JsonElement own)
+            ? own : s_document.GetProperty("security");
+        Assert.True(
+            JsonElement.DeepEquals(JsonElement.Parse(expected), security),
+            $"give {route.Name} \"security\": {expected}");
+    });
+
+    [Fact]
+    public void EachStatusOfAFailureIsExplained() => Assert.All(Enum.GetValues<ExitCode>(), code =>
+        Assert.Contains(
+            $"{Problems.Of(new CommandException(code, "no"))!.Status} ",
+            s_document.GetProperty("components").GetProperty("responses").GetProperty("Problem")
+                .GetProperty("description").GetString()));
 
     [Fact]
     public void SchemasHaveTheMembersOfTheRecords()
@@ -174,6 +205,9 @@ public sealed class OpenApiTests
     }
 
     private static JsonElement.ObjectEnumerator Paths() => s_document.GetProperty("paths").EnumerateObject();
+
+    private static JsonElement OperationOf(AdminRoute route) =>
+        s_document.GetProperty("paths").GetProperty(route.Path).GetProperty(route.Method.ToLowerInvariant());
 
     private static JsonElement Schema(string name) =>
         s_document.GetProperty("components").GetProperty("schemas").GetProperty(name);
