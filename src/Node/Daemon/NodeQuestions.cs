@@ -53,14 +53,13 @@ internal sealed class NodeQuestions(TimeProvider time)
         INodeAgents agents, IEnumerable<NodeRecord> nodes, Patience patience,
         CancellationToken cancellationToken)
     {
-        TimeSpan limit = patience == Patience.Short ? ShortLimit : LongLimit;
         var reports = new ConcurrentDictionary<uint, NodeReport>();
         var problems = new ConcurrentDictionary<uint, string>();
         await Task.WhenAll(nodes.Select(async node =>
         {
             try
             {
-                reports[node.Id] = await AskAsync(agents, node, limit, cancellationToken)
+                reports[node.Id] = await AskAsync(agents, node, patience, cancellationToken)
                     .ConfigureAwait(false);
             }
             catch (Exception silent) when (ExitCodes.Of(silent) is not null)
@@ -72,8 +71,9 @@ internal sealed class NodeQuestions(TimeProvider time)
     }
 
     private async Task<NodeReport> AskAsync(
-        INodeAgents agents, NodeRecord node, TimeSpan limit, CancellationToken cancellationToken)
+        INodeAgents agents, NodeRecord node, Patience patience, CancellationToken cancellationToken)
     {
+        TimeSpan limit = patience == Patience.Short ? ShortLimit : LongLimit;
         if (_silent.TryGetValue(node.Id, out (Task<NodeReport> Last, long Since) before))
         {
             // This reply may be stale: it only shows that the node is back.
@@ -82,7 +82,7 @@ internal sealed class NodeQuestions(TimeProvider time)
 
             // A short query may have marked a node that is only slow. A long one still gives it its time.
             TimeSpan left = limit - time.GetElapsedTime(before.Since);
-            bool isLong = limit == LongLimit && left > SilentLimit;
+            bool isLong = patience == Patience.Long && left > SilentLimit;
             _ = await WithinAsync(last, node, isLong ? left : SilentLimit, cancellationToken)
                 .ConfigureAwait(false);
             _ = _silent.TryRemove(node.Id, out _);
