@@ -9,7 +9,7 @@ has_systemd() { [ -d /run/systemd/system ]; }
 setting() {
     value=$(tr -d '\000' 2>/dev/null </etc/qublk/qublk.json | tr '\r' '\n' |
         sed -e 's|^[[:space:]]*//.*||' -e 's|\\/|/|g' | tr -d '\n' |
-        sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|p')
+        sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|Ip')
     echo "${value:-$2}"
 }
 
@@ -17,8 +17,9 @@ setting() {
 check_level() {
     data=$(setting data /var/lib/qublk)
     needed=$(sed -n 's/^ *"level": *\([0-9][0-9]*\).*/\1/p' "$data/node.json" 2>/dev/null) || true
-    [ "${needed:-0}" -gt "@LEVEL@" ] || return 0
-    say "version @VERSION@ has level @LEVEL@, but the node in $data needs level $needed," \
+    level=@LEVEL@
+    [ "${needed:-0}" -gt "$level" ] || return 0
+    say "version @VERSION@ has level $level, but the node in $data needs level $needed," \
         "because its cluster has used newer abilities. Nothing was changed." \
         "Keep the installed version, or install a newer one."
     return 1
@@ -57,7 +58,7 @@ prepare_kernel() {
     has_systemd || return 0
     udevadm control --reload 2>/dev/null || true
     modprobe --quiet ublk_drv 2>/dev/null ||
-        say "this kernel has no ublk driver, so volumes can be used only over NBD; see 'qublk doctor'"
+        say "the ublk driver could not be loaded, so volumes work only over NBD; see 'qublk doctor'"
 }
 
 report_failed_start() { say "the daemon did not start; see 'journalctl -u qublk'"; }
@@ -68,10 +69,10 @@ report_old_processes() {
         while read -r unit _; do say "$unit runs the former version until: systemctl restart '$unit'"; done
 }
 
-# report_shadows [FILE...]: files of an earlier installation, which are used instead of the package's.
+# report_shadows FILE...: files of an earlier installation, which are used instead of the package's.
 report_shadows() {
-    for file in /etc/systemd/system/qublk.service "$@"; do
-        [ ! -f "$file" ] || say "warning: $file hides the package's file; remove it"
+    for file; do
+        [ ! -f "$file" ] || say "warning: $file hides the package's file; remove it, unless you want that"
     done
 }
 

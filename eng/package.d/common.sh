@@ -14,7 +14,7 @@ umask 022
 shopt -s inherit_errexit
 
 package_maintainer="${DEBFULLNAME:-Ublk maintainers} <${DEBEMAIL:-ublk@example.org}>"
-package_compression=6
+package_compressor=xz package_effort=6
 
 # package_fail CODE MESSAGE
 package_fail() {
@@ -92,7 +92,8 @@ package_deb() {
     (cd "$tree" && find . \( -path ./DEBIAN -o -path ./etc \) -prune -o -type f -printf '%P\0' | sort -z |
         xargs -0 md5sum >DEBIAN/md5sums)
     package_settle "$tree"
-    dpkg-deb --root-owner-group -Zxz "-z$package_compression" --build "$tree" "$package_work/deb" >/dev/null
+    dpkg-deb --root-owner-group "-Z$package_compressor" "-z$package_effort" \
+        --build "$tree" "$package_work/deb" >/dev/null
     package_publish "$package_work/deb" "${name}_${version}_$architecture.deb"
 }
 

@@ -24,7 +24,7 @@ format_deb() {
 }
 
 format_rpm() {
-    local tree=$1 top=${package_work:?}/rpm processor=x86_64 script
+    local tree=$1 top=${package_work:?}/rpm compressor=${package_compressor:?} processor=x86_64 script
     [[ $architecture == amd64 ]] || processor=aarch64
     stage_files "$tree/usr/share/licenses/qublk" "$root/LICENSE"
     package_settle "$tree"
@@ -40,7 +40,7 @@ format_rpm() {
     } >"$top/qublk.spec"
     # HOME: the builder's own macros and package database stay out of it.
     if ! HOME=$top rpmbuild -bb --target "$processor-linux" --define "_topdir $top" --define "_tmppath $top" \
-        --define "tree $tree" --define "_binary_payload w${package_compression:?}.xzdio" \
+        --define "tree $tree" --define "_binary_payload w${package_effort:?}.${compressor:0:2}dio" \
         "$top/qublk.spec" >"$top/log" 2>&1; then
         tail -n 20 "$top/log" >&2
         package_fail 1 'rpmbuild failed'
@@ -57,6 +57,6 @@ format_tar() {
     package_settle "$tree"
     tar --create --directory="$tree" --transform="s|^\.|$name|S" --sort=name --format=gnu \
         --owner=0 --group=0 --numeric-owner . |
-        gzip --no-name "-$((package_compression + 1))" >"$package_work/tar"
+        gzip --no-name "-$package_effort" >"$package_work/tar"
     package_publish "$package_work/tar" "$name.tar.gz"
 }

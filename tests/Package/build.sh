@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# Builds the packages that the other tests use: of the current program, and of the first release.
+# shellcheck source=tests/Package/host.sh
+. tests/Package/host.sh
+
+need_history
+[[ -n ${QUBLK_BINARY:-} ]] || eng/build
+released=$(eng/released --single-file 20cedc1)
+eng/package --fast --binary "$released" --output "$built/old" &
+eng/package --fast --binary "$program" --output "$built/new"
+wait $!

@@ -1,0 +1,38 @@
+# shellcheck shell=bash
+# A cluster of the first release is upgraded by the Debian package, and cannot go back once it needs more.
+# shellcheck source=tests/Package/nodes.sh
+. /tests/nodes.sh
+
+dpkg --install /packages/old/*.deb
+[[ $(qublk --version) == *+20cedc1* ]]
+echo '{ "window": "16M" }' | tee /tmp/settings >/etc/qublk/qublk.json
+form_cluster
+write_volume
+
+record_systemctl
+dpkg --install /packages/new/*.deb
+# One restart of the daemon, and nothing for the units that hold mounts.
+same '' "$(grep -E '^stop|@' /tmp/asked)"
+same restart "$(asked qublk.service)"
+cmp /tmp/settings /etc/qublk/qublk.json
+check_volume 1
+
+# Nothing new is in use yet, so the way back is open.
+dpkg --install /packages/old/*.deb
+dpkg --install /packages/new/*.deb
+
+for node in 1 2 3; do
+    stop_node "$node"
+    start_node "$node"
+    cmp "/proc/${daemons[node]}/exe" /usr/bin/qublk
+    check_volume 1
+done
+
+eventually on 1 login create reader
+eventually grep -q '"level"' /var/lib/qublk/node.json
+: >/tmp/asked
+says 1 'Nothing was changed' dpkg --install /packages/old/*.deb
+same '' "$(asked qublk.service)"
+cmp "/proc/${daemons[1]}/exe" /usr/bin/qublk
+says 0 'install ok installed' dpkg --status qublk
+check_volume 1
