@@ -5,7 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>Nodes that run the current program and a released one form one cluster.</summary>
-public sealed class MixedReleaseTests
+public sealed partial class MixedReleaseTests
 {
     private const int Busy = 6;
 
@@ -19,9 +19,8 @@ public sealed class MixedReleaseTests
     public async Task EachDoesEverythingForTheOthers(string released)
     {
         string[] program = await ReleasedProgram.CommandAsync();
-        bool IsReleased(TestNode node) => released.Split(' ').Contains(node.Name, StringComparer.Ordinal);
         await using TestCluster cluster = await TestCluster.StartAsync(
-            set: node => node.Program = IsReleased(node) ? program : node.Program);
+            set: node => node.Program = released.Contains(node.Name) ? program : node.Program);
         await cluster.GuardAsync(async () =>
         {
             TestNode host = cluster.Alpha;
@@ -33,7 +32,7 @@ public sealed class MixedReleaseTests
                 (cluster.Beta, cluster.Gamma), (cluster.Gamma, cluster.Alpha), (cluster.Alpha, cluster.Beta),
             })
             {
-                await other.TerminateAsync();
+                await other.StopAsync();
                 await load.GoOnAsync(200);
                 await other.StartAsync();
                 await TestCluster.UntilInSyncAsync(host, "db");
@@ -55,9 +54,11 @@ public sealed class MixedReleaseTests
             (await cluster.Beta.AskAsync(
                 "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
                 .Refused(Busy, "runs an older program");
+            (await cluster.Beta.AskAsync("node", "maintain", "beta")).Refused(
+                Busy, "runs an older program", "qublk node cordon beta");
             TestNode first = await LeaderAsync(cluster, _ => true);
             await ChangeAsync(cluster, $"led-by-{first.Name}");
-            TestNode second = await LeaderAsync(cluster, node => IsReleased(node) != IsReleased(first));
+            TestNode second = await LeaderAsync(cluster, node => node.IsReleased() != first.IsReleased());
             await ChangeAsync(cluster, $"led-by-{second.Name}");
 
             await cluster.DetachAndCompareAsync(cluster.Beta, "db");
@@ -79,8 +80,7 @@ public sealed class MixedReleaseTests
                 return leader;
             }
 
-            await leader.TerminateAsync();
-            await leader.StartAsync();
+            await leader.RestartAsync(leader.Program);
         }
     }
 

@@ -25,7 +25,7 @@ internal static class ControlHistory
         }
         else
         {
-            Trouble(world);
+            Trouble(world, hasMaintenance: seed % 4 == 2);
         }
 
         Heal(world);
@@ -53,7 +53,7 @@ internal static class ControlHistory
         }
     }
 
-    private static void Trouble(ControlWorld world)
+    private static void Trouble(ControlWorld world, bool hasMaintenance)
     {
         Random random = world.Random;
         long nextMs = 5000;
@@ -62,7 +62,16 @@ internal static class ControlHistory
             world.Step(StepMs);
             if (world.NowMs >= nextMs)
             {
-                Fault(world, world.Nodes[random.Next(world.Nodes.Count)]);
+                ControlNode node = world.Nodes[random.Next(world.Nodes.Count)];
+                if (hasMaintenance && random.Next(4) == 0)
+                {
+                    Maintain(world, node);
+                }
+                else
+                {
+                    Fault(world, node);
+                }
+
                 nextMs = world.NowMs + random.Next(100, random.Next(3) == 0 ? 60_000 : 8000);
             }
         }
@@ -116,6 +125,20 @@ internal static class ControlHistory
         }
     }
 
+    // The node may stay away for longer than a rebuild waits, and the operator may end it before it is back.
+    private static void Maintain(ControlWorld world, ControlNode node)
+    {
+        if (world.Truth.Node(node.Id)!.Maintenance is not null)
+        {
+            world.Apply(new EndMaintenance(node.Id));
+        }
+        else if (world.Apply(new BeginMaintenance(node.Id, world.NowMs, [])).Status == CommandStatus.Done &&
+            world.Random.Next(4) > 0)
+        {
+            node.Kill(world.NowMs + world.Random.Next(10_000, 400_000));
+        }
+    }
+
     // An operator is sometimes faster.
     private static void TakeOver(ControlWorld world, VolumeRecord volume)
     {
@@ -134,6 +157,7 @@ internal static class ControlHistory
     private static void Heal(ControlWorld world)
     {
         world.HealLinks();
+        world.Nodes.ForEach(node => world.Apply(new EndMaintenance(node.Id)));
         foreach (ControlNode node in world.Nodes.Where(node => !node.IsUp))
         {
             node.Kill(world.NowMs + 1000);

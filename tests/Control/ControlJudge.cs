@@ -18,6 +18,7 @@ internal sealed class ControlJudge(ControlWorld world)
     private readonly Dictionary<string, List<long>> _moves = new(StringComparer.Ordinal);
     private readonly Dictionary<(string, uint), long> _inSyncMs = [];
     private readonly Dictionary<uint, long> _wellMs = [];
+    private readonly Dictionary<uint, long> _maintainedMs = [];
     private long _lookedMs;
 
     /// <summary>How often volumes were attached elsewhere.</summary>
@@ -49,8 +50,14 @@ internal sealed class ControlJudge(ControlWorld world)
                 _wellMs[node.Id] = world.NowMs;
             }
 
+            if (world.Truth.Node(node.Id)!.Maintenance is { } maintenance && !IsRecent(maintenance.SinceMs))
+            {
+                _maintainedMs[node.Id] = world.NowMs;
+            }
+
             (long upMs, long activeMs) = _last.GetValueOrDefault(node.Id);
-            bool isActive = world.Truth.Node(node.Id)!.Standing == NodeStanding.Active;
+            bool isActive = world.Truth.Node(node.Id)!.Standing == NodeStanding.Active &&
+                world.Truth.Node(node.Id)!.Maintenance is null;
             _last[node.Id] = (
                 node.IsAwake(world.NowMs) ? world.NowMs : upMs, isActive ? world.NowMs : activeMs);
         }
@@ -102,6 +109,9 @@ internal sealed class ControlJudge(ControlWorld world)
         long awayMs = world.NowMs - _wellMs[gone.Node];
         Require(awayMs > world.Options.RebuildMs / 2,
             $"replica {replica} of {volume.Name} was given up after {awayMs} ms");
+        long sinceMs = world.NowMs - _maintainedMs.GetValueOrDefault(gone.Node, long.MinValue / 2);
+        Require(sinceMs > world.Options.RebuildMs / 3,
+            $"replica {replica} of {volume.Name} was given up {sinceMs} ms after its node's maintenance");
         GroupRecord group = volume.Configuration.Group;
         int inSync = group.Replicas.Count(one => one != replica &&
             IsRecent(_inSyncMs.GetValueOrDefault((volume.Name, one), long.MinValue / 2)));

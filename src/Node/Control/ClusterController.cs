@@ -69,7 +69,12 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         _watch.Pass(moment.NowMs, moment.Voters);
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
-            _watch.Expect(moment.State.Nodes[i].Id, moment.NowMs);
+            NodeRecord node = moment.State.Nodes[i];
+            _watch.Expect(node.Id, moment.NowMs);
+            if (node.Maintenance is not null)
+            {
+                _watch.Excuse(node.Id, moment.NowMs);
+            }
         }
 
         if (moment.Leader is { } leader)
@@ -123,7 +128,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private void NoteSilence(NodeRecord node, long nowMs, List<ControlNote> notes)
     {
         string subject = $"node {node.Name}";
-        if (_watch.IsSilent(node.Id, nowMs))
+        if (node.Maintenance is null && _watch.IsSilent(node.Id, nowMs))
         {
             _told[subject] = new ControlNote(
                 "node-silent", node.Name, $"no metadata voter receives heartbeats from node {node.Name}");
@@ -132,7 +137,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 notes.Add(_told[subject]);
             }
         }
-        else if (_watch.IsThere(node.Id, nowMs))
+        else if (node.Maintenance is not null || _watch.IsThere(node.Id, nowMs))
         {
             _ = _told.Remove(subject);
         }

@@ -1,12 +1,30 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Control;
 
 /// <summary>A node that sends heartbeats.</summary>
 /// <param name="Beat">Its last one.</param>
 /// <param name="AliveMs">For how long it has been heard without a break.</param>
-internal sealed record LiveNode(Heartbeat Beat, long AliveMs);
+internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
+{
+    /// <summary>The heartbeat that a node's report implies.</summary>
+    public static LiveNode Of(NodeReport report) => new(
+        new Heartbeat
+        {
+            Node = report.Node, Nonce = 1, HasDevices = report.HasDevices ?? true, IsPausing = false,
+            Level = report.Level ?? 0, Heard = [],
+            Volumes =
+            [
+                .. report.Attachments.Select(one => new HeldVolume(
+                    one.Volume, one.Stage == PrimaryStage.Serving,
+                    [.. one.Places.Where(at => at.Stage == ReplicaStage.InSync).Select(at => at.Place)])),
+            ],
+        },
+        AliveMs: 0);
+}
 
 /// <summary>What the controller would do about the volumes of a lost node.</summary>
 /// <param name="Leader">The node that would decide; null if the metadata would have no majority.</param>

@@ -37,8 +37,11 @@ internal sealed class HostChoice(NodeWatch watch)
 
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Volumes
             .FirstOrDefault(held => held.Volume == volume.Name)?.InSync ?? [];
+
+        // A program below the cluster's level may not learn that it has got the volume.
         chosen = fit
-            .OrderByDescending(node => RankOf(volume, node.Id, inSync))
+            .OrderByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
+            .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
             .ThenBy(node => AttachmentsOf(state, node.Id))
             .ThenBy(node => node.Id).First();

@@ -15,6 +15,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
 
     private readonly SortedDictionary<uint, Seen> _nodes = [];
     private readonly Dictionary<uint, long> _listedMs = [];
+    private readonly Dictionary<uint, long> _excusedMs = [];
     private long _beganMs = -1;
     private long _lastMs;
     private long? _steadyMs;
@@ -49,6 +50,11 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     /// <param name="node">Its number.</param>
     /// <param name="nowMs">The current time.</param>
     public void Expect(uint node, long nowMs) => _listedMs.TryAdd(node, nowMs);
+
+    /// <summary>Records that a node is in maintenance: its time to return begins only after that.</summary>
+    /// <param name="node">Its number.</param>
+    /// <param name="nowMs">The current time.</param>
+    public void Excuse(uint node, long nowMs) => _excusedMs[node] = nowMs;
 
     /// <summary>Records a heartbeat.</summary>
     /// <param name="beat">The heartbeat.</param>
@@ -169,9 +175,10 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public bool IsLost(uint node, long nowMs)
     {
         long limitMs = options.RebuildMs;
+        long sinceMs = Math.Max(HeardMs(node), _excusedMs.GetValueOrDefault(node, Never));
 
         // After being isolated, this node must listen for a while to learn which nodes are up.
-        return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - HeardMs(node) >= limitMs &&
+        return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - sinceMs >= limitMs &&
             nowMs - _steadyMs >= Math.Min(limitMs, options.UnheardMs);
     }
 

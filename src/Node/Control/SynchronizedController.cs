@@ -13,6 +13,9 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
     private readonly ClusterController _controller = new(self, options);
     private readonly long _begin = time.GetTimestamp();
 
+    /// <summary>Its timeouts and limits.</summary>
+    public ControlOptions Options => options;
+
     /// <summary>The notes that still apply; empty unless this node leads.</summary>
     public IReadOnlyList<ControlNote> Notes
     {

@@ -169,6 +169,10 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         one => one.Name == node && one.Standing != NodeStanding.Removed) ??
         throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
 
+    /// <summary>
+    /// Refuses early, for an operation that changes something before its command, or has another node
+    /// propose it. Each command is checked anyway when it is proposed.
+    /// </summary>
     public async Task NeedLevelAsync(ClusterState state, int level, CancellationToken cancellationToken)
     {
         if (state.Level < level &&
@@ -182,8 +186,9 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, uint leaving)
     {
         ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
-        bool MayHave(uint node) => node != leaving && snapshot.ReportOf(node) is not null &&
-            snapshot.State.Node(node)?.Standing == NodeStanding.Active;
+        bool MayHave(uint node) => node != leaving && snapshot.Nodes.Any(one => one.Id == node &&
+            one is { IsReachable: true, Standing: NodeStanding.Active } &&
+            (one.Level ?? snapshot.State.Level) >= snapshot.State.Level);
         AttachmentReport? attachment = snapshot.AttachmentOf(volume);
         ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
             attachment?.Places.Any(place => place.Place == replica.Place &&
@@ -243,7 +248,18 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         // A drill's own clients do not leave for a move: their failed requests are part of its proof.
         bool isForced = DrillVolume.Is(Metadata.State.Volume(volume));
         var order = AttachOrder.As(volume, from);
-        await DetachAsync(volume, from, isForced, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await DetachAsync(volume, from, isForced, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception inUse) when (ExitCodes.Of(inUse) == ExitCode.Busy)
+        {
+            // The node's own advice is for a detach, and names an option that a move does not have.
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume} stays on node {Metadata.State.Node(from.Node)?.Name}: " +
+                $"{inUse.Message.Split("; ")[0]}; unmount it or stop its users, then repeat the command");
+        }
+
         try
         {
             _ = await Node.Agents.Of(to).AttachAsync(OrderFor(volume, from, to), cancellationToken)

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
@@ -227,9 +226,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     // Never forwarded: another leader must decide from the heartbeats that it receives itself.
     private static async Task<string?> ProposeAsync(RunningNode node, ClusterCommand command)
     {
-        CommandAnswer answer = await node.Metadata.ProposeHereAsync(
-            JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand))
-            .ConfigureAwait(false);
+        CommandAnswer answer = await node.Metadata.ExecuteHereAsync(command).ConfigureAwait(false);
         if (answer.Status == CommandStatus.Done)
         {
             // The other voters learn of the commit in the next round; the barrier starts one at once.

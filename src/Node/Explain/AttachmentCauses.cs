@@ -140,10 +140,12 @@ internal static class AttachmentCauses
         if (s.Phase == VolumePhase.Serving && s.AttachedNode is { } name &&
             s.Node(name) is { Standing: NodeStanding.Cordoned or NodeStanding.Draining } node)
         {
-            string how = node.Standing == NodeStanding.Draining ? "is being drained" : "is cordoned";
+            bool isLeaving = node.Standing == NodeStanding.Draining || node.MaintenanceSince is not null;
+            string how = node.MaintenanceSince is not null ? "is in maintenance"
+                : isLeaving ? "is being drained" : "is cordoned";
             string? target = s.IsCurrent && s.CanRecover ? s.NodeToAttach : null;
             yield return Findings.Of(FindingCode.AttachedOnLeaving,
-                node.Standing == NodeStanding.Draining ? Severity.Warning : Severity.Note,
+                isLeaving ? Severity.Warning : Severity.Note,
                 $"volume {s.Volume} is attached to node {name}, which {how}: " + (target is null
                     ? "no other node can take the volume now."
                     : $"it can move to node {target} without data loss; its device on node {name} is then " +

@@ -76,7 +76,7 @@ internal static class FindingCode
     /// <remarks>Use the volume on the node that <c>qublk volume show VOLUME</c> names.</remarks>
     public const string Moved = "attached-elsewhere-now";
 
-    /// <summary>The volume is attached to a cordoned or draining node.</summary>
+    /// <summary>The volume is attached to a node that is cordoned, draining or in maintenance.</summary>
     /// <remarks>Run <c>qublk volume move VOLUME NODE</c> with an active node.</remarks>
     public const string AttachedOnLeaving = "attached-on-leaving-node";
 
@@ -293,6 +293,14 @@ internal static class FindingCode
     /// <remarks>No action is needed. <c>qublk node uncordon NODE</c> ends the cordon.</remarks>
     public const string NodeCordoned = "replica-node-cordoned";
 
+    /// <summary>A replica is on a node in maintenance. It is not rebuilt while the node is away.</summary>
+    /// <remarks>When the work is done, run <c>qublk node maintain NODE --end</c>.</remarks>
+    public const string NodeMaintained = "replica-node-maintained";
+
+    /// <summary>A replica's node has been in maintenance for more than a day.</summary>
+    /// <remarks>If that was forgotten, run <c>qublk node maintain NODE --end</c>.</remarks>
+    public const string MaintenanceForgotten = "maintenance-forgotten";
+
     /// <summary>A replica is on a draining node and will be moved.</summary>
     /// <remarks>Wait. If the drain was interrupted, run <c>qublk node drain NODE</c> again.</remarks>
     public const string NodeDraining = "replica-node-draining";
@@ -345,7 +353,7 @@ internal static class FindingCode
     public const string CertificateNotRenewed = "node-certificate-not-renewed";
 
     /// <summary>The volume's nodes run different versions.</summary>
-    /// <remarks>Finish the upgrade on all nodes.</remarks>
+    /// <remarks>Finish the upgrade on all nodes; <c>qublk upgrade plan</c> gives the order.</remarks>
     public const string VersionsDiffer = "node-versions-differ";
 
     /// <summary>A node has replica files that belong to no volume.</summary>

@@ -26,6 +26,10 @@ internal static class OperatorCommand
 
     public static Advice Drain(string node) => new($"qublk node drain {node}");
 
+    public static Advice EndMaintenance(string node) => new($"qublk node maintain {node} --end");
+
+    public static Advice Explain(string volume) => new($"qublk volume explain {volume}");
+
     public static Advice Show(string volume) => new($"qublk volume show {volume}");
 
     public static Advice Delete(string volume) => new($"qublk volume delete {volume}");

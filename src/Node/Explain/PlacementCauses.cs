@@ -59,5 +59,6 @@ internal static class PlacementCauses
 
     private static IEnumerable<ReplicaStanding> Of(VolumeSituation s, NodeStanding standing) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? []
-        : s.Replicas.Where(replica => replica.NodeView?.Standing == standing);
+        : s.Replicas.Where(replica => replica.NodeView?.Standing == standing &&
+            (standing == NodeStanding.Draining || replica.NodeView.MaintenanceSince is null));
 }

@@ -17,6 +17,7 @@ internal static class VolumeExplainer
         .. ReplicaCauses.All,
         .. QuorumCauses.Numbers,
         .. ClusterCauses.All,
+        .. MaintenanceCauses.All,
         .. PlacementCauses.All,
     ];
 

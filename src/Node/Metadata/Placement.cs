@@ -89,6 +89,7 @@ internal static class Placement
 
     private static string? OtherProblemOf(ClusterState state, NodeRoom room, IReadOnlyList<uint> taken) =>
         state.Node(room.Node) is not { } node ? "is not a cluster member"
+        : node.Maintenance is not null ? "is in maintenance"
         : node.Standing != NodeStanding.Active ? $"is {node.Standing}"
         : taken.Contains(node.Id) ? "has a replica already" : null;
 

@@ -37,6 +37,8 @@ internal enum ControlMistake
     InSyncIgnored,
     /// <summary>A change that a dead node began is never finished.</summary>
     UnfinishedLeft,
+    /// <summary>The replicas of a node in maintenance are rebuilt like those of a lost one.</summary>
+    MaintenanceIgnored,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

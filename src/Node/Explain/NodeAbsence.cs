@@ -1,0 +1,78 @@
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Explain;
+
+/// <summary>What would stop without a node.</summary>
+/// <param name="Obstacle">The reason, and its remedy.</param>
+/// <param name="IsUnavoidable">Whether it would stop even if all other nodes were well.</param>
+/// <param name="Volume">The volume; null for the metadata.</param>
+internal sealed record Stop(Obstacle Obstacle, bool IsUnavoidable, VolumeSituation? Volume = null);
+
+/// <summary>
+/// Finds what a planned absence of a node would stop. Other nodes in maintenance count as absent, because
+/// they may go at any moment. Pure.
+/// </summary>
+/// <param name="nodes">All nodes.</param>
+/// <param name="volumes">All volumes.</param>
+/// <param name="level">The command level that the cluster has used.</param>
+internal sealed class NodeAbsence(
+    IReadOnlyList<NodeView> nodes, IReadOnlyList<VolumeSituation> volumes, int level)
+{
+    private readonly ILookup<string, VolumeSituation> _attached = volumes
+        .Where(volume => volume.AttachedNode is not null)
+        .SelectMany(volume => volume.Nodes.Select(node => (node.Name, Volume: volume)))
+        .ToLookup(use => use.Name, use => use.Volume, StringComparer.Ordinal);
+
+    /// <summary>The attached volumes that a node serves or stores.</summary>
+    public IEnumerable<VolumeSituation> VolumesOf(NodeView node) => _attached[node.Name];
+
+    /// <summary>What would stop, if the node's own volumes were attached elsewhere.</summary>
+    public IEnumerable<Stop> StopsWithout(NodeView node) => VolumesOf(node)
+        .Select(volume => StopOf(volume, node)).Prepend(StopOfMetadata(node)).OfType<Stop>();
+
+    // A voter below the cluster's level is kept out of the log.
+    private Stop? StopOfMetadata(NodeView node)
+    {
+        NodeView[] voters = [.. nodes.Where(one => one.IsVoter)];
+        NodeView[] away =
+        [
+            .. voters.Where(one => one.Id != node.Id &&
+                (!one.IsReachable || one.MaintenanceSince is not null || one.Level < level)),
+        ];
+        if (!node.IsVoter || voters.Length - away.Length - 1 > voters.Length / 2)
+        {
+            return null;
+        }
+
+        string why = away.Length == 0 ? "it takes three nodes to do without a voter"
+            : Phrase.And(away.Select(one => $"node {one.Name} " + (one.MaintenanceSince is not null
+                ? "is in maintenance" : one.IsReachable ? "runs too old a program" : "does not answer")));
+        return new Stop(
+            new Obstacle("majority", $"the metadata would lose its majority: {why}",
+                OperatorCommand.ListNodes.Line),
+            IsUnavoidable: away.Length == 0);
+    }
+
+    private static Stop? StopOf(VolumeSituation s, NodeView node)
+    {
+        foreach (GroupStanding group in s.Groups.Where(
+            group => group.Members.Any(replica => replica.Node == node.Name)))
+        {
+            ReplicaStanding[] others = [.. group.Members.Where(replica => replica.Node != node.Name)];
+            ReplicaStanding[] away =
+                [.. others.Where(one => !one.IsInSync || one.NodeView?.MaintenanceSince is not null)];
+            if (others.Length - away.Length < group.WriteQuorum)
+            {
+                string why = away.Length == 0 ? "each write needs all its replicas"
+                    : Phrase.And(away.Select(one => $"{one.Label} " +
+                        (one.NodeView?.MaintenanceSince is null ? "is not in sync" : "is in maintenance")));
+                return new Stop(
+                    new Obstacle("quorum", $"volume {s.Volume} would lose its quorum: {why}",
+                        OperatorCommand.Explain(s.Volume).Line),
+                    IsUnavoidable: away.Length == 0, s);
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,120 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Explain;
+using Ublk.Node.Metadata;
+using Ublk.Tests.Unit.Admin;
+using Xunit;
+using static Ublk.Tests.Unit.Explain.VolumeStory;
+
+namespace Ublk.Tests.Unit.Explain;
+
+/// <summary>The order of restarts and their obstacles. Alpha leads, and has the volume.</summary>
+public sealed class UpgradePlannerTests
+{
+    [Fact]
+    public void NonVotersComeFirstAndTheLeaderLast()
+    {
+        UpgradeView plan = PlanOf(Healthy.Joined("delta", 4));
+        Assert.Equal(["delta", "beta", "gamma", "alpha"], plan.Restarts.Select(one => one.Node));
+        Assert.All(plan.Restarts, one => Assert.True(one.IsSafe));
+        Assert.Equal("delta", plan.Next);
+        Assert.Empty(plan.Restarts[1].Effects);
+        Assert.Contains(
+            "volume db pauses until the daemon is back, and its device stays; if the daemon stays away, " +
+            "the volume stops", plan.Restarts[3].Effects);
+    }
+
+    [Theory]
+    [InlineData(0, "0.1.0+a", "gamma")]
+    [InlineData(ClusterRules.Level, "0.0.9+a", "gamma")]
+    [InlineData(ClusterRules.Level, "0.1.0+other", "beta")]
+    public void TheNextNodeIsTheFirstThatIsBehind(int level, string version, string next)
+    {
+        UpgradeView plan = PlanOf(Healthy, node => node.Name == "gamma"
+            ? node with { Level = level, Version = version } : node with { Version = "0.1.0+a" });
+        Assert.Equal(next, plan.Next);
+        Assert.All(plan.Abilities, one => Assert.Equal(level == 0 ? ["gamma"] : [], one.HeldBackBy));
+    }
+
+    [Fact]
+    public void EachObstacleIsNamed()
+    {
+        Assert.Equal("node-down majority quorum", CodesOf(Healthy.Away("gamma"), "beta"));
+        Assert.Equal("quorum resync", CodesOf(Healthy.Lagging(3, 100), "beta"));
+        Assert.Equal("resync", CodesOf(Healthy.Lagging(3, 100), "gamma"));
+        Assert.Equal("", CodesOf(Healthy.Lagging(3, 100).Joined("delta", 4), "delta"));
+        Assert.Equal("no-leader", CodesOf(Healthy.NoLeader(), "beta"));
+        Assert.Equal("change", CodesOf(Healthy.Record(record => record with { InForce = 2 }), "beta"));
+        Assert.Contains("not-served", CodesOf(Healthy.With(facts => facts with { Writer = null }), "beta"));
+        Assert.Equal("", CodesOf(Healthy.Lagging(3, 100).Detached(), "beta"));
+        Assert.Equal(
+            "majority quorum",
+            CodesOf(Healthy.Node("gamma", node => node with { MaintenanceSince = Now }), "beta"));
+    }
+
+    [Fact]
+    public void AJobHoldsEveryRestartUp()
+    {
+        var job = new JobView
+        {
+            Id = 4, Title = "scrub", Stage = JobStage.Running, Step = "", Version = 1, ExitCode = 0,
+            BeganAt = Now,
+        };
+        Assert.All(PlanOf(Healthy, jobs: [job]).Restarts,
+            one => Assert.Equal("qublk job 4", Assert.Single(one.Obstacles).Command));
+        Assert.True(PlanOf(Healthy, jobs: [job with { Stage = JobStage.Failed }]).IsSafe);
+    }
+
+    [Fact]
+    public void APauseThatNoWaitAvoidsIsAnEffectUnlessWritesFail()
+    {
+        VolumeStory strict = Of(3, writeQuorum: 3);
+        UpgradeView plan = PlanOf(strict, node => node with { IsVoter = node.Name == "alpha" });
+        Assert.All(plan.Restarts, one => Assert.True(one.IsSafe));
+        Assert.Equal(["writes to volume db wait until the daemon is back"], plan.Restarts[0].Effects);
+        Assert.Contains("changes of the metadata wait until the daemon is back", plan.Restarts[2].Effects);
+        Assert.Equal("quorum", CodesOf(
+            strict.Record(record => record with { OnQuorumLoss = QuorumLossPolicy.Error }), "beta"));
+    }
+
+    [Fact]
+    public async Task TheExitCodeSaysWhetherToGoOn()
+    {
+        await using AdminHost host = await AdminHost.StartAsync();
+        host.Operations.Upgrade = () => PlanOf(Healthy.Lagging(3, 100).Joined("delta", 4));
+        Assert.Equal(0, (await host.RunAsync("upgrade plan")).Code);
+        Assert.Equal(5, (await host.RunAsync("upgrade plan --node omega")).Code);
+        CommandResult run = await host.RunAsync("upgrade plan --node beta");
+        Assert.Equal(6, run.Code);
+        Assert.Contains("would lose its quorum: replica 3 on node gamma is not in sync", run.Output);
+
+        var stories = new Queue<VolumeStory>([Healthy.Away("gamma"), Healthy]);
+        host.Operations.Upgrade = () => PlanOf(stories.Dequeue());
+        run = await host.RunAsync("upgrade plan --wait");
+        Assert.Equal((0, "waiting: node gamma does not answer; start its daemon"), (run.Code, run.Error));
+    }
+
+    private static string CodesOf(VolumeStory story, string node) => string.Join(
+        ' ', PlanOf(story).Restarts.Single(one => one.Node == node).Obstacles.Select(one => one.Code));
+
+    private static UpgradeView PlanOf(
+        VolumeStory story, Func<NodeView, NodeView>? change = null, JobView[]? jobs = null)
+    {
+        NodeView[] nodes =
+        [
+            .. story.Facts.Nodes.Select(
+                    node => node with { Level = ClusterRules.Level, IsLeader = node.Name == "alpha" })
+                .Select(change ?? (same => same)),
+        ];
+        var cluster = new ClusterView
+        {
+            Version = "0.1.0", Leader = story.Facts.MetadataAnswer ? "alpha" : null, Nodes = nodes,
+            Volumes = [], Jobs = jobs ?? [],
+        };
+        var fates = new WhatIfView(false, [new("alpha", true, [new("db", WhatIfOutcome.Stops, "stops")])]);
+        UpgradeView plan =
+            new UpgradePlanner(cluster, [new(story.Facts with { Nodes = nodes })], fates).Plan();
+        Assert.All(plan.Restarts.SelectMany(one => one.Obstacles),
+            one => Assert.Empty(AdvisedCommands.ComplaintsOf(one.Command)));
+        return plan;
+    }
+}
