@@ -32,7 +32,6 @@ public sealed class DowngradeTests
             // This voter's directory knows nothing of the level.
             absent.Program = released;
             await absent.StartAsync();
-            ulong before = RevisionOf(await absent.StatusAsync());
             await Wait.UntilAsync(
                 () => Task.FromResult((alpha.ReadLog() + cluster.Beta.ReadLog())
                     .Contains("Node gamma runs a program of level 0")),
@@ -45,11 +44,14 @@ public sealed class DowngradeTests
             await nonVoter.StartAsync();
             (await nonVoter.AskAsync("node", "join", token, "--address", nonVoter.Address, "--name", "late"))
                 .Refused(Busy, "not admitted", "needs a program of level 5");
-            Assert.Equal(before, RevisionOf(await absent.StatusAsync()));
+
+            // In the log it would follow the leader, and be one revision short for the skipped login.
+            ulong newest = RevisionOf(await alpha.StatusAsync());
+            await TestCluster.UntilAsync(absent, status => RevisionOf(status) == newest, "has asked");
+            Assert.Null((await absent.StatusAsync()).Member("leader"));
 
             await absent.RestartAsync(Qublk.Command);
-            ulong newest = RevisionOf(await alpha.StatusAsync());
-            await TestCluster.UntilAsync(absent, status => RevisionOf(status) == newest, "has caught up");
+            await TestCluster.UntilAsync(absent, status => status.Member("leader") is not null, "is led");
             Assert.Contains("guest", (await absent.DoAsync("login", "list")).Output);
         });
     }

@@ -5,7 +5,7 @@ namespace Ublk.Node.Explain;
 /// <summary>What would stop without a node.</summary>
 /// <param name="Obstacle">The reason, and its remedy.</param>
 /// <param name="IsUnavoidable">Whether it would stop even if all other nodes were well.</param>
-/// <param name="Volume">The volume; null for the metadata.</param>
+/// <param name="Volume">The volume; null for the metadata and for a migration.</param>
 internal sealed record Stop(Obstacle Obstacle, bool IsUnavoidable, VolumeSituation? Volume = null);
 
 /// <summary>
@@ -23,12 +23,18 @@ internal sealed class NodeAbsence(
         .SelectMany(volume => volume.Nodes.Select(node => (node.Name, Volume: volume)))
         .ToLookup(use => use.Name, use => use.Volume, StringComparer.Ordinal);
 
+    private readonly VolumeSituation[] _shared = [.. volumes.Where(s => s.Facts.Record.Sharing is not null)];
+
     /// <summary>The attached volumes that a node serves or stores.</summary>
     public IEnumerable<VolumeSituation> VolumesOf(NodeView node) => _attached[node.Name];
 
     /// <summary>What would stop, if the node's own volumes were attached elsewhere.</summary>
     public IEnumerable<Stop> StopsWithout(NodeView node) => VolumesOf(node)
-        .Select(volume => StopOf(volume, node)).Prepend(StopOfMetadata(node)).OfType<Stop>();
+        .Select(volume => StopOf(volume, node)).Prepend(StopOfMetadata(node)).OfType<Stop>()
+        .Concat(_shared.Where(s => s.Facts.Record.AttachmentOn(node.Id) is not null).Select(s => new Stop(
+            new Obstacle("migration", $"the live migration that shares volume {s.Volume} would break",
+                OperatorCommand.Explain(s.Volume).Line),
+            IsUnavoidable: false)));
 
     // A voter below the cluster's level is kept out of the log.
     private Stop? StopOfMetadata(NodeView node)

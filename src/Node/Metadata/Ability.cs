@@ -19,5 +19,7 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.JobsLevel, "addresses", "node set --address"),
         new(ClusterRules.LoginsLevel, "logins", "login create"),
         new(ClusterRules.SteeringLevel, "maintenance", "node maintain"),
+        new(ClusterRules.SteeringLevel, "access", "access create"),
+        new(ClusterRules.SteeringLevel, "sharing", "volume share"),
     ];
 }

@@ -33,7 +33,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
-        BeginMaintenance or EndMaintenance => ClusterRules.SteeringLevel,
+        BeginMaintenance or EndMaintenance or AddAccess or RevokeAccess or ShareVolume or UnshareVolume or
+            WantTurn or PassTurn => ClusterRules.SteeringLevel,
         AddLogin or RevokeLogin => ClusterRules.LoginsLevel,
         BeginJob or EndJobStep or AcceptLoss or ReplaceNode => ClusterRules.JobsLevel,
         AttachVolume { SecureNbd: not null } => ClusterRules.SecureNbdLevel,

@@ -46,6 +46,9 @@ public sealed class UpgradePlannerTests
         Assert.Equal("change", CodesOf(Healthy.Record(record => record with { InForce = 2 }), "beta"));
         Assert.Contains("not-served", CodesOf(Healthy.With(facts => facts with { Writer = null }), "beta"));
         Assert.Equal("", CodesOf(Healthy.Lagging(3, 100).Detached(), "beta"));
+        var standby = new SharingRecord(new AttachmentRecord { Node = 4, Nonce = 1, Epoch = 0 }, 1, 0);
+        Assert.Equal("migration", CodesOf(
+            Healthy.Joined("delta", 4).Record(record => record with { Sharing = standby }), "delta"));
         Assert.Equal(
             "majority quorum",
             CodesOf(Healthy.Node("gamma", node => node with { MaintenanceSince = Now }), "beta"));
