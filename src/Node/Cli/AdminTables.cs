@@ -28,6 +28,16 @@ internal static class AdminTables
         output.Row("overcommit", $"free space may be promised to volumes {Times(cluster.Overcommit)}");
         output.Say("");
         Nodes(cluster.Nodes, output);
+        foreach (NodeView node in cluster.Nodes.Where(node => node.MaintenanceSince is not null))
+        {
+            output.Say($"node {node.Name} is in maintenance {Maintenance(node)}");
+        }
+
+        if (cluster.Nodes.Where(one => one.Version is not null).DistinctBy(one => one.Version).Count() > 1)
+        {
+            output.Say("the nodes run different versions; see 'qublk upgrade plan'");
+        }
+
         foreach (NodeView node in cluster.Nodes.Where(node => node.CertificateProblem is not null))
         {
             output.Say($"the certificate of node {node.Name} expires on {node.CertificateExpiresAt:u}" +
@@ -84,9 +94,14 @@ internal static class AdminTables
         output.Row("node", $"{node.Name} (number {node.Id})");
         output.Row("address", Addresses(node));
         output.Row("state", State(node) + (node.Problem is { } problem ? $": {problem}" : ""));
+        if (node.MaintenanceSince is not null)
+        {
+            output.Row("maintenance", Maintenance(node));
+        }
+
         output.Row("metadata", Role(node) == None ? "not kept here" : Role(node));
         output.Row("domain", Or(node.Domain));
-        output.Row("version", node.Version ?? None);
+        output.Row("version", (node.Version ?? None) + (node.Level is { } level ? $", level {level}" : ""));
         output.Row("room", node.TotalBytes == 0 ? None
             : $"{Sizes.Format(node.FreeBytes)} of {Sizes.Format(node.TotalBytes)} free" +
             (node.PromisedBytes is { } promised ? $", {Sizes.Format(promised)} promised to replicas" : ""));
@@ -239,7 +254,11 @@ internal static class AdminTables
         replica.Stage is ReplicaStage.InSync or ReplicaStage.Open;
 
     private static string State(NodeView node) =>
-        ValueWords.Of(node.Standing) + (node.IsReachable ? "" : ", no answer");
+        (node.MaintenanceSince is null ? ValueWords.Of(node.Standing) : "maintenance") +
+        (node.IsReachable ? "" : ", no answer");
+
+    private static string Maintenance(NodeView node) =>
+        $"since {node.MaintenanceSince:u}; end it with 'qublk node maintain {node.Name} --end'";
 
     private static string NotRenewed(NodeView node) =>
         node.CertificateProblem is { } problem ? $", and cannot be renewed: {problem}" : "";

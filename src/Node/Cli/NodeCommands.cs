@@ -13,10 +13,10 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         var joins = new JoinCommands();
         var node = new Command("node",
-            "Nodes: create or join a cluster; list, drain and remove nodes")
+            "Nodes: create or join a cluster; list, maintain, drain and remove nodes")
         {
             joins.Init(), joins.Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(),
-            Clean(), Remove(), Rotate(),
+            MaintainCommand.Build(Name()), Clean(), Remove(), Rotate(),
         };
         return node.AsksDaemon();
     }

@@ -30,6 +30,7 @@ internal sealed class QublkCommand
             ClusterCommands.Status(),
             ClusterCommands.Cluster(),
             new NodeCommands(_names).Build(),
+            UpgradeCommands.Build(_names),
             TokenCommands.Build(),
             LoginCommands.Build(),
             AccessCommands.Build(),

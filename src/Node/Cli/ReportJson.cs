@@ -5,6 +5,7 @@ namespace Ublk.Node.Cli;
 [JsonSourceGenerationOptions(WriteIndented = true,
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(LevelReport))]
 [JsonSerializable(typeof(HostReport))]
 [JsonSerializable(typeof(ReplicaReport))]
 [JsonSerializable(typeof(ReplicaVerdict))]

@@ -42,6 +42,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(NodeChange))]
 [JsonSerializable(typeof(AddressChange))]
 [JsonSerializable(typeof(CleanRequest))]
+[JsonSerializable(typeof(MaintenanceRequest))]
+[JsonSerializable(typeof(UpgradeView))]
 [JsonSerializable(typeof(LossRequest))]
 [JsonSerializable(typeof(LossView))]
 [JsonSerializable(typeof(ClusterChange))]

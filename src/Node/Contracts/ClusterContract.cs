@@ -19,6 +19,9 @@ internal sealed record ClusterView
     /// <summary>Revision of the metadata that this node has.</summary>
     public ulong Revision { get; init; }
 
+    /// <summary>The highest command level that the cluster has used.</summary>
+    public int Level { get; init; }
+
     /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader { get; init; }
 

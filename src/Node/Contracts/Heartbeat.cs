@@ -18,6 +18,9 @@ internal sealed record Heartbeat
     /// </summary>
     public required bool IsPausing { get; init; }
 
+    /// <summary>The command level of its program; 0 from an older release.</summary>
+    public int Level { get; init; }
+
     /// <summary>The nodes it has received heartbeats from, if it is a voter.</summary>
     public required IReadOnlyList<HeardNode> Heard { get; init; }
 

@@ -8,7 +8,7 @@ namespace Ublk.Node.Contracts;
 /// throws a <see cref="CommandException"/> with the problem and its remedy. If the metadata is unavailable,
 /// it throws a <see cref="MetadataException"/>.
 /// </summary>
-internal interface IClusterOperations
+internal interface IClusterOperations : IUpgradeOperations
 {
     /// <summary>A summary of the cluster; also works on a node that belongs to no cluster.</summary>
     Task<ClusterView> StatusAsync(CancellationToken cancellationToken);

@@ -44,6 +44,9 @@ internal sealed record NodeView
 
     public required NodeStanding Standing { get; init; }
 
+    /// <summary>When its maintenance began; null if it is not in maintenance.</summary>
+    public DateTimeOffset? MaintenanceSince { get; init; }
+
     /// <summary>Whether it answers.</summary>
     public required bool IsReachable { get; init; }
 
@@ -58,6 +61,9 @@ internal sealed record NodeView
 
     /// <summary>Version of its program; null while it does not answer.</summary>
     public string? Version { get; init; }
+
+    /// <summary>The command level of its program, as last reported; null if that is unknown.</summary>
+    public int? Level { get; init; }
 
     /// <summary>Free bytes in its data directory; 0 while it does not answer.</summary>
     public long FreeBytes { get; init; }

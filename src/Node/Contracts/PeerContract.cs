@@ -235,6 +235,9 @@ internal sealed record NodeReport
 
     public required string Version { get; init; }
 
+    /// <summary>The command level of its program; null from an older release.</summary>
+    public int? Level { get; init; }
+
     public required long FreeBytes { get; init; }
 
     /// <summary>Bytes that its replicas may still allocate; null from an older release.</summary>

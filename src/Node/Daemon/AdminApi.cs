@@ -25,6 +25,7 @@ internal static class AdminApi
             RequestRules.Checked, s_json.ClusterView,
             (call, change) => call.Operations.ChangeClusterAsync(change, call.Ended)),
         .. Nodes(),
+        .. UpgradeApi.Routes(),
         AdminRoute.Get("/v1/balance", s_json.IReadOnlyListReplicaMoveView,
             call => call.Operations.PlanBalanceAsync(call.Ended)),
         AdminRoute.Post("/v1/balance", Accepted, s_json.JobView,

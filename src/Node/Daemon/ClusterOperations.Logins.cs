@@ -11,9 +11,6 @@ internal sealed partial class ClusterOperations
     /// <inheritdoc/>
     public async Task<LoginView> CreateLoginAsync(LoginRequest request, CancellationToken cancellationToken)
     {
-        ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        await _cluster.NeedLevelAsync(state, ClusterRules.LoginsLevel, cancellationToken)
-            .ConfigureAwait(false);
         string password = LoginPassword.Create();
         var login = new LoginRecord(
             request.Name, LoginPassword.HashOf(password), _time.GetUtcNow().ToUnixTimeMilliseconds());

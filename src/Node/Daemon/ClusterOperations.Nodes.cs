@@ -165,7 +165,7 @@ internal sealed partial class ClusterOperations
     private Task StandAsync(string node, NodeStanding standing, CancellationToken cancellationToken) =>
         _cluster.UpdateNodeAsync(
             node,
-            now => now.Standing == standing ? null
+            now => now.Standing == standing && now.Maintenance is not { EndsCordon: true } ? null
                 : new ChangeNode(now.Id, now.Version) { Standing = standing },
             cancellationToken);
 }

@@ -140,8 +140,9 @@ internal sealed partial class ClusterOperations
         if (node.Standing != NodeStanding.Active)
         {
             throw new CommandException(ExitCode.Busy,
-                $"node {node.Name} accepts no volumes: it is {node.Standing}; " +
-                $"qublk node uncordon {node.Name}");
+                $"node {node.Name} accepts no volumes: " + (node.Maintenance is null
+                    ? $"it is {node.Standing}; qublk node uncordon {node.Name}"
+                    : $"it is in maintenance; qublk node maintain {node.Name} --end"));
         }
 
         SecureNbd? secure = null;

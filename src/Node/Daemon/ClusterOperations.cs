@@ -72,6 +72,7 @@ internal sealed partial class ClusterOperations : IClusterOperations
         Node = Node.Identity.Name,
         Version = ProgramVersion.Text,
         Revision = snapshot.State.Revision,
+        Level = snapshot.State.Level,
         Leader = snapshot.Leader,
         Overcommit = snapshot.State.Overcommit,
         Nodes = snapshot.Nodes,
@@ -83,9 +84,6 @@ internal sealed partial class ClusterOperations : IClusterOperations
     public async Task<ClusterView> ChangeClusterAsync(
         ClusterChange change, CancellationToken cancellationToken)
     {
-        ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        await _cluster.NeedLevelAsync(state, ClusterRules.SettingsLevel, cancellationToken)
-            .ConfigureAwait(false);
         _ = await _cluster.ExecuteAsync(new ChangeCluster(change.Overcommit), cancellationToken)
             .ConfigureAwait(false);
         return await StatusAsync(cancellationToken).ConfigureAwait(false);

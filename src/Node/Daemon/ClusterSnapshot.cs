@@ -139,11 +139,16 @@ internal sealed class ClusterSnapshot
             DataAddress = _known.Addresses?.Of(node).DataAddress,
             Domain = node.Domain,
             Standing = node.Standing,
+            MaintenanceSince = node.Maintenance is { } maintenance
+                ? DateTimeOffset.FromUnixTimeMilliseconds(maintenance.SinceMs) : null,
             IsReachable = report is not null,
             Problem = _answers.Problems.GetValueOrDefault(node.Id),
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             IsLeader = _known.Leader == node.Address,
             Version = report?.Version,
+
+            // A program without jobs announces no level, so the book would tell of an earlier program.
+            Level = report?.Level ?? (report is { Jobs: null } ? 0 : _known.Addresses?.LastLevelOf(node)),
             FreeBytes = report?.FreeBytes ?? 0,
             TotalBytes = report?.TotalBytes ?? 0,
             UsedBytes = report?.TotalBytes - report?.FreeBytes,

@@ -32,7 +32,7 @@ internal sealed class RunningNode : IAsyncDisposable
     private RunningNode(
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
         VolumeServices host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
-        CertificateKeeper certificates, LevelQuestions levels, PeerServer server, VoterKeeper voters,
+        CertificateKeeper certificates, PeerServer server, VoterKeeper voters,
         SynchronizedController control, IReadOnlyList<string> seeds)
     {
         Directory = directory;
@@ -43,7 +43,6 @@ internal sealed class RunningNode : IAsyncDisposable
         Control = control;
         Certifier = certifier;
         Certificates = certificates;
-        Levels = levels;
         _host = host;
         _loops = host.Loops;
         _volumes = volumes;
@@ -99,7 +98,7 @@ internal sealed class RunningNode : IAsyncDisposable
     public CertificateKeeper Certificates { get; }
 
     /// <summary>Asks the nodes what commands their programs know.</summary>
-    public LevelQuestions Levels { get; }
+    public LevelQuestions Levels => Metadata.Levels;
 
     /// <summary>Decides where volumes run, if this node is the metadata leader.</summary>
     public SynchronizedController Control { get; }
@@ -116,6 +115,7 @@ internal sealed class RunningNode : IAsyncDisposable
         Nonce = _host.Nonce,
         HasDevices = _host.Driver is not null,
         IsPausing = isPausing,
+        Level = ClusterRules.Level,
         Heard = Control.Heard(),
         Volumes = held,
     };
@@ -207,7 +207,7 @@ internal sealed class RunningNode : IAsyncDisposable
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         var agent = new LocalAgent(directory, metadata, host.Replicas, volumes, credentials, control);
         var agents = new NodeAgents(agent, identity.Node, peers);
-        var levels = new LevelQuestions(metadata, peers, book, time);
+        LevelQuestions levels = metadata.Levels;
         var admission = new Admission(
             metadata, new JoinPlanner(metadata, book, levels, agents), book, settings.CertificateLife, time);
         PeerServer server = await PeerServer.StartAsync(
@@ -230,7 +230,7 @@ internal sealed class RunningNode : IAsyncDisposable
             new CertificateKeeper(
                 identity, credentials, certifier, new AuthorityKeeper(metadata, levels, time),
                 host.Events, log, time),
-            levels, server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers)
+            server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers)
         {
             Agent = agent,
             Questions = new PeerQuestions(surroundings.Questions, identity.Node, peers),
@@ -295,6 +295,7 @@ internal sealed class RunningNode : IAsyncDisposable
                 Addresses = peers.Addresses,
                 ListenLog = ListenPorts.At(settings.Listen, NodePorts.Log(current)),
                 Tls = credentials.Tls,
+                KeepLevel = directory.KeepLevel,
                 IsFirst = first is not null,
                 Time = time,
                 Logger = log,

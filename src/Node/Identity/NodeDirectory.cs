@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Wire.Ids;
@@ -29,7 +28,7 @@ internal sealed record NodeIdentity
 /// A node's persistent state, in one directory locked by one process at a time:
 /// <code>
 /// lock              held while the directory is in use
-/// node.json         the node's identity; written last, so a directory without it has no owner
+/// node.json         the node's identity (IdentityFile); written last, so a directory without it has no owner
 /// node.pem          its key and certificate, in one file: they change together
 /// former-keys.pem   handovers from its former keys to their successors
 /// authority.pem     the certificates of the cluster's authorities (AuthorityLine)
@@ -46,13 +45,14 @@ internal sealed class NodeDirectory : IDisposable
     private const UnixFileMode PrivateDirectory = Private | UnixFileMode.UserExecute;
     private const UnixFileMode Public = Private | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
-    private const string IdentityName = "node.json";
-
-    private const string Remedy =
+    /// <summary>What to do about a damaged file.</summary>
+    internal const string Remedy =
         "restore the file, or remove the node from the cluster and join it again with an empty " +
         "directory";
 
     private readonly FileStream _lock;
+    private readonly Lock _raising = new();
+    private int _level;
 
     private NodeDirectory(string root, FileStream held)
     {
@@ -79,7 +79,7 @@ internal sealed class NodeDirectory : IDisposable
 
     private string DiskPath => Path.Combine(Root, "disk.txt");
 
-    private string IdentityPath => Path.Combine(Root, IdentityName);
+    private string IdentityPath => Path.Combine(Root, IdentityFile.Name);
 
     private string KeyPath => Path.Combine(Root, "node.pem");
 
@@ -89,11 +89,11 @@ internal sealed class NodeDirectory : IDisposable
 
     /// <summary>Whether a directory is a node's; changes nothing.</summary>
     /// <param name="path">Its path.</param>
-    public static bool IsNodes(string path) => File.Exists(Path.Combine(path, IdentityName));
+    public static bool IsNodes(string path) => File.Exists(Path.Combine(path, IdentityFile.Name));
 
     /// <summary>Opens and locks a directory, creating it if necessary.</summary>
     /// <param name="path">Its path.</param>
-    /// <exception cref="CommandException">It is in use, damaged, or another program's.</exception>
+    /// <exception cref="CommandException">It is in use, damaged, too new, or foreign.</exception>
     public static NodeDirectory Open(string path)
     {
         string root = Path.GetFullPath(path);
@@ -101,7 +101,8 @@ internal sealed class NodeDirectory : IDisposable
         var directory = new NodeDirectory(root, Hold(root));
         try
         {
-            directory.Identity = directory.ReadIdentity();
+            IdentityFile? file = IdentityFile.Read(root);
+            (directory.Identity, directory._level) = (file?.Admit(root), file?.Level ?? 0);
             directory.RefuseStrangers();
             return directory;
         }
@@ -147,7 +148,20 @@ internal sealed class NodeDirectory : IDisposable
 
         DurableFile.Replace(AuthorityPath, Encoding.UTF8.GetBytes(authority), Public);
         DurableFile.Replace(KeyPath, Encoding.UTF8.GetBytes(keyAndCertificate), Private);
-        Write(identity);
+        Write(identity, view?.State.Level ?? 0);
+    }
+
+    /// <summary>From now on, programs below a command level refuse the directory. Any thread.</summary>
+    /// <param name="level">A level that the cluster has used.</param>
+    public void KeepLevel(int level)
+    {
+        lock (_raising)
+        {
+            if (level > _level)
+            {
+                Write(Identity!, level);
+            }
+        }
     }
 
     /// <summary>The cluster's first command, until its creation is confirmed; otherwise null.</summary>
@@ -244,31 +258,6 @@ internal sealed class NodeDirectory : IDisposable
         }
     }
 
-    private NodeIdentity? ReadIdentity()
-    {
-        if (!File.Exists(IdentityPath))
-        {
-            return null;
-        }
-
-        NodeIdentity? read;
-        try
-        {
-            read = JsonSerializer.Deserialize(
-                File.ReadAllBytes(IdentityPath), NodeJson.Default.NodeIdentity);
-        }
-        catch (JsonException)
-        {
-            read = null;
-        }
-
-        bool isSound = read is not null && read.Node > 0 && ClusterRules.IsId(read.Cluster) &&
-            ClusterRules.ProblemOfName(read.Name) is null &&
-            ClusterRules.ProblemOfAddress(read.Address) is null;
-        return isSound ? read
-            : throw new CommandException(ExitCode.BadImage, $"{IdentityPath} is damaged; {Remedy}");
-    }
-
     // Leftovers of an interrupted setup are ours; any other file is foreign and must stay untouched.
     private void RefuseStrangers()
     {
@@ -297,14 +286,9 @@ internal sealed class NodeDirectory : IDisposable
         static string[] Own(string path) => [Path.GetFileName(path), Path.GetFileName(path) + ".new"];
     }
 
-    private void Write(NodeIdentity identity)
+    private void Write(NodeIdentity identity, int level)
     {
-        byte[] json = JsonSerializer.SerializeToUtf8Bytes(identity, NodeJson.Default.NodeIdentity);
-        DurableFile.Replace(IdentityPath, json, Public);
-        Identity = identity;
+        DurableFile.Replace(IdentityPath, IdentityFile.Encode(identity, level), Public);
+        (Identity, _level) = (identity, level);
     }
 }
-
-[JsonSourceGenerationOptions(WriteIndented = true, PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
-[JsonSerializable(typeof(NodeIdentity))]
-internal sealed partial class NodeJson : JsonSerializerContext;

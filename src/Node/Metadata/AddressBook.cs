@@ -41,6 +41,9 @@ internal sealed class AddressBook(string directory, Func<ClusterState> state)
     public NodeContact? Find(string firstAddress) =>
         state().Nodes.LastOrDefault(node => node.Address == firstAddress) is { } found ? Of(found) : null;
 
+    /// <summary>The command level that a node has last announced; null if it never has.</summary>
+    public int? LastLevelOf(NodeRecord node) => Of(node).Level is > 0 and int level ? level : null;
+
     /// <summary>The current address of the node with a first address.</summary>
     public string Resolve(string firstAddress) => Find(firstAddress)?.Address ?? firstAddress;
 

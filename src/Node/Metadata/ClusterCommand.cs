@@ -34,6 +34,8 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(ReplaceNode), "replace-node")]
 [JsonDerivedType(typeof(AddAccess), "add-access")]
 [JsonDerivedType(typeof(RevokeAccess), "revoke-access")]
+[JsonDerivedType(typeof(BeginMaintenance), "begin-maintenance")]
+[JsonDerivedType(typeof(EndMaintenance), "end-maintenance")]
 [JsonDerivedType(typeof(AddLogin), "add-login")]
 [JsonDerivedType(typeof(RevokeLogin), "revoke-login")]
 internal abstract record ClusterCommand;

@@ -23,8 +23,15 @@ internal sealed class ClusterLog(NewestState newest) : IReplicatedMachine
     /// <inheritdoc/>
     public byte[] Apply(ulong index, ReadOnlySequence<byte> command)
     {
-        (ClusterState after, CommandAnswer answer) = ClusterMachine.Apply(
-            _state, command.IsSingleSegment ? command.FirstSpan : command.ToArray());
+        ReadOnlyMemory<byte> bytes = command.IsSingleSegment ? command.First : command.ToArray();
+        if (CommandLevels.NamedBy(bytes) is > ClusterRules.Level and int level)
+        {
+            // If this voter skipped the command, its state would differ from that of the others.
+            newest.Reach(level);
+            throw new InvalidDataException(CommandLevels.TooOld("this node", level));
+        }
+
+        (ClusterState after, CommandAnswer answer) = ClusterMachine.Apply(_state, bytes.Span);
         Show(after);
         return JsonSerializer.SerializeToUtf8Bytes(answer, MetadataJson.Default.CommandAnswer);
     }

@@ -29,7 +29,6 @@ internal static partial class ClusterMachine
             ? Change.Not(CommandStatus.Refused, $"there are {state.Accesses.Count} accesses; revoke some")
             : Change.To(state with
             {
-                Level = Math.Max(state.Level, ClusterRules.SteeringLevel),
                 RecordedAccesses =
                     [.. state.Accesses.Append(access).OrderBy(one => one.Name, StringComparer.Ordinal)],
             });

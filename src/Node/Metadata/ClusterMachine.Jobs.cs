@@ -33,7 +33,6 @@ internal static partial class ClusterMachine
 
     private static ClusterState WithJob(ClusterState state, JobRecord job) => state with
     {
-        Level = Math.Max(state.Level, ClusterRules.JobsLevel),
         RecordedJobs =
         [
             .. state.Jobs.Where((old, at) => old.IsRunning || at > state.Jobs.Count - ClusterRules.KeptJobs),

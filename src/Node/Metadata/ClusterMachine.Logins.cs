@@ -23,7 +23,6 @@ internal static partial class ClusterMachine
             ? Change.Not(CommandStatus.Refused, $"there are {state.Logins.Count} logins; revoke some")
             : Change.To(state with
             {
-                Level = Math.Max(state.Level, ClusterRules.LoginsLevel),
                 RecordedLogins =
                     [.. state.Logins.Append(login).OrderBy(one => one.Name, StringComparer.Ordinal)],
             });

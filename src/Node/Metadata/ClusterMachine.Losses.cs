@@ -25,7 +25,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, $"volume {volume.Name} is attached, or not ready");
         }
 
-        return To(state with { Level = Math.Max(state.Level, ClusterRules.JobsLevel) }, volume with
+        return To(state, volume with
         {
             Replicas = [.. volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id))],
             GivenUp =
@@ -58,7 +58,7 @@ internal static partial class ClusterMachine
 
         NodeRecord retired = old with
         {
-            Name = $"replaced-{old.Id}", Keys = [], Standing = NodeStanding.Draining,
+            Name = $"replaced-{old.Id}", Keys = [], Standing = NodeStanding.Draining, Maintenance = null,
             Version = state.Revision + 1,
         };
         Change admitted = Apply(

@@ -28,7 +28,7 @@ internal static partial class ClusterMachine
 
         AttachmentRecord writer = volume.Attachment!;
         return writer.Node == node.Id ? Change.Nothing
-            : To(state with { Level = Math.Max(state.Level, ClusterRules.SteeringLevel) }, volume with
+            : To(state, volume with
             {
                 Attachment = writer with { SharedUpTo = writer.SharedUpTo ?? 0 },
                 Sharing = volume.Sharing is { } known

@@ -152,8 +152,7 @@ internal static partial class ClusterMachine
         // Another node ends a sharing. If that is the standby, its clients go on.
         bool isSameNode = now?.Node == attach.Node;
         ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
-        int level = attach.SecureNbd is null ? 0 : ClusterRules.SecureNbdLevel;
-        return To(state with { Level = Math.Max(state.Level, level) }, volume with
+        return To(state, volume with
         {
             Epoch = epoch + ClusterRules.EpochsAtOnce - 1,
             Failovers = attach.Reason is null

@@ -24,6 +24,8 @@ internal static partial class ClusterMachine
                 RevokeToken revoke => Apply(state, revoke),
                 AdmitNode admit => Apply(state, admit),
                 ChangeNode node => Apply(state, node),
+                BeginMaintenance begin => Apply(state, begin),
+                EndMaintenance end => Apply(state, end),
                 CreateVolume create => Apply(state, create),
                 ChangeVolume volume => Apply(state, volume),
                 DeleteVolume delete => Apply(state, delete),
@@ -50,8 +52,10 @@ internal static partial class ClusterMachine
                 RevokeLogin revoke => Apply(state, revoke),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
-        ClusterState after = change.State is { } changed
-            ? changed with { Revision = changed.Revision + 1 } : state;
+        ClusterState after = change.State is not { } changed ? state : changed with
+        {
+            Revision = changed.Revision + 1, Level = Math.Max(changed.Level, CommandLevels.Of(command)),
+        };
         return (after, change.Answer with { Revision = after.Revision });
     }
 
@@ -155,12 +159,18 @@ internal static partial class ClusterMachine
             return refusal;
         }
 
+        if (change.Standing == NodeStanding.Active && node.Maintenance is not null)
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"node {node.Name} is in maintenance; end that first: qublk node maintain {node.Name} --end");
+        }
+
         NodeRecord changed = node with
         {
+            Maintenance = MaintenanceAfter(node, change.Standing),
             Standing = change.Standing ?? node.Standing,
             Domain = change.Domain ?? node.Domain,
             Keys = change.Keys ?? node.Keys,
-            Version = state.Revision + 1,
         };
         if ((ClusterRules.ProblemOfDomain(changed.Domain) ??
             (change.Keys is { } keys ? ProblemOfKeys(keys) : null)) is { } problem)
@@ -175,10 +185,7 @@ internal static partial class ClusterMachine
                 $"first: qublk node drain {node.Name}");
         }
 
-        return Change.To(state with
-        {
-            Nodes = [.. state.Nodes.Select(other => other.Id == node.Id ? changed : other)],
-        });
+        return WithNode(state, changed);
     }
 
     private static Change Apply(ClusterState state, ReplaceAuthority replace) =>
@@ -186,19 +193,13 @@ internal static partial class ClusterMachine
         : state.Authority == replace.Next ? Change.Nothing
         : state.Authority!.CertificatePem != replace.Former
         ? Change.Not(CommandStatus.Conflict, "the authority was replaced meanwhile")
-        : Change.To(state with
-        {
-            Authority = replace.Next, Level = Math.Max(state.Level, ClusterRules.AuthorityLevel),
-        });
+        : Change.To(state with { Authority = replace.Next });
 
     private static Change Apply(ClusterState state, ChangeCluster change) =>
         ClusterRules.ProblemOfOvercommit(change.Overcommit) is { } problem
         ? Change.Not(CommandStatus.Invalid, problem)
         : change.Overcommit == state.Overcommit ? Change.Nothing
-        : Change.To(state with
-        {
-            OvercommitSet = change.Overcommit, Level = Math.Max(state.Level, ClusterRules.SettingsLevel),
-        });
+        : Change.To(state with { OvercommitSet = change.Overcommit });
 
     private static bool IsWhole(AuthorityRecord? authority) =>
         authority is { CertificatePem.Length: > 0, KeyPem.Length: > 0 };

@@ -116,9 +116,14 @@ internal sealed partial class ClusterMetadata
         }
     }
 
-    // Returns false for a view of another cluster.
+    // Returns false for a view of another cluster, or from a program that drops parts of the state.
     private bool AcceptView(string address, MetadataView view)
     {
+        if (view.Level < Math.Max(State.Level, view.State.Level))
+        {
+            return false;
+        }
+
         if (!_newest.Offer(view.State, isWhole: false))
         {
             _logger.OtherCluster(address, view.State.Cluster);

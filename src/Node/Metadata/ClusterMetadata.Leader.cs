@@ -11,7 +11,12 @@ internal sealed partial class ClusterMetadata
     public async Task<CommandAnswer> ExecuteAsync(
         ClusterCommand command, CancellationToken cancellationToken = default)
     {
-        byte[] bytes = JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand);
+        if (await RefusalOfAsync(command, cancellationToken).ConfigureAwait(false) is { } refusal)
+        {
+            return refusal;
+        }
+
+        byte[] bytes = CommandLevels.Encode(command);
         ulong seen = State.Revision;
         (CommandAnswer answer, string leader) = await AskLeaderAsync(
             address => address == _options.Address ? ProposeHereAsync(bytes, cancellationToken)
@@ -60,6 +65,11 @@ internal sealed partial class ClusterMetadata
                 Status = CommandStatus.Invalid, Revision = State.Revision,
                 Problem = $"a command of {command.Length} bytes: use 1 to {RaftLogOptions.MaxCommandBytes}",
             };
+        }
+
+        if (CommandLevels.NamedBy(command) is > ClusterRules.Level and int level)
+        {
+            return Refusal(CommandLevels.TooOld("the metadata leader", level));
         }
 
         byte[] answer = await AtLogAsync(

@@ -41,8 +41,10 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         _time = options.Time;
         _logger = options.Logger;
         _kept = files.ReadView();
-        _newest = new NewestState(_kept?.State ?? ClusterState.Empty);
+        _newest = new NewestState(_kept?.State ?? ClusterState.Empty, Reach);
         _heard = new Heard(_kept?.Voters ?? [], null);
+        Levels = new LevelQuestions(this, peers, options.Addresses, _time);
+        Reach(State.Level);
     }
 
     /// <inheritdoc/>
@@ -207,8 +209,9 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         lock (_writing)
         {
             var view = new MetadataView(State, Voters, null);
+            _options.KeepLevel?.Invoke(view.State.Level);
             bool isKept = _kept is { } kept && kept.State.Revision == view.State.Revision &&
-                kept.State.Logins.Count == view.State.Logins.Count &&
+                kept.State.Level == view.State.Level && kept.State.Logins.Count == view.State.Logins.Count &&
                 kept.State.Accesses.Count == view.State.Accesses.Count &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
             if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)

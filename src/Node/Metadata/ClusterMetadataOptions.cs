@@ -28,6 +28,9 @@ internal sealed record ClusterMetadataOptions
     /// <summary>Which nodes may connect to the log; null for all trusted nodes.</summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
 
+    /// <summary>Durably records that the cluster has used a command level; null for no record.</summary>
+    public Action<int>? KeepLevel { get; init; }
+
     /// <summary>Whether this node creates a new cluster. Ignored if it already knows a cluster.</summary>
     public bool IsFirst { get; init; }
 

@@ -78,6 +78,9 @@ internal sealed record NodeRecord
 
     public NodeStanding Standing { get; init; }
 
+    /// <summary>Its planned absence, during which it is never active; null for none.</summary>
+    public MaintenanceRecord? Maintenance { get; init; }
+
     /// <summary>
     /// SHA-256 of the public keys it may show, 64 hexadecimal digits each: one, and two during a rotation.
     /// </summary>

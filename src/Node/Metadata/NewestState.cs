@@ -2,7 +2,8 @@ namespace Ublk.Node.Metadata;
 
 /// <summary>The newest state that this node has seen, from any source. Any thread.</summary>
 /// <param name="first">The state to begin with.</param>
-internal sealed class NewestState(ClusterState first)
+/// <param name="onLevel">Learns of a higher command level before any state shows it.</param>
+internal sealed class NewestState(ClusterState first, Action<int>? onLevel = null)
 {
     private readonly Lock _lock = new();
     private volatile ClusterState _state = first;
@@ -10,6 +11,9 @@ internal sealed class NewestState(ClusterState first)
 
     /// <summary>The state; its revision never falls.</summary>
     public ClusterState State => _state;
+
+    /// <summary>Reports that the cluster has used a command level.</summary>
+    public void Reach(int level) => onLevel?.Invoke(level);
 
     /// <summary>Adopts a state if it is newer and belongs to the same cluster.</summary>
     /// <param name="state">The state.</param>
@@ -26,12 +30,17 @@ internal sealed class NewestState(ClusterState first)
                 return false;
             }
 
-            // An older release drops the logins and accesses from a state that it stores or passes on.
-            bool hasMore = isWhole || state.Logins.Count > now.Logins.Count ||
+            // An older release drops what it does not know from a state that it stores.
+            bool hasMore = isWhole || state.Level > now.Level || state.Logins.Count > now.Logins.Count ||
                 state.Accesses.Count > now.Accesses.Count;
             if (state.Revision < now.Revision || (state.Revision == now.Revision && !hasMore))
             {
                 return true;
+            }
+
+            if (state.Level > now.Level)
+            {
+                Reach(state.Level);
             }
 
             _state = state;

@@ -27,6 +27,12 @@ internal sealed class Admission(
     {
         using ClusterAuthority issuer = Issuer();
         ThrowIfApart(order);
+        if (metadata.State.Level > order.Level)
+        {
+            throw new CommandException(ExitCode.Busy, "the node is not admitted: " +
+                CommandLevels.TooOld($"node {order.Name}", metadata.State.Level, order.Level));
+        }
+
         var specification = new NodeSpecification(
             order.Name, planner.AddressOf(order), order.Domain, KeyOf(order.Request));
         ClusterCommand command = await planner.PlanAsync(

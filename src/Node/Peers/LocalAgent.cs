@@ -51,6 +51,7 @@ internal sealed class LocalAgent : INodeAgent
         {
             Node = _directory.Identity!.Node,
             Version = ProgramVersion.Text,
+            Level = ClusterRules.Level,
             FreeBytes = room.FreeBytes,
             PromisedBytes = room.PromisedBytes,
             TotalBytes = new DriveInfo(_directory.Root).TotalSize,

@@ -60,6 +60,12 @@ internal sealed record RaftLogOptions
     /// </summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
 
+    /// <summary>
+    /// The same for a node whose program would skip commands that it does not know; null for all. Called
+    /// after each handshake with such a node.
+    /// </summary>
+    public Func<NodeId, Task<bool>>? MayOlderSpeak { get; init; }
+
     /// <summary>Finds a voter by its name. Called for each connection, on any thread.</summary>
     public Func<EndPoint, VoterRoute> RouteTo { get; init; } = voter => new VoterRoute(voter, null);
 

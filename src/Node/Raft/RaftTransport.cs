@@ -24,7 +24,9 @@ internal sealed class RaftTransport(RaftLogOptions options)
 {
     private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
 
-    private readonly RaftTls? _tls = options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak) : null;
+    private readonly RaftTls? _tls =
+        options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak, options.MayOlderSpeak) : null;
+
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
     private readonly ConcurrentDictionary<VoterRoute, Task<Connection>> _unfinished = [];
     private Socket? _listener;

@@ -33,6 +33,7 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/replicas/1/replace"] = """{"node":"a","writeQuorum":1}""",
         ["POST /v1/volumes/web/accept-loss"] = """{"keep":["a"],"off":["b"],"isPlan":true}""",
         ["POST /v1/nodes/a/address"] = """{"address":"a","dataAddress":"b"}""",
+        ["POST /v1/nodes/a/maintain"] = """{"isForced":true}""",
         ["POST /v1/nodes/a/clean"] = """{"isForced":true}""",
         ["POST /v1/nodes/a/audit"] = """{"afterSeq":1,"since":"2026-01-01T00:00:00Z"}""",
         ["POST /v1/drills"] = """
@@ -56,6 +57,7 @@ public sealed class AdminErrorTests
     private static readonly string[] s_plain =
     [
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/drain",
+        "POST /v1/nodes/a/end-maintenance",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
     ];

@@ -87,6 +87,7 @@ public sealed class OpenApiTests
             AdminJson.Default.EventView, AdminJson.Default.Problem, AdminJson.Default.Finding,
             AdminJson.Default.ReplicaView, AdminJson.Default.AttachmentView,
             AdminJson.Default.ReplicaMoveView, AdminJson.Default.AuditRecord, AdminJson.Default.AuditHead,
+            AdminJson.Default.RestartView, AdminJson.Default.Obstacle, AdminJson.Default.AbilityView,
             AdminJson.Default.NodeLossView, AdminJson.Default.VolumeFateView, AdminJson.Default.Precheck,
             AdminJson.Default.AffectedVolume, AdminJson.Default.SurveyedReplica,
             AdminJson.Default.NodeCounters, AdminJson.Default.VolumeCounters, AdminJson.Default.Latencies,

@@ -33,6 +33,8 @@ internal static class ClusterScenarios
             Healthy.Node("gamma", node => node with { Orphans = ["old-1.img", "old-2.img"] })),
         new("cordoned", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Cordoned })),
+        new("maintained", "healthy", Maintained("alpha", hours: 23)),
+        new("maintenance-forgotten", "degraded", Maintained("gamma", hours: 72).Away("gamma")),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),
@@ -41,6 +43,9 @@ internal static class ClusterScenarios
         new("one-domain-degraded", "degraded", Rack("beta").Joined("delta", 4).Away("alpha")
             .With(facts => facts with { AskedNode = "beta" })),
     ];
+
+    private static VolumeStory Maintained(string name, int hours) => Healthy.Node(name,
+        node => node with { Standing = NodeStanding.Cordoned, MaintenanceSince = Now.AddHours(-hours) });
 
     private static VolumeStory Rack(string other) => Healthy.Node("gamma", Rack).Node(other, Rack);
 

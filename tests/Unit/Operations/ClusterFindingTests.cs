@@ -33,6 +33,14 @@ public sealed class ClusterFindingTests
     }
 
     [Fact]
+    public void AMaintenanceIsForgotten()
+    {
+        using RealVolume volume = new RealVolume().Ready();
+        volume.State.Done(new BeginMaintenance(3, NowMs: 0, []));
+        volume.UntilTold(FindingCode.MaintenanceForgotten);
+    }
+
+    [Fact]
     public void ItsHostIsSilent()
     {
         using RealVolume volume = new RealVolume().Ready().GivenTo(4);

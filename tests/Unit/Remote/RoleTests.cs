@@ -19,6 +19,7 @@ public sealed class RoleTests
         "POST /v1/nodes/{name}/audit", "GET /v1/what-if", "GET /v1/nodes/{name}/what-if", "GET /v1/drills",
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
+        "GET /v1/upgrade",
     ];
 
     private static readonly string[] s_operate =
