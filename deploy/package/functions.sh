@@ -32,9 +32,14 @@ list_users() {
         volume=$(basename "${file%.*}")
         [ ! -e "$file" ] || echo "volume $volume: qublk volume detach $volume"
     done | sort -u
+    for device in $(list_local_devices); do echo "device $device: qublk local detach $device"; done
+}
+
+# The devices of single images and mirrors; each has a process of its own.
+list_local_devices() {
     for file in /run/qublk/local/*.json; do
         device=/dev/ublkb$(basename "$file" .json)
-        [ ! -b "$device" ] || echo "device $device: qublk local detach $device"
+        [ ! -b "$device" ] || echo "$device"
     done
 }
 
@@ -64,9 +69,9 @@ prepare_kernel() {
 report_failed_start() { say "the daemon did not start; see 'journalctl -u qublk'"; }
 
 report_old_processes() {
-    has_systemd || return 0
-    systemctl list-units --plain --no-legend --state=running 'qublk-local@*' 'qublk-mirror@*' |
-        while read -r unit _; do say "$unit runs the former version until: systemctl restart '$unit'"; done
+    for device in $(list_local_devices); do
+        say "the former version serves $device until you restart its unit, qublk-local@ or qublk-mirror@"
+    done
 }
 
 # report_shadows FILE...: files of an earlier installation, which are used instead of the package's.

@@ -46,6 +46,7 @@ stage_manual() {
 stage_documents() {
     stage_files "$1" "$root/README.md" "$root/deploy/package/copyright"
     stage_files "$1/examples" "$root/deploy/qublk/qublk.json"
+    cp -R "$root/deploy/libvirt" "$1/examples"
     cp -R "$root/docs" "$1/docs"
     # The documents link to the alert rules and the dashboard by their places in the checkout.
     ln -s ../../qublk "$1/deploy"

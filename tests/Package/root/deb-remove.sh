@@ -28,12 +28,23 @@ absent /usr/bin/qublk
 
 # A new installation finds the node, its settings, and the operator's choice of units.
 dpkg --install /packages/new/*.deb
+grep -qx 'restart qublk-drill.service' /tmp/asked
 same '' "$(asked qublk.service)"
 says 1 disabled systemctl is-enabled qublk
 cmp /tmp/settings /etc/qublk/qublk.json
 for node in 1 2 3; do start_node "$node"; done
 eventually on 1 volume attach db --nbd
 check_volume 1
+
+# The device of a single image counts too. This kernel may have no ublk, so only its traces are made.
+on 1 volume detach db
+mkdir /run/qublk/local
+touch /run/qublk/local/7.json
+mknod /dev/ublkb7 b 0 0
+says 0 'the former version serves /dev/ublkb7' dpkg --install /packages/new/*.deb
+says 1 'qublk local detach /dev/ublkb7' dpkg --remove qublk
+rm /dev/ublkb7
+on 1 volume attach db --nbd
 
 # The operator can overrule the refusal, once.
 for node in 1 2 3; do stop_node "$node"; done
