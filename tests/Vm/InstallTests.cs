@@ -1,0 +1,77 @@
+using Ublk.Testing;
+using Xunit;
+
+namespace Ublk.Tests.Vm;
+
+/// <summary>docs/INSTALL.md, typed word by word into three empty Debian hosts.</summary>
+[Trait("Kind", "Long")]
+public sealed class InstallTests : IDisposable
+{
+    private const string Older = "1.0.0";
+    private const string Newer = "1.0.1";
+    private const string Written = "/srv/db/written";
+
+    private readonly InstallLab _lab = new("INSTALL.md");
+
+    [Fact]
+    public async Task ThePageLeadsFromEmptyHostsToAMountedVolumeThroughAnUpgradeAndBack()
+    {
+        await Task.WhenAll(PackageAsync(Older), PackageAsync(Newer));
+        await _lab.BootAsync(["alpha", "beta", "gamma"]);
+        (InstallHost alpha, InstallHost beta) = (_lab.Hosts[0], _lab.Hosts[1]);
+
+        _lab.Placeholders["VERSION"] = Older;
+        await _lab.FollowAsync("1. Install the package");
+        await _lab.FollowAsync("2. Form the cluster");
+        await _lab.FollowAsync("3. Create a volume");
+        await _lab.FollowAsync("4. Mount it");
+
+        const string BootId = "cat /proc/sys/kernel/random/boot_id";
+        string boot = await alpha.DoAsync(BootId);
+        await _lab.FollowAsync("Reboot the host");
+        Assert.NotEqual(boot, await alpha.DoAsync(BootId));
+        await _lab.FollowAsync("Move the volume");
+        await _lab.FollowAsync("Without the ublk driver");
+
+        await UpgradeUnderLoadAsync(beta);
+        await RemoveUnderMountAsync(beta);
+        await _lab.FollowAsync("Remove");
+        _lab.AssertFinished();
+    }
+
+    public void Dispose() => _lab.Dispose();
+
+    private Task PackageAsync(string version) => InstallLab.RunAsync(
+        Path.Combine(Checkout.Root, "eng", "package"),
+        "--binary", InstallLab.Program, "--version", version, "--format", "deb", "--fast",
+        "--output", _lab.Files);
+
+    private async Task UpgradeUnderLoadAsync(InstallHost writer)
+    {
+        const string Daemon = "systemctl is-active --quiet qublk && systemctl show -P MainPID qublk";
+        const string Mount = "systemctl show -P ActiveEnterTimestampMonotonic /srv/db && findmnt /srv/db";
+        string mount = await writer.DoAsync(Mount);
+        await InstallLab.StartWriterAsync(writer, Written);
+        _lab.Placeholders["VERSION"] = Newer;
+        foreach (InstallHost host in _lab.Hosts)
+        {
+            string daemon = await host.DoAsync(Daemon);
+            await _lab.FollowAsync("Upgrade", host);
+            Assert.NotEqual(daemon, await host.DoAsync(Daemon));
+            Assert.Equal(Newer, await host.DoAsync("dpkg-query --show --showformat '${Version}' qublk"));
+            await InstallLab.AwaitWritesAsync(writer, Written);
+        }
+
+        Assert.Equal(mount, await writer.DoAsync(Mount));
+    }
+
+    private static async Task RemoveUnderMountAsync(InstallHost writer)
+    {
+        (int code, string output) = await writer.TypeAsync("apt remove -y qublk");
+        Assert.True(code != 0, output);
+        await InstallLab.AwaitWritesAsync(writer, Written);
+        await InstallLab.StopWriterAsync(writer);
+        await writer.DoAsync(
+            $"sync && echo 3 >/proc/sys/vm/drop_caches && (cd {Written} && sha256sum --quiet --check sums)");
+    }
+}
