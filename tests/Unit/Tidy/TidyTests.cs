@@ -15,6 +15,7 @@ public sealed partial class TidyTests
     // What each project of the product may refer to.
     private static readonly Dictionary<string, string[]> s_arrows = new(StringComparer.Ordinal)
     {
+        ["Client"] = [],
         ["Uring"] = [],
         ["Wire"] = ["Uring"],
         ["Replication"] = ["Uring", "Wire"],
