@@ -18,6 +18,7 @@ internal static class VolumeExplainer
         .. ReplicaCauses.All,
         .. QuorumCauses.Numbers,
         .. ClusterCauses.All,
+        .. MaintenanceCauses.All,
         .. PlacementCauses.All,
     ];
 
