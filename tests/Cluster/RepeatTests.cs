@@ -95,7 +95,7 @@ public sealed class RepeatTests
         foreach (string line in (string[])
         [
             "node set gamma --domain rack", "node cordon gamma", "node drain gamma", "node uncordon gamma",
-            "cluster set --overcommit 2",
+            "node maintain gamma", "node maintain gamma --end", "cluster set --overcommit 2",
         ])
         {
             await RepeatAsync(one, other, line);

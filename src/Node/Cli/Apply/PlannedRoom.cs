@@ -8,6 +8,7 @@ internal sealed class PlannedRoom
 {
     private readonly ClusterState _state;
     private readonly Dictionary<uint, NodeRoom> _rooms;
+    private readonly HashSet<uint> _maintained;
 
     public PlannedRoom(ClusterView cluster)
     {
@@ -24,6 +25,7 @@ internal sealed class PlannedRoom
                 }),
             ],
         };
+        _maintained = [.. cluster.Nodes.Where(one => one.MaintenanceSince is not null).Select(one => one.Id)];
         _rooms = cluster.Nodes.Where(node => node.IsReachable).ToDictionary(
             node => node.Id, node => new NodeRoom(node.Id, node.FreeBytes, node.PromisedBytes ?? 0));
     }
@@ -47,6 +49,8 @@ internal sealed class PlannedRoom
 
     /// <summary>Why a node takes no new replica or attachment; null if it does.</summary>
     public string? ProblemOf(string name) => Find(name) is not { } node ? ProblemOfName(name)
+        : _maintained.Contains(node.Id)
+        ? $"node {name} is in maintenance; name another node, or run 'qublk node maintain {name} --end'"
         : !IsReachable(name) ? $"node {name} does not answer; start it, or name another node"
         : node.Standing == NodeStanding.Active ? null
         : $"node {name} is {ValueWords.Of(node.Standing)}; name another node, or run " +
