@@ -2,7 +2,6 @@ using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
-using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Cli;
 
@@ -157,9 +156,9 @@ internal static class AdminTables
             volumes.Select(volume => new[]
             {
                 volume.Name, Sizes.Format(volume.SizeBytes), volume.Health,
-                $"{volume.Replicas.Count(IsWell)} of {volume.Replicas.Count}", Missing(volume.Replicas),
-                volume.NextLoss?.Replace('-', ' ') ?? None, volume.WriteQuorum.ToString(),
-                ValueWords.Of(volume.Failover),
+                $"{volume.Replicas.Count(VolumeWaits.IsWell)} of {volume.Replicas.Count}",
+                Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
+                volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
                 volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
                 : volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
             }));
@@ -249,9 +248,6 @@ internal static class AdminTables
     private static string OwnerOf(string image, ClusterView cluster) =>
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??
         $"an unknown volume ({Path.GetFileName(image)})";
-
-    private static bool IsWell(ReplicaView replica) =>
-        replica.Stage is ReplicaStage.InSync or ReplicaStage.Open;
 
     private static string State(NodeView node) =>
         (node.MaintenanceSince is null ? ValueWords.Of(node.Standing) : "maintenance") +

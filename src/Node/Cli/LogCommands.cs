@@ -28,15 +28,23 @@ internal static class LogCommands
         };
         Option<string?> nodeName = names.NodeOption("The node whose log is meant (default: this one)");
         return new Command("level", "Show or change how much a daemon logs") { level, duration, nodeName }
-            .Runs(async session =>
+            .Changes(async session =>
             {
                 string? node = session.Value(nodeName);
-                LogChange? change = ChangeOf(session.Parse.GetValue(level), session.Value(duration));
-                LogView log = await (change is null ? session.Cluster.LogAsync(node, session.Ended)
-                    : session.Cluster.ChangeLogAsync(node, change, session.Ended)).ConfigureAwait(false);
-                return session.Answer(log, AdminJson.Default.LogView, (view, output) => output.Say(
+                Task<LogView> LookAsync() => session.Cluster.LogAsync(node, session.Ended);
+                void Show(LogView view, Output output) => output.Say(
                     $"{(node is null ? "this daemon" : $"node {node}")} logs at level " +
-                    ValueWords.Of(view.Level) + (view.Until is { } until ? $" until {until:u}" : "")));
+                    ValueWords.Of(view.Level) + (view.Until is { } until ? $" until {until:u}" : ""));
+                if (ChangeOf(session.Parse.GetValue(level), session.Value(duration)) is not { } change)
+                {
+                    return session.Answer(
+                        await LookAsync().ConfigureAwait(false), AdminJson.Default.LogView, Show);
+                }
+
+                LogView? before = await session.BeforeAsync(LookAsync).ConfigureAwait(false);
+                LogView log = await session.Cluster.ChangeLogAsync(node, change, session.Ended)
+                    .ConfigureAwait(false);
+                return session.Answer(log != before, log, AdminJson.Default.LogView, Show);
             });
     }
 

@@ -25,7 +25,7 @@ internal static class MaintainCommand
             "it, and do not rebuild its replicas elsewhere while it is away")
         {
             name, end, force,
-        }.BeginsWork().Runs(session => (session.Value(end), session.Value(force)) switch
+        }.Changes(session => (session.Value(end), session.Value(force)) switch
         {
             (true, true) => throw new CommandException(ExitCode.Usage, "use --end without --force"),
             (true, _) => EndAsync(session, session.Value(name)),
@@ -35,9 +35,13 @@ internal static class MaintainCommand
 
     private static async Task<int> BeginAsync(AdminSession session, string node, bool isForced)
     {
+        NodeView? before = await session.BeforeAsync(() => session.Cluster.NodeAsync(node, session.Ended))
+            .ConfigureAwait(false);
         JobView job = await session.Cluster
             .MaintainAsync(node, new MaintenanceRequest(isForced), session.Ended).ConfigureAwait(false);
-        int code = await session.FollowAsync(job).ConfigureAwait(false);
+        int code = await session.FollowAsync(
+            job, before is not { MaintenanceSince: not null, Attachments: 0 })
+            .ConfigureAwait(false);
         if (code != 0 && !session.Output.IsJson)
         {
             session.Output.Remark(
@@ -49,6 +53,8 @@ internal static class MaintainCommand
     }
 
     private static async Task<int> EndAsync(AdminSession session, string name) => session.Answer(
+        await session.BeforeAsync(() => session.Cluster.NodeAsync(name, session.Ended)).ConfigureAwait(false)
+            is not { MaintenanceSince: null },
         await session.Cluster.EndMaintenanceAsync(name, session.Ended).ConfigureAwait(false),
         AdminJson.Default.NodeView, (node, output) => output.Say($"{node.Name} is not in maintenance" +
             (node.Standing == NodeStanding.Active ? "" : $", and is still {ValueWords.Of(node.Standing)}") +

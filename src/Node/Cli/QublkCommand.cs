@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using Ublk.Node.Cli.Apply;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
 using Ublk.Node.Cli.Remote;
@@ -35,6 +36,7 @@ internal sealed class QublkCommand
             LoginCommands.Build(),
             AccessCommands.Build(),
             new VolumeCommands(_names).Build(),
+            new ApplyCommand().Build(),
             new EventsCommand(_names).Build(),
             new TopCommand().Build(),
             LogCommands.Build(_names),
@@ -62,6 +64,9 @@ internal sealed class QublkCommand
             _ = aliases.Remove(alias);
         }
     }
+
+    /// <summary>The tree of commands.</summary>
+    public Command Root => _root;
 
     /// <summary>Runs a command line.</summary>
     /// <param name="arguments">Its words, without the program's name.</param>

@@ -115,7 +115,7 @@ internal static class ReplicaCommands
             "that are not given are kept from the existing replica")
         {
             s_image, import, replacement, overwrite, checksums, size, maxSize, cluster, volume, replica,
-            format,
+            format, Repetition.IfNotExists,
         };
         command.Run((parse, output) =>
         {
@@ -130,7 +130,7 @@ internal static class ReplicaCommands
             ReplicaIdentity asked = new(
                 new ClusterId(parse.GetValue(cluster)), new VolumeId(parse.GetValue(volume)),
                 new ReplicaId(parse.GetValue(replica)), new Incarnation(HexIds.Next()));
-            Superblock made = ReplicaFormat.Create(image, new ReplicaFormatOptions
+            return FormatAsync(parse, output, parse.GetValue(size) > 0, new ReplicaFormatOptions
             {
                 Identity = Completed(asked, old?.Identity),
                 Content = parse.GetValue(import) ? ImageContent.Imported
@@ -143,16 +143,22 @@ internal static class ReplicaCommands
                     : parse.GetValue(checksums) ? StoreOptions.Checksums : StoreOptions.None,
                 Overwrite = parse.GetValue(overwrite),
             });
-            output.Say($"{image} is replica {made.Identity.Replica} of volume {made.Identity.Volume}, " +
-                $"{Sizes.Format(made.SizeBytes)}, incarnation {made.Identity.Incarnation}");
-            if (output.IsJson)
-            {
-                Answer(output, new ReplicaVerdict(image, "ok", null, null, []));
-            }
-
-            return Task.FromResult((int)ExitCode.Success);
         });
         return command;
+    }
+
+    private static async Task<int> FormatAsync(
+        ParseResult parse, Output output, bool hasSize, ReplicaFormatOptions options)
+    {
+        string image = parse.GetValue(s_image)!;
+        (Superblock made, bool isNew) = parse.GetValue(Repetition.IfNotExists)
+            ? await ReplicaRepetition.FormatOnceAsync(image, options, hasSize).ConfigureAwait(false)
+            : (ReplicaFormat.Create(image, options), true);
+        return output.Answer(
+            isNew, new ReplicaVerdict(image, "ok", null, null, []), ReportJson.Default.ReplicaVerdict,
+            (_, _) => output.Say(
+                $"{image} is replica {made.Identity.Replica} of volume {made.Identity.Volume}, " +
+                $"{Sizes.Format(made.SizeBytes)}, incarnation {made.Identity.Incarnation}"));
     }
 
     // The store advises replacing the replica, which loses the volume if it is done to all of them.

@@ -10,4 +10,5 @@ namespace Ublk.Node.Cli;
 [JsonSerializable(typeof(ReplicaReport))]
 [JsonSerializable(typeof(ReplicaVerdict))]
 [JsonSerializable(typeof(MetadataReport))]
+[JsonSerializable(typeof(NameReport))]
 internal sealed partial class ReportJson : JsonSerializerContext;

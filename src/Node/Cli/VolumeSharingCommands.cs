@@ -26,9 +26,10 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
             "nodes take turns as the writer; two independent users would corrupt a filesystem")
         {
             name, node, nbd,
-        }.Runs(async session =>
+        }.Changes(async session =>
         {
             var request = new ShareRequest(session.Value(node), session.Value(nbd));
+            VolumeView? before = await session.BeforeAsync(session.Value(name)).ConfigureAwait(false);
             VolumeView view = await session.Cluster.ShareAsync(session.Value(name), request, session.Ended)
                 .ConfigureAwait(false);
             if (view.Sharing?.Destination.Nbd?.StartsWith("nbds", StringComparison.Ordinal) != true &&
@@ -38,7 +39,7 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
                 session.Output.Remark($"qublk: {warning}");
             }
 
-            return session.Answer(view, AdminJson.Default.VolumeView, Show);
+            return await AnswerAsync(session, before, view).ConfigureAwait(false);
         });
     }
 
@@ -55,7 +56,7 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
         return new Command("unshare", "Remove a shared volume from one of its two nodes; the other keeps it")
         {
             name, node, force, AdminVerb.Yes,
-        }.Runs(async session =>
+        }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
             var request =
@@ -67,10 +68,19 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
                     "volume", volume);
             }
 
-            return session.Answer(
-                await session.Cluster.UnshareAsync(volume, request, session.Ended).ConfigureAwait(false),
-                AdminJson.Default.VolumeView, Show);
+            VolumeView? before = await session.BeforeAsync(volume).ConfigureAwait(false);
+            VolumeView view =
+                await session.Cluster.UnshareAsync(volume, request, session.Ended).ConfigureAwait(false);
+            return await AnswerAsync(session, before, view).ConfigureAwait(false);
         });
+    }
+
+    private static async Task<int> AnswerAsync(AdminSession session, VolumeView? before, VolumeView after)
+    {
+        using var wait = new CommandWait(session);
+        return session.Answer(
+            before?.Sharing?.Since != after.Sharing?.Since,
+            await session.SettleAsync(wait, after).ConfigureAwait(false), AdminJson.Default.VolumeView, Show);
     }
 
     private static void Show(VolumeView view, Output output) => output.Say(view.Sharing is { } sharing

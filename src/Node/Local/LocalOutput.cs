@@ -36,7 +36,7 @@ internal static class LocalOutput
     {
         if (output.IsJson)
         {
-            output.Text(JsonSerializer.Serialize(devices, LocalReportJson.Default.ListDeviceReport));
+            output.Devices([.. devices.Select(device => device with { Changed = device.Changed ?? true })]);
             return;
         }
 

@@ -33,6 +33,8 @@ internal sealed record DeviceReport
     public IReadOnlyDictionary<string, long>? Counters { get; init; }
     /// <summary>Reads and writes that each serving loop has ended; null without counters.</summary>
     public IReadOnlyList<long>? RequestsByLoop { get; init; }
+    /// <summary>Whether the command has changed the device; null if it only shows it.</summary>
+    public bool? Changed { get; init; }
 }
 
 /// <summary>An export as JSON: 'local export' prints a list of them once it listens.</summary>

@@ -33,6 +33,9 @@ internal sealed class RunDirectory
     /// <summary>The file in which a background server reports its startup to its parent.</summary>
     public string StartReportPath() => Path.Combine(_path, $"start-{ServerProcess.Own}.json");
 
+    /// <summary>The file whose lock lets one 'local attach --if-not-exists' run at a time.</summary>
+    public string StartLockPath => Path.Combine(_path, "start.lock");
+
     public void Create() => Directory.CreateDirectory(_path,
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
 

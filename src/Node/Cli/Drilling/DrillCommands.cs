@@ -1,9 +1,10 @@
 using System.CommandLine;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
-using Ublk.Node.Drills;
 using Ublk.Node.Drills.Agent;
 using Ublk.Node.Drills.Reports;
+using Ublk.Node.Drills;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Cli.Drilling;
 
@@ -45,17 +46,17 @@ internal static class DrillCommands
         var all = new Option<bool>("--all") { Description = "Also forbid new drills, until 'drill allow'" };
         return new Command("stop",
             "End the fault and abort the drill. On the node that the fault hits, this works without its " +
-            "daemon and without the network") { all }.Runs(async session =>
+            "daemon and without the network") { all }.Changes(async session =>
         {
             var stop = new DrillStop(session.Value(all));
             bool hasAgent =
                 !session.Cluster.IsRemote && await StopAgentAsync(session, stop).ConfigureAwait(false);
-            for (int attempt = 1; ; attempt++)
+            DrillsView? view = null;
+            for (int attempt = 1; view is null; attempt++)
             {
                 try
                 {
-                    return Answer(session, await session.Cluster.StopDrillAsync(stop, session.Ended)
-                        .ConfigureAwait(false), Stopped);
+                    view = await session.Cluster.StopDrillAsync(stop, session.Ended).ConfigureAwait(false);
                 }
                 catch (CommandException failure) when (hasAgent)
                 {
@@ -70,7 +71,24 @@ internal static class DrillCommands
                         .ConfigureAwait(false);
                 }
             }
+
+            return await StoppedAsync(session, stop, view).ConfigureAwait(false);
         });
+    }
+
+    // It does not look first, as other commands do for 'changed': nothing may delay the stop.
+    private static async Task<int> StoppedAsync(AdminSession session, DrillStop stop, DrillsView view)
+    {
+        static string? Running(DrillsView now) => now.Drills.Where(drill => drill.Stage != DrillStage.Done)
+            .Select(drill => $"drill {drill.Id} has not ended yet").FirstOrDefault();
+        bool isChanged = stop.Forbids || Running(view) is not null;
+        using var wait = new CommandWait(session);
+        return Answer(
+            session,
+            wait.IsFull
+                ? await wait.UntilAsync(view, session.Cluster.DrillsAsync, Running).ConfigureAwait(false)
+                : view,
+            Stopped, isChanged);
     }
 
     private static async Task<bool> StopAgentAsync(AdminSession session, DrillStop stop)
@@ -89,18 +107,29 @@ internal static class DrillCommands
     }
 
     private static Command Allow() =>
-        new Command("allow", "Allow drills again after 'drill stop --all'").Runs(async session => Answer(
-            session, await session.Cluster.AllowDrillsAsync(session.Ended).ConfigureAwait(false),
-            (_, output) => output.Say("drills are allowed as far as each node's settings allow them")));
+        new Command("allow", "Allow drills again after 'drill stop --all'").Changes(async session =>
+        {
+            DrillsView? before = await session.BeforeAsync(() => session.Cluster.DrillsAsync(session.Ended))
+                .ConfigureAwait(false);
+            return Answer(
+                session, await session.Cluster.AllowDrillsAsync(session.Ended).ConfigureAwait(false),
+                (_, output) => output.Say("drills are allowed as far as each node's settings allow them"),
+                before is not { ForbiddenOn: [] });
+        });
 
     private static Command Clean() =>
-        new Command("clean", "Delete the drill volume that a failed drill has left; reports stay").Runs(
-            async session => Answer(session, await session.Cluster.CleanDrillsAsync(session.Ended)
-                .ConfigureAwait(false),
-                (_, output) => output.Say("no drill volume is left")));
+        new Command("clean", "Delete the drill volume that a failed drill has left; reports stay").Changes(
+            async session =>
+            {
+                VolumeView? before = await session.BeforeAsync(DrillVolume.Name).ConfigureAwait(false);
+                return Answer(
+                    session, await session.Cluster.CleanDrillsAsync(session.Ended).ConfigureAwait(false),
+                    (_, output) => output.Say("no drill volume is left"), before is not null);
+            });
 
-    private static int Answer(AdminSession session, DrillsView view, Action<DrillsView, Output> show) =>
-        session.Answer(view, AdminJson.Default.DrillsView, (_, output) =>
+    private static int Answer(
+        AdminSession session, DrillsView view, Action<DrillsView, Output> show, bool? isChanged = null) =>
+        session.Answer(isChanged, view, AdminJson.Default.DrillsView, (_, output) =>
         {
             show(view, output);
             if (view.ForbiddenOn.Count > 0)

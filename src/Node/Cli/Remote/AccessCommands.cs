@@ -33,24 +33,34 @@ internal static class AccessCommands
             Description = "Write a new file that only this user can read, instead of printing it",
             HelpName = "FILE",
         };
-        var ifNotExists = new Option<bool>("--if-not-exists")
-        {
-            Description = "Succeed, without a file, if the access exists with that role",
-        };
         return new Command("create", "Create an access, and print its file with the key, only this once")
         {
-            name, role, expires, to, ifNotExists,
-        }.Runs(async session =>
+            name, role, expires, to, Repetition.IfNotExists,
+        }.Changes(async session =>
         {
             string? path = session.Value(to) is { } given ? Path.GetFullPath(given) : null;
             var key = AccessKey.Create(AccessRequest.NameOf(session.Value(name)));
             AccessRequest request = AccessRequest.Checked(new AccessRequest(
                 session.Value(name), session.Value(role)!.Value, key.Hash,
                 session.Value(expires) is > 0 and long seconds ? seconds : null));
-            return session.Value(ifNotExists) &&
-                await FindAsync(session, request.Name).ConfigureAwait(false) is { } known
-                ? Keep(session, known, request.Role)
-                : await CreateAsync(session, request, key, path).ConfigureAwait(false);
+            try
+            {
+                return session.Value(Repetition.IfNotExists) &&
+                    await FindAsync(session, request.Name).ConfigureAwait(false) is { } known
+                    ? Keep(session, known, request.Role)
+                    : await CreateAsync(session, request, key, path).ConfigureAwait(false);
+            }
+            catch (CommandException refused) when (
+                refused.Code == ExitCode.Busy && session.Value(Repetition.IfNotExists))
+            {
+                // A concurrent run may have created it meanwhile.
+                if (await FindAsync(session, request.Name).ConfigureAwait(false) is { } known)
+                {
+                    return Keep(session, known, request.Role);
+                }
+
+                throw;
+            }
         });
     }
 
@@ -61,7 +71,7 @@ internal static class AccessCommands
         return problem is not null
             ? throw new CommandException(ExitCode.Busy, $"access {known.Name} exists, but {problem}; " +
                 $"revoke it first: qublk access revoke {known.Name}")
-            : session.Answer(known, AdminJson.Default.AccessView, (_, output) =>
+            : session.Answer(isChanged: false, known, AdminJson.Default.AccessView, (_, output) =>
                 output.Remark($"access {known.Name} exists already; its file cannot be made again"));
     }
 
@@ -87,7 +97,8 @@ internal static class AccessCommands
             else
             {
                 AccessFiles.Write(path, file);
-                _ = session.Answer(access, AdminJson.Default.AccessView, (_, output) => output.Say(path));
+                _ = session.Answer(
+                    isChanged: true, access, AdminJson.Default.AccessView, (_, output) => output.Say(path));
             }
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is { } code)
@@ -117,25 +128,20 @@ internal static class AccessCommands
     private static Command Revoke()
     {
         Argument<string> name = Name();
-        var ifExists = new Option<bool>("--if-exists") { Description = "Succeed if there is no such access" };
-        return new Command("revoke", "Revoke an access, on all nodes and open connections") { name, ifExists }
-            .Runs(async session =>
-            {
-                string access = session.Value(name);
-                try
-                {
-                    await session.Cluster.RevokeAccessAsync(access, session.Ended).ConfigureAwait(false);
-                    session.Output.Say($"access {access} is revoked");
-                }
-                catch (CommandException none) when (none.Code == ExitCode.NotFound && session.Value(ifExists))
-                {
-                    // A daemon without a cluster gives that code too, and fails here again.
-                    _ = await FindAsync(session, access).ConfigureAwait(false);
-                    session.Output.Say($"there is no access {access}");
-                }
-
-                return (int)ExitCode.Success;
-            });
+        return new Command("revoke", "Revoke an access, on all nodes and open connections")
+        {
+            name, Repetition.IfExists,
+        }.Changes(async session =>
+        {
+            string access = session.Value(name);
+            bool isChanged = await session.RemoveAsync(
+                () => session.Cluster.RevokeAccessAsync(access, session.Ended),
+                async () => await FindAsync(session, access).ConfigureAwait(false) is not null)
+                .ConfigureAwait(false);
+            return session.Answer(
+                isChanged, access,
+                isChanged ? $"access {access} is revoked" : $"there is no access {access}");
+        });
     }
 
     private static async Task<AccessView?> FindAsync(AdminSession session, string name) =>

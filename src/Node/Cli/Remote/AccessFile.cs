@@ -133,6 +133,6 @@ internal sealed partial class AccessJson : JsonSerializerContext;
 /// <param name="Name">The name of the access.</param>
 /// <param name="Role">Its role.</param>
 /// <param name="Addresses">The nodes.</param>
-/// <param name="IsChanged">False if the file was like that already.</param>
+/// <param name="Changed">False if the file was like that already.</param>
 internal sealed record ImportedAccess(
-    string Path, string Name, string Role, IReadOnlyList<string> Addresses, bool IsChanged);
+    string Path, string Name, string Role, IReadOnlyList<string> Addresses, bool Changed);

@@ -66,7 +66,7 @@ internal static class AccessFileCommands
             RemarkOn(cluster, session.Output);
             return session.Output.Answer(
                 Store(path, file, before), AccessJson.Default.ImportedAccess, (stored, output) => output.Say(
-                    $"{path} {(stored.IsChanged ? "is updated" : "is current")}: " +
+                    $"{path} {(stored.Changed ? "is updated" : "is current")}: " +
                     string.Join(", ", file.Addresses)));
         });
 
