@@ -5,8 +5,10 @@ namespace Ublk.Node.Cli;
 [JsonSourceGenerationOptions(WriteIndented = true,
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(LevelReport))]
 [JsonSerializable(typeof(HostReport))]
 [JsonSerializable(typeof(ReplicaReport))]
 [JsonSerializable(typeof(ReplicaVerdict))]
 [JsonSerializable(typeof(MetadataReport))]
+[JsonSerializable(typeof(NameReport))]
 internal sealed partial class ReportJson : JsonSerializerContext;
