@@ -17,7 +17,7 @@ internal sealed record ClusterChoice(string Text, string Source)
     private static readonly string[] s_local =
     [
         "serve", "bench", "support", "doctor", "local", "metadata", "replica", "node init", "node join",
-        "drill agent", "events test",
+        "drill agent", "events test", "upgrade check",
     ];
 
     /// <summary>The option before the verb. It is not recursive: 'replica' has a --cluster too.</summary>
