@@ -98,6 +98,7 @@ public sealed class RoleTests
     [InlineData("events --after 1", "--cluster")]
     [InlineData("node init --address 192.0.2.1", "'node init' works only on the host where it runs")]
     [InlineData("bench web", "'bench' works only")]
+    [InlineData("upgrade check", "'upgrade check' works only")]
     [InlineData("local list", "'local list' works only")]
     [InlineData("status --socket /nonexistent", "different daemons")]
     [InlineData("status --cluster other", "given twice")]

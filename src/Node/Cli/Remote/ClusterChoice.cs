@@ -16,9 +16,12 @@ internal sealed record ClusterChoice(string Text, string Source)
     // The commands that use this host's daemon, devices or files, each with its subcommands.
     private static readonly string[] s_local =
     [
-        "serve", "bench", "support", "doctor", "local", "metadata", "replica", "node init", "node join",
-        "drill agent", "events test", "upgrade check",
+        "serve", "bench", "support", "local", "metadata", "replica", "node init", "node join", "drill agent",
+        "events test",
     ];
+
+    // These only look at this host, and installation scripts run them: the variable does not stop them.
+    private static readonly string[] s_checks = ["doctor", "upgrade check"];
 
     /// <summary>The option before the verb. It is not recursive: 'replica' has a --cluster too.</summary>
     public static Option<string?> BeforeVerb { get; } = Option(isRecursive: false);
@@ -67,8 +70,9 @@ internal sealed record ClusterChoice(string Text, string Source)
             verb = $"{result.Command.Name} {verb}";
         }
 
-        if (s_local.Any(local => verb.StartsWith($"{local} ", StringComparison.Ordinal)) &&
-            Of(parse) is { } choice)
+        bool IsVerb(string local) => verb.StartsWith($"{local} ", StringComparison.Ordinal);
+        if ((s_local.Any(IsVerb) || s_checks.Any(IsVerb)) && Of(parse) is { } choice &&
+            (s_local.Any(IsVerb) || choice.Source == BeforeVerb.Name))
         {
             throw Wrong($"'{verb.TrimEnd()}' works only on the host where it runs, but {choice.Source} " +
                 $"names the remote cluster {choice.Text}; run it on the node, without {choice.Source}");
