@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Ublk.Node.Common;
@@ -28,10 +29,11 @@ internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identit
     /// <exception cref="UnauthorizedAccessException">The directory may not be read.</exception>
     public static IdentityFile? Read(string directory)
     {
+        string text = "";
         try
         {
             // As text, which drops the byte order mark that an editor may have added.
-            string text = File.ReadAllText(Path.Combine(directory, Name));
+            text = File.ReadAllText(Path.Combine(directory, Name));
             IdentityFile? file = JsonSerializer.Deserialize(text, NodeJson.Default.IdentityFile);
             return file is { Format: >= Nested } ? file
                 : new IdentityFile(1, 0, JsonSerializer.Deserialize(text, NodeJson.Default.NodeIdentity));
@@ -42,7 +44,8 @@ internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identit
         }
         catch (JsonException)
         {
-            return new IdentityFile(1, 0, null);
+            // Every later format names its level as a command does, whatever else it changes.
+            return new IdentityFile(1, CommandLevels.NamedBy(Encoding.UTF8.GetBytes(text)), null);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
@@ -59,7 +60,7 @@ internal static class CommandLevels
 
         JsonNode json = JsonSerializer.SerializeToNode(command, MetadataJson.Default.ClusterCommand)!;
         json[Stamp] = level;
-        return System.Text.Encoding.UTF8.GetBytes(json.ToJsonString());
+        return Encoding.UTF8.GetBytes(json.ToJsonString());
     }
 
     /// <summary>The level that an encoded command names; 0 if it names none, or is unreadable.</summary>

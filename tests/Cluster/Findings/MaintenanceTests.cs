@@ -18,24 +18,25 @@ public sealed class MaintenanceTests
             TestNode node = cluster.Nodes.First(one => one.Name == leader);
             TestNode asked = cluster.Nodes.First(one => one != node);
             await node.ServeAsync("busy");
-            await node.ServeAsync("idle");
+            await node.ServeAsync("free");
             await using (BlockLoad user = await BlockLoad.StartAsync(node.SocketOf("busy"), "busy"))
             {
                 (await asked.AskAsync("node", "maintain", node.Name))
                     .Refused(Busy, $"volume busy stays on node {node.Name}", "then repeat the command");
-                Assert.NotEqual(node.Name, await HostOfAsync(asked, "idle"));
+                Assert.NotEqual(node.Name, await HostOfAsync(asked, "free"));
                 await user.FinishAsync();
             }
 
             await asked.DoAsync("upgrade", "plan", "--node", node.Name, "--wait");
             Assert.Contains("can be stopped", (await asked.DoAsync("node", "maintain", node.Name)).Output);
-            string? holder = await HostOfAsync(asked, "busy");
+            Assert.NotEqual(node.Name, await HostOfAsync(asked, "busy"));
+            string? holder = await HostOfAsync(asked, "free");
             TestNode host = cluster.Nodes.First(one => one != node && one.Name == holder);
             (await asked.AskAsync("node", "maintain", asked.Name)).Refused(
                 Busy, "lose its majority", "volume busy would lose its quorum", "is in maintenance");
             (await asked.AskAsync("node", "uncordon", node.Name)).Refused(Busy, "--end");
 
-            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("busy"), "busy");
+            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("free"), "free");
             await node.TerminateAsync();
             await load.GoOnAsync(200);
             await TestCluster.UntilAsync(
@@ -48,7 +49,7 @@ public sealed class MaintenanceTests
             JsonElement ended = (await asked.DoAsync("node", "maintain", node.Name, "--end", "--json")).Json;
             Assert.Equal("active", ended.GetProperty("standing").GetString());
             await load.FinishAsync();
-            await cluster.DetachAndCompareAsync(host, "busy");
+            await cluster.DetachAndCompareAsync(host, "free");
         });
     }
 
