@@ -7,4 +7,5 @@ byte[] bytes = new byte[MessageLimits.MaxHeadBytes];
 int length = MessageWriter.Write(new Sync(new Epoch(7), new Sequence(100)), bytes);
 
 MessageHead head = MessageParser.Parse(bytes.AsSpan(0, length));
-Console.WriteLine($"{Convert.ToHexString(bytes, 0, length)}: {head.Kind} through {head.Read<Sync>().Through}");
+Sync sync = head.Read<Sync>();
+Console.WriteLine($"{Convert.ToHexString(bytes, 0, length)}: {head.Kind} through {sync.Through}");

@@ -55,7 +55,8 @@ export function connect(doors: Doors) {
         if (refusal.status === 503) return refusal;
         assert.equal(refusal.status, role ? 403 : 400, `${operation.operationId} with the role ${below}`);
       }
-      return send(doors.remote && role ? doors.remote[role] : { socketPath: doors.socketPath }, operation, request);
+      const door = doors.remote && role ? doors.remote[role] : { socketPath: doors.socketPath };
+      return send(door, operation, request);
     },
   });
   return client;

@@ -58,7 +58,8 @@ export function checkRequest(operation: Operation, body: string) {
 export function checkReply(operation: Operation, status: number, type: string | undefined, body: string) {
   const what = `the reply ${status} of ${operation.operationId}`;
   const described = operation.responses[status] ?? operation.responses.default;
-  assert(status in operation.responses || described.description.includes(`${status} `), `${what} is not described`);
+  const isDescribed = status in operation.responses || described.description.includes(`${status} `);
+  assert(isDescribed, `${what} is not described`);
   assert.equal(type, Object.keys(described.content ?? {})[0], what);
   if (type) check(described.content![type].schema, body, what);
   if (status < 300) uncalled.delete(operation.operationId);

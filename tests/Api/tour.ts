@@ -19,7 +19,7 @@ const of = (name: string) => ({ params: { path: { name } } });
 const db = of("db");
 const MiB = 1 << 20;
 
-/** Repeats a call until it succeeds with the wanted answer. A busy host may keep the cluster from that a while. */
+/** Repeats a call until it succeeds with the wanted answer, which may take a while on a busy host. */
 async function ok<T>(call: () => Promise<Reply<T>>, isWanted = (_: T) => true): Promise<T> {
   const deadline = performance.now() + 90_000;
   for (;;) {
@@ -34,12 +34,14 @@ async function ok<T>(call: () => Promise<Reply<T>>, isWanted = (_: T) => true): 
 async function finish(start: () => Promise<Reply<Schemas["JobView"]>>) {
   let job = await ok(start);
   while (job.stage === "running") {
-    job = await ok(() => api.GET("/v1/jobs/{id}", { params: { path: { id: job.id }, query: { after: job.version } } }));
+    const params = { path: { id: job.id }, query: { after: job.version } };
+    job = await ok(() => api.GET("/v1/jobs/{id}", { params }));
   }
   assert.equal(job.stage, "done", `${job.title}: ${job.step}`);
 }
 
-const healthy = (name: string) => ok(() => api.GET("/v1/volumes/{name}", of(name)), (one) => one.health === "healthy");
+const healthy = (name: string) =>
+  ok(() => api.GET("/v1/volumes/{name}", of(name)), (one) => one.health === "healthy");
 
 async function join() {
   assert.deepEqual(await ok(() => api.GET("/v1/openapi.json")), document);
@@ -80,7 +82,8 @@ async function settings() {
 
 async function volumes() {
   const nodes = [alpha.name, beta.name, gamma.name];
-  await ok(() => api.POST("/v1/volumes", { body: { name: "db", sizeBytes: 4 * MiB, nodes, hasChecksums: true } }));
+  await ok(() =>
+    api.POST("/v1/volumes", { body: { name: "db", sizeBytes: 4 * MiB, nodes, hasChecksums: true } }));
   assert.deepEqual((await ok(() => api.GET("/v1/volumes"))).map((volume) => volume.name), ["db"]);
   assert.equal((await api.POST("/v1/volumes", { body: { name: "db", sizeBytes: MiB } })).error?.status, 409);
   assert.equal((await api.GET("/v1/volumes/{name}", of("none"))).error?.exitCode, 5);
@@ -103,10 +106,12 @@ async function volumes() {
 
 async function replicas() {
   const on = async (node: Daemon) => ({
-    path: { name: "db", id: (await healthy("db")).replicas.find((replica) => replica.node === node.name)!.id },
+    path: { name: "db", id: (await healthy("db")).replicas.find((one) => one.node === node.name)!.id },
   });
   await finish(async () =>
-    api.POST("/v1/volumes/{name}/replicas/{id}/replace", { params: await on(gamma), body: { node: delta.name } }));
+    api.POST("/v1/volumes/{name}/replicas/{id}/replace", {
+      params: await on(gamma), body: { node: delta.name },
+    }));
   await finish(async () =>
     api.POST("/v1/volumes/{name}/replicas/{id}/remove", { params: await on(delta), body: {} }));
   await finish(() => api.POST("/v1/volumes/{name}/replicas", { ...db, body: { node: gamma.name } }));
@@ -121,7 +126,8 @@ async function drills() {
   assert((await ok(() => api.POST("/v1/drills/stop", { body: { forbids: true } }))).forbiddenOn.length > 0);
   await ok(() => api.POST("/v1/drills/allow"), (all) => all.forbiddenOn.length === 0);
   const { id } = await ok(
-    () => api.POST("/v1/drills", { body: { scenario: "metadata-restore" } }), (one) => one.stage !== "refused");
+    () => api.POST("/v1/drills", { body: { scenario: "metadata-restore" } }),
+    (one) => one.stage !== "refused");
   const path = { drill: id };
   await ok(() => api.POST("/v1/drills/{drill}/probes", { params: { path }, body: { isHealthCheck: false } }));
   await ok(() => api.GET("/v1/drills/{drill}", { params: { path } }), (one) => one.stage === "done");
@@ -149,7 +155,8 @@ async function nodes() {
 
 async function loseDelta() {
   const pair = of("pair");
-  await ok(() => api.POST("/v1/volumes", { body: { name: "pair", sizeBytes: MiB, nodes: [alpha.name, delta.name] } }));
+  await ok(() =>
+    api.POST("/v1/volumes", { body: { name: "pair", sizeBytes: MiB, nodes: [alpha.name, delta.name] } }));
   process.kill(delta.processId, "SIGKILL");
   await ok(() => api.GET("/v1/nodes/{name}", of(delta.name)), (node) => !node.isReachable);
   const { volume } = await ok(() =>
