@@ -145,7 +145,7 @@ sub status {
 sub parse_volname {
     my ($class, $volname) = @_;
     my ($name, $vmid) = $volname =~ /\A(vm-(\d+)-[a-z0-9][a-z0-9.-]*)\z/
-        or die "qublk: '$volname' is not vm-VMID-NAME with a NAME of lowercase letters, digits, '-' and '.'\n";
+        or die "qublk: '$volname' is not vm-VMID-NAME in lowercase letters, digits, '-' and '.'\n";
     return ('images', $name, $vmid, undef, undef, undef, 'raw');
 }
 

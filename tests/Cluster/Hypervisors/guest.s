@@ -48,7 +48,7 @@ next:   mov     %ebp, %eax
         div     %ebp
         lea     1(%edx), %eax
         call    verify
-        lea     1(%ebp), %eax           # and the next, which only a second copy of this guest could have written.
+        lea     1(%ebp), %eax           # and the next, which only a twin of this guest could have written.
         mov     $READ, %bl
         call    disk
         xor     %eax, %eax

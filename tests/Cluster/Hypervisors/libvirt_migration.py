@@ -61,10 +61,11 @@ def migrate(source, target):
 
 
 def fail_to_disturb(source, target):
-    epoch = source.node.writes()
     # The second QEMU starts, but listens where the first does not look for it.
-    source.refuses('Connection refused', 'migrate', '--live', 'guest', target.uri, '--listen-address', '127.0.0.1')
-    assert source.node.writes() == epoch
+    source.refuses('Connection refused',
+                   'migrate', '--live', 'guest', target.uri, '--listen-address', '127.0.0.1')
+    guest.goes_on(f'on {source.node.name} after the migration has failed')
+    epoch = source.node.writes()
     # This calls the hook as a live migration does, but starts no guest: it must not clear the way for one.
     source.virsh('migrate', '--offline', '--persistent', 'guest', target.uri)
     target.refuses(f'is attached to node {source.node.name}', 'start', 'guest')

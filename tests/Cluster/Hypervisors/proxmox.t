@@ -41,7 +41,8 @@ sub ask_gamma {
 sub held_by {
     my ($nodes, $what) = @_;
     my $volume = ask_gamma("volume show fast.$disk");
-    my @sides = $volume->{sharing} ? $volume->{sharing}->@{qw(source destination)} : $volume->{attachment} // ();
+    my @sides =
+        $volume->{sharing} ? $volume->{sharing}->@{qw(source destination)} : $volume->{attachment} // ();
     is(join(' ', map { $_->{node} } @sides), $nodes, $what);
 }
 

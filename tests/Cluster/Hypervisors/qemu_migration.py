@@ -59,13 +59,12 @@ class Qemu:
         assert self.process.wait() == 0
 
 
-def begin_migration(source, node, *options):
-    """Starts a second QEMU beside the running one. That alone must not change the writer."""
-    epoch = source.node.writes()
+def begin_migration(source, node):
+    """Starts a second QEMU. It reads the disk, for which its node borrows the turn from the running guest."""
     source.node.qublk('volume', 'share', VOLUME, node.name)
-    target = Qemu(node, '-incoming', source.stream, *options)
+    target = Qemu(node, '-incoming', source.stream)
     guest.goes_on(f'on {source.node.name} while {node.name} waits')
-    assert source.node.writes(shared_with=node) == epoch
+    epoch = source.node.writes(shared_with=node)
     source.type(f'migrate -d {source.stream}')
     return target, epoch
 
@@ -84,14 +83,6 @@ def migrate(source, node):
     return target
 
 
-def give_up(source, target, epoch):
-    target.process.kill()
-    target.process.wait()
-    source.node.qublk('volume', 'unshare', VOLUME, target.node.name)
-    guest.goes_on(f'on {source.node.name} after the migration was given up')
-    assert source.node.writes() == epoch
-
-
 def cancel(source, node):
     """Cancels at the last moment at which QEMU allows it."""
     source.type('migrate_set_capability pause-before-switchover on')
@@ -100,7 +91,11 @@ def cancel(source, node):
     source.type('migrate_cancel')
     source.until_migration('cancelled')
     source.type('migrate_set_capability pause-before-switchover off')
-    give_up(source, target, epoch)
+    target.process.kill()
+    target.process.wait()
+    source.node.qublk('volume', 'unshare', VOLUME, node.name)
+    guest.goes_on(f'on {source.node.name} after the migration was cancelled')
+    assert source.node.writes() == epoch
 
 
 def main():

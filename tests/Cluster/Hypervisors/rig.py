@@ -90,13 +90,14 @@ class Guest:
         """Creates the volume with the guest on it, and leaves it attached to the node."""
         code, image = self.log.with_name('guest.o'), self.log.with_name('guest.img')
         run('as', '--32', '-o', code, HERE / 'guest.s')
-        run('ld', '-m', 'elf_i386', '-Ttext', '0x7c00', '-e', '0x7c00', '--oformat', 'binary', '-o', image, code)
+        run('ld', '-m', 'elf_i386', '-Ttext', '0x7c00', '-e', '0x7c00', '--oformat', 'binary',
+            '-o', image, code)
         node.qublk('volume', 'create', VOLUME, '--size', '64M', '--block-size', '512')
         node.qublk('volume', 'attach', VOLUME, f'--{frontend}')
         run('qemu-img', 'convert', '-n', '-O', 'raw', image, node.disk(frontend))
 
     def written(self):
-        """The last sector that the guest has reported. There must be no error, gap or repetition before it."""
+        """The last sector that the guest has reported, with no error, gap or repetition before it."""
         boots = self.log.read_text().split('B\n')[1:]
         assert len(boots) <= self.boots, f'the guest has booted {len(boots)} times, not {self.boots}'
         last = 0
@@ -118,7 +119,8 @@ class Guest:
         """The guest has ended: the image of every replica must hold all that it has reported."""
         last = self.written()
         wanted = b''.join(struct.pack('<I', n) * (SECTOR_BYTES // 4) for n in range(1, last + 1))
-        images = [image for node in nodes for image in node.directory.glob('data/replicas/*.img')]
+        pattern = f'data/replicas/{nodes[0].volume()["id"]}-*.img'
+        images = [image for node in nodes for image in node.directory.glob(pattern)]
         assert len(images) == len(nodes), images
         for image in images:
             with image.open('rb') as file:
