@@ -73,6 +73,16 @@ def fail_to_disturb(source, target):
     assert source.node.writes() == epoch
 
 
+def fail_to_start(host, domain):
+    mistakes = [(VOLUME, 'missing', 'no volume')]
+    if frontend == 'ublk':
+        mistakes.append(("cache='none'", "cache='writeback'", 'page cache'))
+    for right, wrong, reason in mistakes:
+        (work / 'wrong.xml').write_text(domain.read_text().replace(right, wrong))
+        host.refuses(reason, 'create', work / 'wrong.xml')
+    assert host.node.volume().get('attachment') is None
+
+
 def main():
     (work / 'hosts').write_text(''.join(f'{node.address} {node.name}\n' for node in nodes))
     guest.log.chmod(0o666)
@@ -82,6 +92,7 @@ def main():
     guest.install(alpha.node, frontend)
     alpha.node.qublk('volume', 'detach', VOLUME)
 
+    fail_to_start(alpha, domain)
     alpha.start()
     migrate(alpha, beta)
     fail_to_disturb(beta, alpha)
