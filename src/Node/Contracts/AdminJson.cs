@@ -26,6 +26,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
+        typeof(WordConverter<AccessRole>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -33,6 +34,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(AttachRequest))]
 [JsonSerializable(typeof(DetachRequest))]
 [JsonSerializable(typeof(MoveRequest))]
+[JsonSerializable(typeof(ShareRequest))]
+[JsonSerializable(typeof(UnshareRequest))]
 [JsonSerializable(typeof(ResizeRequest))]
 [JsonSerializable(typeof(ReplicaRequest))]
 [JsonSerializable(typeof(VolumeSettings))]
@@ -61,6 +64,9 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(DrillsView))]
 [JsonSerializable(typeof(FilePart))]
 [JsonSerializable(typeof(LoginRequest))]
+[JsonSerializable(typeof(AccessRequest))]
+[JsonSerializable(typeof(IReadOnlyList<AccessView>))]
+[JsonSerializable(typeof(RemoteView))]
 [JsonSerializable(typeof(LoadView))]
 [JsonSerializable(typeof(LogChange))]
 [JsonSerializable(typeof(LogView))]
