@@ -61,15 +61,26 @@ def migrate(source, target):
 
 
 def fail_to_disturb(source, target):
-    epoch = source.node.writes()
     # The second QEMU starts, but listens where the first does not look for it.
-    source.refuses('Connection refused', 'migrate', '--live', 'guest', target.uri, '--listen-address', '127.0.0.1')
-    assert source.node.writes() == epoch
+    source.refuses('Connection refused',
+                   'migrate', '--live', 'guest', target.uri, '--listen-address', '127.0.0.1')
+    guest.goes_on(f'on {source.node.name} after the migration has failed')
+    epoch = source.node.writes()
     # This calls the hook as a live migration does, but starts no guest: it must not clear the way for one.
     source.virsh('migrate', '--offline', '--persistent', 'guest', target.uri)
     target.refuses(f'is attached to node {source.node.name}', 'start', 'guest')
     guest.goes_on(f'on {source.node.name}, undisturbed')
     assert source.node.writes() == epoch
+
+
+def fail_to_start(host, domain):
+    mistakes = [(VOLUME, 'missing', 'no volume')]
+    if frontend == 'ublk':
+        mistakes.append(("cache='none'", "cache='writeback'", 'page cache'))
+    for right, wrong, reason in mistakes:
+        (work / 'wrong.xml').write_text(domain.read_text().replace(right, wrong))
+        host.refuses(reason, 'create', work / 'wrong.xml')
+    assert host.node.volume().get('attachment') is None
 
 
 def main():
@@ -81,6 +92,7 @@ def main():
     guest.install(alpha.node, frontend)
     alpha.node.qublk('volume', 'detach', VOLUME)
 
+    fail_to_start(alpha, domain)
     alpha.start()
     migrate(alpha, beta)
     fail_to_disturb(beta, alpha)
