@@ -79,6 +79,32 @@ public sealed class DowngradeTests
         });
     }
 
+    [Fact]
+    public async Task ADirectoryThatMissedTheLevelGetsItLater()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, diskMebibytes: 160);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Beta;
+            string path = Path.Combine(node.Data, "node.json");
+            string first = await File.ReadAllTextAsync(path);
+            bool IsRaised() => File.ReadAllText(path).Contains("\"level\": 2,");
+
+            cluster.Disks[1].Fill();
+            await node.DoAsync("cluster", "set", "--overcommit", "2");
+            Assert.Equal(first, await File.ReadAllTextAsync(path));
+            cluster.Disks[1].MakeRoom();
+            await Wait.UntilAsync(() => Task.FromResult(IsRaised()), () => "the level is not recorded");
+
+            // As a program with levels, but without format 2, leaves it. Nobody else can tell the level.
+            await node.TerminateAsync();
+            await cluster.Alpha.TerminateAsync();
+            await File.WriteAllTextAsync(path, first);
+            await node.StartAsync();
+            Assert.True(IsRaised());
+        });
+    }
+
     private static async Task RefusesAsync(TestNode node, string[] released)
     {
         await node.KillAsync();
