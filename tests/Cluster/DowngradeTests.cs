@@ -69,14 +69,39 @@ public sealed class DowngradeTests
             await node.TerminateAsync();
 
             string path = Path.Combine(node.Data, "node.json");
-            await File.WriteAllTextAsync(
-                path, (await File.ReadAllTextAsync(path)).Replace("\"level\": 2", "\"level\": 99"));
+            await File.WriteAllTextAsync(path, """{"format": 3, "level": 99, "identity": "in another form"}""");
             string[] files = FilesOf(node);
             await node.RefusesToStartAsync(BadImage, node.Data, "needs a program of level 99");
             (await node.AskAsync("upgrade", "check", "--data", node.Data)).Refused(BadImage, "level 99");
             (await node.AskAsync("metadata", "recover", "--data", node.Data, "--yes"))
                 .Refused(BadImage, "level 99");
             Assert.Equal(files, FilesOf(node));
+        });
+    }
+
+    [Fact]
+    public async Task ADirectoryThatMissedTheLevelGetsItLater()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, diskMebibytes: 160);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Beta;
+            string path = Path.Combine(node.Data, "node.json");
+            string first = await File.ReadAllTextAsync(path);
+            bool IsRaised() => File.ReadAllText(path).Contains("\"level\": 2,");
+
+            cluster.Disks[1].Fill();
+            await node.DoAsync("cluster", "set", "--overcommit", "2");
+            Assert.Equal(first, await File.ReadAllTextAsync(path));
+            cluster.Disks[1].MakeRoom();
+            await Wait.UntilAsync(() => Task.FromResult(IsRaised()), () => "the level is not recorded");
+
+            // As a program with levels, but without format 2, leaves it. Nobody else can tell the level.
+            await node.TerminateAsync();
+            await cluster.Alpha.TerminateAsync();
+            await File.WriteAllTextAsync(path, first);
+            await node.StartAsync();
+            Assert.True(IsRaised());
         });
     }
 
