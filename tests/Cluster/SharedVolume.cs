@@ -11,6 +11,7 @@ internal sealed class SharedVolume(BlockLoad load) : IAsyncDisposable
     private const int LoadBlocks = 256;
 
     private readonly List<int> _beside = [];
+    private bool _isPaused;
 
     public BlockLoad Load => load;
 
@@ -31,12 +32,20 @@ internal sealed class SharedVolume(BlockLoad load) : IAsyncDisposable
     public static async Task<ulong> EpochAsync(TestNode asked) =>
         (await asked.GetAsync("volumes/db")).GetProperty("attachment").GetProperty("epoch").GetUInt64();
 
+    /// <summary>Stops the client until it is moved.</summary>
+    public async Task PauseClientAsync()
+    {
+        await (_isPaused ? Task.CompletedTask : load.PauseAsync());
+        _isPaused = true;
+    }
+
     /// <summary>Like a guest: finishes its requests on one node, and continues on the other.</summary>
     public async Task MoveClientAsync(TestNode to)
     {
-        await load.PauseAsync();
+        await PauseClientAsync();
         load.Redirect(to.SocketOf("db"));
         load.Resume();
+        _isPaused = false;
         await load.GoOnAsync(100);
     }
 

@@ -33,7 +33,7 @@ public sealed class SharingFaultTests
 
         // The source is down when it gets the volume back.
         await volume.MoveClientAsync(beta);
-        await volume.Load.PauseAsync();
+        await volume.PauseClientAsync();
         await alpha.KillAsync();
         await beta.DoAsync("volume", "unshare", "db", "beta");
         await alpha.StartAsync();
@@ -48,7 +48,7 @@ public sealed class SharingFaultTests
         async (cluster, volume) =>
         {
             (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
-            await volume.Load.PauseAsync();
+            await volume.PauseClientAsync();
             using NbdClient ghost = await SharedVolume.ConnectAsync(alpha);
             alpha.Freeze();
 
@@ -81,7 +81,7 @@ public sealed class SharingFaultTests
 
         // A takeover on the standby keeps its export, and one on a third node ends both.
         await alpha.DoAsync("volume", "share", "db", "beta");
-        await volume.Load.PauseAsync();
+        await volume.PauseClientAsync();
         using (NbdClient kept = await SharedVolume.ConnectAsync(beta))
         {
             await beta.DoAsync("volume", "attach", "db", "--nbd", "--takeover", "--yes");
@@ -90,7 +90,7 @@ public sealed class SharingFaultTests
 
         await volume.MoveClientAsync(beta);
         await beta.DoAsync("volume", "share", "db", "alpha");
-        await volume.Load.PauseAsync();
+        await volume.PauseClientAsync();
         using (NbdClient standby = await SharedVolume.ConnectAsync(alpha))
         {
             await gamma.DoAsync("volume", "attach", "db", "--nbd", "--takeover", "--yes");

@@ -53,12 +53,11 @@ public sealed class SharingTests
             Assert.Equal(["start", "stop"], Said(alpha));
 
             // A migration back fails, after its destination has taken the turn.
-            await volume.Load.PauseAsync();
+            await volume.PauseClientAsync();
             await beta.DoAsync("volume", "share", "db", "alpha");
             await volume.WriteBesideAsync(alpha, firstBlock: 7000);
             await beta.DoAsync("volume", "unshare", "db", "alpha");
-            volume.Load.Resume();
-            await volume.Load.GoOnAsync(100);
+            await volume.MoveClientAsync(beta);
             await volume.FinishAsync(beta);
             await cluster.DetachAndCompareAsync(beta, "db");
             (await beta.AskAsync("volume", "share", "db", "alpha")).Refused(Busy, "not attached");

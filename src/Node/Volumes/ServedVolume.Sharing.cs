@@ -113,12 +113,13 @@ internal sealed partial class ServedVolume
         }
     }
 
-    // Every write of this node is durable: it has flushed, or has not written.
+    // Afterwards every write of this node is durable: its writer has flushed, or it had none.
     private async Task StandByAsync()
     {
         await SeatAsync().ConfigureAwait(false);
-        await Loop.InvokeAsync(_switch!.HoldFlushed).ConfigureAwait(false);
+        await Loop.InvokeAsync(_switch!.Hold).ConfigureAwait(false);
         await StopWriterAsync().ConfigureAwait(false);
+        await Loop.InvokeAsync(_switch.HoldFlushed).ConfigureAwait(false);
         (_stage, _isRecorded) = (TurnStage.Standby, false);
     }
 
@@ -129,12 +130,12 @@ internal sealed partial class ServedVolume
     // Takes one step. The task that it returns completes when another may be due without new metadata.
     private async Task<Task?> TakeTurnsAsync(VolumeRecord volume)
     {
-        if (_isReleased || (volume.Sharing is null && _stage == TurnStage.Serving))
+        if (_isReleased || _switch is null || (volume.Sharing is null && _stage == TurnStage.Serving))
         {
             return null;
         }
 
-        Task holding = _switch!.Holding;
+        Task holding = _switch.Holding;
         ClusterVolumeTarget? writer = _volume;
         var facts = new TurnFacts(_host.Node.Value, _host.Nonce, _stage, _known)
         {

@@ -135,6 +135,8 @@ internal sealed partial class ServedVolume : IDisposable
         await _host.Hook.StopAsync(Name).ConfigureAwait(false);
         try
         {
+            await (order is { IsUnshare: true, IsForced: false }
+                ? _frontends.StopWhenClosedAsync() : Task.CompletedTask).ConfigureAwait(false);
             await EndAsync(order.IsForced).ConfigureAwait(false);
         }
         catch

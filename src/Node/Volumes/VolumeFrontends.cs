@@ -20,6 +20,9 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     // Clients resend requests that are not answered within this time to the next daemon.
     private static readonly TimeSpan s_leaveLimit = TimeSpan.FromMilliseconds(100);
 
+    private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_probePause = TimeSpan.FromMilliseconds(100);
+
     private readonly SerialQueue _ends = new();
     private UblkDevice? _device;
     private UblkCounters? _counters;
@@ -121,6 +124,28 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
 
         await StopNbdAsync(isForced ? TimeSpan.Zero : NbdService.StopLimit).ConfigureAwait(false);
     });
+
+    /// <summary>
+    /// Like an unforced <see cref="StopAsync"/>, but waits a while for the device to be closed. When a guest
+    /// closes it, udev opens it to look for filesystems, and on a shared volume that waits for the turn.
+    /// </summary>
+    public async Task StopWhenClosedAsync()
+    {
+        long start = host.Time.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                await StopAsync(isForced: false).ConfigureAwait(false);
+                return;
+            }
+            catch (UblkException busy) when (
+                busy.Error == UblkError.Busy && host.Time.GetElapsedTime(start) < s_probeLimit)
+            {
+                await Task.Delay(s_probePause, host.Time).ConfigureAwait(false);
+            }
+        }
+    }
 
     /// <summary>
     /// Prepares for daemon shutdown, before the volume stops. From now on, failed requests are not reported
