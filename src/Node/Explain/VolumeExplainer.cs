@@ -10,6 +10,7 @@ internal static class VolumeExplainer
     [
         .. QuorumCauses.Now,
         .. AttachmentCauses.All,
+        .. SharingCauses.All,
         .. WriterCauses.All,
         .. FailoverCauses.All,
         .. ScrubCauses.All,
@@ -17,6 +18,7 @@ internal static class VolumeExplainer
         .. ReplicaCauses.All,
         .. QuorumCauses.Numbers,
         .. ClusterCauses.All,
+        .. MaintenanceCauses.All,
         .. PlacementCauses.All,
     ];
 

@@ -19,11 +19,13 @@ public sealed class RoleTests
         "POST /v1/nodes/{name}/audit", "GET /v1/what-if", "GET /v1/nodes/{name}/what-if", "GET /v1/drills",
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
+        "GET /v1/upgrade",
     ];
 
     private static readonly string[] s_operate =
     [
         "POST /v1/volumes/{name}/attach", "POST /v1/volumes/{name}/detach", "POST /v1/volumes/{name}/move",
+        "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare",
         "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
         "POST /v1/nodes/{name}/maintain", "POST /v1/nodes/{name}/end-maintenance",
         "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",

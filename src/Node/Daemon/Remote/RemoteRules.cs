@@ -20,6 +20,8 @@ internal static class RemoteRules
         ["POST /v1/volumes/{name}/move"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/share"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/unshare"] = AccessRole.Operate,
+        ["POST /v1/volumes/{name}/share"] = AccessRole.Operate,
+        ["POST /v1/volumes/{name}/unshare"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/scrub"] = AccessRole.Operate,
         ["POST /v1/nodes/{name}/maintain"] = AccessRole.Operate,
         ["POST /v1/nodes/{name}/end-maintenance"] = AccessRole.Operate,
@@ -83,7 +85,8 @@ internal static class RemoteRules
             ExitCode.Usage, "a remote attach must name its node: qublk volume attach NAME --node NODE"),
 
         // The daemon would create or read those files as root, or offer the volume's data to the network.
-        AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } =>
+        AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } or
+            ShareRequest { Nbd.Length: > 0 } =>
             RefusalOf(access, AccessRole.Administer, "naming an NBD address or TLS files on a node"),
         _ => null,
     };
