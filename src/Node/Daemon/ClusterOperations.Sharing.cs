@@ -28,6 +28,13 @@ internal sealed partial class ClusterOperations
 
         AttachOrder order = record.AttachmentOn(to.Id) is { } known
             ? AttachOrder.As(volume, known) : _cluster.OrderFor(volume, record.Attachment, to);
+        if (record.IsStandby(to.Id) && At(request.Nbd, order) != order)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume} is shared with node {to.Name} at another NBD address; to change that, " +
+                $"first use: qublk volume unshare {volume} {to.Name}");
+        }
+
         await _cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken)
             .ConfigureAwait(false);
         _ = await Node.Agents.Of(to).AttachAsync(
