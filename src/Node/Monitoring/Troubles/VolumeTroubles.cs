@@ -49,7 +49,10 @@ internal static class VolumeTroubles
         VolumeRecord volume, AttachmentReport? writer, Func<uint, PlaceReport?> placeOf)
     {
         var trouble = new Trouble("quorum-lost", volume.Name);
-        if (writer is not { Places.Count: > 0, Stage: PrimaryStage.Serving or PrimaryStage.Claiming })
+        // Each turn of a shared volume connects anew, so two looks may both find a writer that just began.
+        if (writer is not { Places.Count: > 0, Stage: PrimaryStage.Serving or PrimaryStage.Claiming } ||
+            (volume.Sharing is not null && writer.Stage == PrimaryStage.Claiming &&
+                writer.Places.All(place => place.Problem is null)))
         {
             return new Sighting(trouble, null);
         }
