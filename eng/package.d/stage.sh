@@ -48,8 +48,9 @@ stage_documents() {
     stage_files "$1/examples" "$root/deploy/qublk/qublk.json"
     cp -R "$root/deploy/libvirt" "$1/examples"
     cp -R "$root/docs" "$1/docs"
-    # The documents link to the alert rules and the dashboard by their places in the checkout.
-    ln -s ../../qublk "$1/deploy"
+    # The documents link to these files by their places in the checkout.
+    mkdir "$1/deploy"
+    ln -s ../../../qublk/{prometheus,grafana} ../examples/libvirt "$1/deploy"
     package_changelog qublk "$version" "$(program_commit)" | package_gzip "$1/changelog.gz"
     stage_notices | package_gzip "$1/dotnet-notices.txt.gz"
 }
