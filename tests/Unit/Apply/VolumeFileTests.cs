@@ -94,6 +94,7 @@ public sealed class VolumeFileTests
     [InlineData("volumes:\n- {name: a, attachment: {node: a, nbd: 10809}}", "f:2: nbd: '10809' is not valid")]
     [InlineData("volumes:\n- {name: a, attachment: {node: a, tls-ca: /c}}", "f:2: tls-cert: it goes")]
     [InlineData("volumes:\n- name: a\n size: 1G", "f:3: this is not YAML")]
+    [InlineData("volumes:\n\t- name: a", "f:2: this is not YAML: replace tabs")]
     [InlineData("volumes: *other", "f:1: there is no anchor")]
     [InlineData("volumes: []\n---\nvolumes: []", "f:3: a second document")]
     [InlineData("volumes: [[[[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]]]]", "f:1: this is nested too deeply")]

@@ -28,7 +28,8 @@ internal sealed class YamlValues
         }
         catch (YamlException wrong)
         {
-            throw new FileSyntaxException(wrong.Start.Line, $"this is not YAML: {wrong.Message}");
+            throw FalseBlankIn(text) ??
+                new FileSyntaxException(wrong.Start.Line, $"this is not YAML: {wrong.Message}");
         }
         catch (Exception wrong) when (wrong is InvalidOperationException or ArgumentException)
         {
@@ -37,6 +38,14 @@ internal sealed class YamlValues
                 values._line, "this is not YAML from here on; check the brackets, quotes and indentation");
         }
     }
+
+    // These look like blanks, and the scanner's message names another line or another cause.
+    private static FileSyntaxException? FalseBlankIn(string text) => Array.FindIndex(
+        text.Split('\n'),
+        line => line.TrimStart(' ') is ['\t', ..] || line.Contains('\u00A0', StringComparison.Ordinal))
+        is >= 0 and int at
+        ? new FileSyntaxException(at + 1, "this is not YAML: replace tabs and no-break spaces by blanks")
+        : null;
 
     private FileValue Document()
     {
