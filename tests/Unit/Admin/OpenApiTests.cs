@@ -117,6 +117,7 @@ public sealed class OpenApiTests
                 .Where(type => type.Kind == JsonTypeInfoKind.Object),
             AdminJson.Default.EventView, AdminJson.Default.Problem, AdminJson.Default.Finding,
             AdminJson.Default.ReplicaView, AdminJson.Default.AttachmentView,
+            AdminJson.Default.SharingView, AdminJson.Default.SharerView,
             AdminJson.Default.ReplicaMoveView, AdminJson.Default.AuditRecord, AdminJson.Default.AuditHead,
             AdminJson.Default.RestartView, AdminJson.Default.Obstacle, AdminJson.Default.AbilityView,
             AdminJson.Default.NodeLossView, AdminJson.Default.VolumeFateView, AdminJson.Default.Precheck,
