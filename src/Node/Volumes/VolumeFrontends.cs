@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Common;
@@ -73,7 +74,8 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
             var offer = new NbdOffer { Address = address, Name = order.Volume, Tls = TlsOf(order) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
                 warning => VolumeLog.Warned(host.Log, order.Volume, warning),
-                text => VolumeLog.Said(host.Log, order.Volume, "tls-files", text)).ConfigureAwait(false);
+                text => VolumeLog.Said(host.Log, LogLevel.Information, order.Volume, "tls-files", text))
+                .ConfigureAwait(false);
         }
 
         if (order.IsDevice)

@@ -15,11 +15,12 @@ internal static partial class VolumeLog
     public static void Tell(this ILogger log, RecentEvents events, string volume, string kind, string text)
     {
         events.Add(kind, volume, text);
-        Said(log, volume, kind, text);
+        bool isNote = EventKinds.SeverityOf(kind) == EventSeverity.Note;
+        Said(log, isNote ? LogLevel.Information : LogLevel.Warning, volume, kind, text);
     }
 
-    [LoggerMessage(1, LogLevel.Information, "volume {Volume}: {Kind}: {Text}")]
-    public static partial void Said(ILogger log, string volume, string kind, string text);
+    [LoggerMessage(EventId = 1, Message = "volume {Volume}: {Kind}: {Text}")]
+    public static partial void Said(ILogger log, LogLevel level, string volume, string kind, string text);
 
     [LoggerMessage(2, LogLevel.Warning, "volume {Volume}: {Text}", EventName = "VolumeWarning")]
     public static partial void Warned(ILogger log, string volume, string text);
