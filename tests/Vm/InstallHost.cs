@@ -94,7 +94,8 @@ internal sealed partial class InstallHost : IDisposable
             }
             catch (OperationCanceledException)
             {
-                throw new TimeoutException($"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}");
+                throw new TimeoutException(
+                    $"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}");
             }
 
             if (count == 0)

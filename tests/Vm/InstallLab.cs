@@ -31,7 +31,7 @@ internal sealed class InstallLab : IDisposable
     public static string Program => Environment.GetEnvironmentVariable("QUBLK_BINARY") ??
         Path.Combine(Checkout.Root, "artifacts", "qublk", "qublk");
 
-    /// <summary>What is put here before the boot, the reader has in the current directory of each host.</summary>
+    /// <summary>Files put here before the boot are in the current directory of each host.</summary>
     public string Files { get; }
 
     public IReadOnlyList<InstallHost> Hosts => _hosts;
@@ -48,7 +48,7 @@ internal sealed class InstallLab : IDisposable
         string[] said = await Task.WhenAll(
             process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
         await process.WaitForExitAsync();
-        Assert.True(process.ExitCode == 0, $"{program} ended with {process.ExitCode}:\n{string.Concat(said)}");
+        Assert.True(process.ExitCode == 0, $"{program} failed:\n{string.Concat(said)}");
     }
 
     /// <summary>Boots hosts with the addresses 192.0.2.1, 192.0.2.2 and so on.</summary>
@@ -57,7 +57,7 @@ internal sealed class InstallLab : IDisposable
     public async Task BootAsync(string[] names, string packages = "")
     {
         string disk = $"{Files}.img";
-        File.Copy(Path.Combine(Checkout.Root, "tests", "Vm", "install", "writer"), Path.Combine(Files, "writer"));
+        File.Copy(Path.Combine(Checkout.Root, "tests/Vm/install/writer"), Path.Combine(Files, "writer"));
         await RunAsync("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", Files, disk, "1G");
         _hosts.AddRange(names.Select((name, i) =>
             new InstallHost(name, _directory.FullName, $"192.0.2.{i + 1}", Cable, disk, packages)));
@@ -101,14 +101,14 @@ internal sealed class InstallLab : IDisposable
     public static async Task StartWriterAsync(InstallHost host, string directory)
     {
         await host.DoAsync($"mkdir {directory} && touch {directory}/sums && " +
-            $"systemd-run --quiet --unit writer --remain-after-exit --working-directory {directory} ~/writer");
+            $"systemd-run -q --unit writer --remain-after-exit --working-directory {directory} ~/writer");
         await AwaitWritesAsync(host, directory);
     }
 
     /// <summary>Waits until the writer has written and verified some more files.</summary>
     public static Task AwaitWritesAsync(InstallHost host, string directory) => host.DoAsync(
         $"(n=$(wc -l <{directory}/sums); until (($(wc -l <{directory}/sums) > n + 2)); do " +
-        "systemctl is-active --quiet writer || { journalctl --no-pager -u writer; exit 1; }; sleep 0.5; done)");
+        "systemctl is-active -q writer || { journalctl --no-pager -u writer; exit 1; }; sleep 0.5; done)");
 
     /// <summary>Stops the writer, which must have met no error.</summary>
     public static async Task StopWriterAsync(InstallHost host) => Assert.Equal("exited", await host.DoAsync(

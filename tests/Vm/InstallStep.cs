@@ -30,7 +30,8 @@ internal sealed partial record InstallStep(string Section, string Remark, string
             }
 
             yield return new InstallStep(
-                section, part.Groups["remark"].Value, [.. part.Groups["command"].Captures.Select(c => c.Value)],
+                section, part.Groups["remark"].Value,
+                [.. part.Groups["command"].Captures.Select(c => c.Value)],
                 part.Groups["output"].Success ? part.Groups["output"].Value : null);
         }
     }

@@ -68,7 +68,8 @@ public sealed class InstallTests : IDisposable
     private static async Task RemoveUnderMountAsync(InstallHost writer)
     {
         (int code, string output) = await writer.TypeAsync("apt remove -y qublk");
-        Assert.True(code != 0, output);
+        Assert.NotEqual(0, code);
+        Assert.Contains("qublk volume detach db", output, StringComparison.Ordinal);
         await InstallLab.AwaitWritesAsync(writer, Written);
         await InstallLab.StopWriterAsync(writer);
         await writer.DoAsync(
