@@ -14,7 +14,7 @@ umask 022
 shopt -s inherit_errexit
 
 package_maintainer="${DEBFULLNAME:-Ublk maintainers} <${DEBEMAIL:-ublk@example.org}>"
-package_compression=6
+package_compressor=xz package_effort=6
 
 # package_fail CODE MESSAGE
 package_fail() {
@@ -41,7 +41,7 @@ package_begin() {
 # package_version [COMMIT [RELEASE]]: RELEASE+N.gCOMMIT. N counts the commit's ancestors, so it only grows.
 package_version() {
     local commit=${1:-HEAD} release=${2:-} count
-    [[ -n $release ]] || release=$(sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' "$root/Directory.Build.props")
+    [[ -n $release ]] || release=$(grep -oP '<Version>\K[^<]+' "$root/Directory.Build.props")
     count=$(git -C "$root" rev-list --count "$commit" -- 2>/dev/null) ||
         package_fail 2 "this checkout does not have the commit '$commit'; give --version"
     [[ $(git -C "$root" rev-parse --is-shallow-repository) == false ]] ||
@@ -92,7 +92,8 @@ package_deb() {
     (cd "$tree" && find . \( -path ./DEBIAN -o -path ./etc \) -prune -o -type f -printf '%P\0' | sort -z |
         xargs -0 md5sum >DEBIAN/md5sums)
     package_settle "$tree"
-    dpkg-deb --root-owner-group -Zxz "-z$package_compression" --build "$tree" "$package_work/deb" >/dev/null
+    dpkg-deb --root-owner-group "-Z$package_compressor" "-z$package_effort" \
+        --build "$tree" "$package_work/deb" >/dev/null
     package_publish "$package_work/deb" "${name}_${version}_$architecture.deb"
 }
 

@@ -8,7 +8,7 @@ namespace Ublk.Node.Contracts;
 /// throws a <see cref="CommandException"/> with the problem and its remedy. If the metadata is unavailable,
 /// it throws a <see cref="MetadataException"/>.
 /// </summary>
-internal interface IClusterOperations
+internal interface IClusterOperations : IUpgradeOperations
 {
     /// <summary>A summary of the cluster; also works on a node that belongs to no cluster.</summary>
     Task<ClusterView> StatusAsync(CancellationToken cancellationToken);
@@ -87,6 +87,12 @@ internal interface IClusterOperations
 
     /// <summary>Detaches a volume and attaches it to another node, with the same frontends.</summary>
     Task<VolumeView> MoveAsync(string volume, MoveRequest request, CancellationToken cancellationToken);
+
+    /// <summary>Gives an attached volume the same frontends on a second node.</summary>
+    Task<VolumeView> ShareAsync(string volume, ShareRequest request, CancellationToken cancellationToken);
+
+    /// <summary>Removes a shared volume from one of its two nodes.</summary>
+    Task<VolumeView> UnshareAsync(string volume, UnshareRequest request, CancellationToken cancellationToken);
 
     Task<VolumeView> ResizeAsync(string volume, ResizeRequest request, CancellationToken cancellationToken);
 

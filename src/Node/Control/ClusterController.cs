@@ -69,7 +69,12 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         _watch.Pass(moment.NowMs, moment.Voters);
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
-            _watch.Expect(moment.State.Nodes[i].Id, moment.NowMs);
+            NodeRecord node = moment.State.Nodes[i];
+            _watch.Expect(node.Id, moment.NowMs);
+            if (node.Maintenance is not null)
+            {
+                _watch.Excuse(node.Id, moment.NowMs);
+            }
         }
 
         if (moment.Leader is { } leader)
@@ -123,7 +128,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private void NoteSilence(NodeRecord node, long nowMs, List<ControlNote> notes)
     {
         string subject = $"node {node.Name}";
-        if (_watch.IsSilent(node.Id, nowMs))
+        if (node.Maintenance is null && _watch.IsSilent(node.Id, nowMs))
         {
             _told[subject] = new ControlNote(
                 "node-silent", node.Name, $"no metadata voter receives heartbeats from node {node.Name}");
@@ -132,7 +137,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 notes.Add(_told[subject]);
             }
         }
-        else if (_watch.IsThere(node.Id, nowMs))
+        else if (node.Maintenance is not null || _watch.IsThere(node.Id, nowMs))
         {
             _ = _told.Remove(subject);
         }
@@ -150,7 +155,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private TakeOverAction? TakeOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
-        bool isManual = volume.Failover != FailoverPolicy.Auto;
+        AttachmentRecord? standby = volume.Sharing?.Standby is { } partner &&
+            _watch.IsThere(partner.Node, moment.NowMs) ? partner : null;
+        bool isManual = volume.Failover != FailoverPolicy.Auto &&
+            (standby is null || !volume.Sharing!.IsTurnWanted);
         if (isManual || !IsFree<TakeOverAction>(volume, moment.NowMs))
         {
             return null;
@@ -161,7 +169,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string host = from?.Name ?? $"{attachment.Node}";
         string silent = $"node {host}, which has volume {volume.Name}, is silent";
         NodeRecord? to = null;
-        string? problem = FailoverRules.ProblemOf(volume, moment.UnixMs) ??
+        string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs) ??
             Hosts.Choose(moment.State, volume, moment.NowMs, out to);
         if (problem is not null || to is null)
         {
@@ -176,9 +184,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             TakesOver = true,
             IsDevice = attachment.IsDevice,
-            Nbd = HostChoice.NbdOn(attachment.Nbd, from, to),
-            SecureNbd = attachment.SecureNbd is { } secure
-                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null,
+            Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
+            SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
+                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),
             Reason = $"node {host} was silent",
             NowMs = moment.UnixMs,
         })

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Remote;
 
 namespace Ublk.Node.Daemon;
 
@@ -24,12 +25,14 @@ internal static class AdminApi
             RequestRules.Checked, s_json.ClusterView,
             (call, change) => call.Operations.ChangeClusterAsync(change, call.Ended)),
         .. Nodes(),
+        .. UpgradeApi.Routes(),
         AdminRoute.Get("/v1/balance", s_json.IReadOnlyListReplicaMoveView,
             call => call.Operations.PlanBalanceAsync(call.Ended)),
         AdminRoute.Post("/v1/balance", Accepted, s_json.JobView,
             call => call.Operations.BalanceAsync(call.Ended)),
         .. Tokens(),
         .. Logins(),
+        .. AccessApi.Routes(),
         .. Volumes(),
         .. VolumeOrders(),
         .. Replicas(),
@@ -129,6 +132,12 @@ internal static class AdminApi
         WithBody("/v1/volumes/{name}/move", Ok, s_json.MoveRequest, RequestRules.Checked,
             s_json.VolumeView,
             (call, request) => call.Operations.MoveAsync(call.Volume, request, call.Ended)),
+        WithBody("/v1/volumes/{name}/share", Ok, s_json.ShareRequest, ShareRequest.Checked,
+            s_json.VolumeView,
+            (call, request) => call.Operations.ShareAsync(call.Volume, request, call.Ended)),
+        WithBody("/v1/volumes/{name}/unshare", Ok, s_json.UnshareRequest, UnshareRequest.Checked,
+            s_json.VolumeView,
+            (call, request) => call.Operations.UnshareAsync(call.Volume, request, call.Ended)),
         WithBody("/v1/volumes/{name}/resize", Ok, s_json.ResizeRequest, RequestRules.Checked,
             s_json.VolumeView,
             (call, request) => call.Operations.ResizeAsync(call.Volume, request, call.Ended)),

@@ -139,11 +139,16 @@ internal sealed class ClusterSnapshot
             DataAddress = _known.Addresses?.Of(node).DataAddress,
             Domain = node.Domain,
             Standing = node.Standing,
+            MaintenanceSince = node.Maintenance is { } maintenance
+                ? DateTimeOffset.FromUnixTimeMilliseconds(maintenance.SinceMs) : null,
             IsReachable = report is not null,
             Problem = _answers.Problems.GetValueOrDefault(node.Id),
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             IsLeader = _known.Leader == node.Address,
             Version = report?.Version,
+
+            // A program without jobs announces no level, so the book would tell of an earlier program.
+            Level = report?.Level ?? (report is { Jobs: null } ? 0 : _known.Addresses?.LastLevelOf(node)),
             FreeBytes = report?.FreeBytes ?? 0,
             TotalBytes = report?.TotalBytes ?? 0,
             UsedBytes = report?.TotalBytes - report?.FreeBytes,
@@ -192,6 +197,9 @@ internal sealed class ClusterSnapshot
             Health = "unknown",
             Replicas = [.. volume.Replicas.Select(replica => ViewOf(volume, replica))],
             Attachment = AttachmentViewOf(volume),
+            Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
+                DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
+                SharerOf(volume, SharingRules.DestinationOf(volume))),
         };
     }
 
@@ -300,6 +308,15 @@ internal sealed class ClusterSnapshot
                 : status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null,
             Damage = status?.Damage ?? place?.Damage,
         };
+    }
+
+    private SharerView SharerOf(VolumeRecord volume, uint node)
+    {
+        AttachmentReport? report = node == _lost ? null : _attachments.GetValueOrDefault((node, volume.Name));
+        return new SharerView(
+            MemberOf(node)?.Name ?? $"{node}", !volume.IsStandby(node), report?.Device, report?.Nbd,
+            report is { Device: not null } or { Nbd: not null } ? report.Problem
+            : _answers.Problems.GetValueOrDefault(node) ?? "its daemon has not started the volume");
     }
 
     private AttachmentView? AttachmentViewOf(VolumeRecord volume)

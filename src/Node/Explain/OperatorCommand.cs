@@ -26,6 +26,10 @@ internal static class OperatorCommand
 
     public static Advice Drain(string node) => new($"qublk node drain {node}");
 
+    public static Advice EndMaintenance(string node) => new($"qublk node maintain {node} --end");
+
+    public static Advice Explain(string volume) => new($"qublk volume explain {volume}");
+
     public static Advice Show(string volume) => new($"qublk volume show {volume}");
 
     public static Advice Delete(string volume) => new($"qublk volume delete {volume}");
@@ -33,6 +37,8 @@ internal static class OperatorCommand
     public static Advice Detach(string volume) => new($"qublk volume detach {volume}");
 
     public static Advice Move(string volume, string node) => new($"qublk volume move {volume} {node}");
+
+    public static Advice Unshare(string volume, string node) => new($"qublk volume unshare {volume} {node}");
 
     public static Advice Scrub(string volume) => new($"qublk volume scrub {volume}");
 

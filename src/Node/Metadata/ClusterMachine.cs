@@ -24,11 +24,17 @@ internal static partial class ClusterMachine
                 RevokeToken revoke => Apply(state, revoke),
                 AdmitNode admit => Apply(state, admit),
                 ChangeNode node => Apply(state, node),
+                BeginMaintenance begin => Apply(state, begin),
+                EndMaintenance end => Apply(state, end),
                 CreateVolume create => Apply(state, create),
                 ChangeVolume volume => Apply(state, volume),
                 DeleteVolume delete => Apply(state, delete),
                 AttachVolume attach => Apply(state, attach),
                 DetachVolume detach => Apply(state, detach),
+                ShareVolume share => Apply(state, share),
+                UnshareVolume unshare => Apply(state, unshare),
+                WantTurn want => Apply(state, want),
+                PassTurn pass => Apply(state, pass),
                 AddReplica add => Apply(state, add),
                 DropReplica drop => Apply(state, drop),
                 Configure configure => Apply(state, configure),
@@ -40,12 +46,16 @@ internal static partial class ClusterMachine
                 EndJobStep end => Apply(state, end),
                 AcceptLoss loss => Apply(state, loss),
                 ReplaceNode replace => Apply(state, replace),
+                AddAccess add => Apply(state, add),
+                RevokeAccess revoke => Apply(state, revoke),
                 AddLogin add => Apply(state, add),
                 RevokeLogin revoke => Apply(state, revoke),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
-        ClusterState after = change.State is { } changed
-            ? changed with { Revision = changed.Revision + 1 } : state;
+        ClusterState after = change.State is not { } changed ? state : changed with
+        {
+            Revision = changed.Revision + 1, Level = Math.Max(changed.Level, CommandLevels.Of(command)),
+        };
         return (after, change.Answer with { Revision = after.Revision });
     }
 
@@ -149,12 +159,18 @@ internal static partial class ClusterMachine
             return refusal;
         }
 
+        if (change.Standing == NodeStanding.Active && node.Maintenance is not null)
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"node {node.Name} is in maintenance; end that first: qublk node maintain {node.Name} --end");
+        }
+
         NodeRecord changed = node with
         {
+            Maintenance = MaintenanceAfter(node, change.Standing),
             Standing = change.Standing ?? node.Standing,
             Domain = change.Domain ?? node.Domain,
             Keys = change.Keys ?? node.Keys,
-            Version = state.Revision + 1,
         };
         if ((ClusterRules.ProblemOfDomain(changed.Domain) ??
             (change.Keys is { } keys ? ProblemOfKeys(keys) : null)) is { } problem)
@@ -169,10 +185,7 @@ internal static partial class ClusterMachine
                 $"first: qublk node drain {node.Name}");
         }
 
-        return Change.To(state with
-        {
-            Nodes = [.. state.Nodes.Select(other => other.Id == node.Id ? changed : other)],
-        });
+        return WithNode(state, changed);
     }
 
     private static Change Apply(ClusterState state, ReplaceAuthority replace) =>
@@ -180,19 +193,13 @@ internal static partial class ClusterMachine
         : state.Authority == replace.Next ? Change.Nothing
         : state.Authority!.CertificatePem != replace.Former
         ? Change.Not(CommandStatus.Conflict, "the authority was replaced meanwhile")
-        : Change.To(state with
-        {
-            Authority = replace.Next, Level = Math.Max(state.Level, ClusterRules.AuthorityLevel),
-        });
+        : Change.To(state with { Authority = replace.Next });
 
     private static Change Apply(ClusterState state, ChangeCluster change) =>
         ClusterRules.ProblemOfOvercommit(change.Overcommit) is { } problem
         ? Change.Not(CommandStatus.Invalid, problem)
         : change.Overcommit == state.Overcommit ? Change.Nothing
-        : Change.To(state with
-        {
-            OvercommitSet = change.Overcommit, Level = Math.Max(state.Level, ClusterRules.SettingsLevel),
-        });
+        : Change.To(state with { OvercommitSet = change.Overcommit });
 
     private static bool IsWhole(AuthorityRecord? authority) =>
         authority is { CertificatePem.Length: > 0, KeyPem.Length: > 0 };
@@ -236,7 +243,7 @@ internal static partial class ClusterMachine
     // A volume being deleted does not block removal: its replicas disappear with the removed node.
     private static VolumeRecord? HolderOf(ClusterState state, uint node) => state.Volumes.FirstOrDefault(
         volume => volume.Standing != VolumeStanding.Deleting &&
-            (volume.Attachment?.Node == node || volume.Replicas.Any(replica => replica.Node == node)));
+            (volume.AttachmentOn(node) is not null || volume.Replicas.Any(replica => replica.Node == node)));
 
     private static string? ProblemOf(NodeSpecification? node) => node is null ? "no node"
         : ClusterRules.ProblemOfName(node.Name) ?? ClusterRules.ProblemOfAddress(node.Address) ??

@@ -78,6 +78,9 @@ internal sealed record NodeRecord
 
     public NodeStanding Standing { get; init; }
 
+    /// <summary>Its planned absence, during which it is never active; null for none.</summary>
+    public MaintenanceRecord? Maintenance { get; init; }
+
     /// <summary>
     /// SHA-256 of the public keys it may show, 64 hexadecimal digits each: one, and two during a rotation.
     /// </summary>
@@ -185,6 +188,12 @@ internal sealed record AttachmentRecord
 
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
+
+    /// <summary>
+    /// Writes up to this epoch are no news to its clients, because it shared the volume with their writer;
+    /// null if it never shared it.
+    /// </summary>
+    public ulong? SharedUpTo { get; init; }
 }
 
 /// <summary>A volume.</summary>
@@ -238,8 +247,18 @@ internal sealed record VolumeRecord
     /// <summary>Where it is attached; null if detached.</summary>
     public AttachmentRecord? Attachment { get; init; }
 
+    /// <summary>Its second node during a live migration; otherwise null.</summary>
+    public SharingRecord? Sharing { get; init; }
+
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
+
+    /// <summary>Whether a node shares it, and does not have the turn.</summary>
+    public bool IsStandby(uint node) => Sharing?.Standby.Node == node;
+
+    /// <summary>Its frontends on a node, with the turn or without; null if it has none there.</summary>
+    public AttachmentRecord? AttachmentOn(uint node) =>
+        Attachment?.Node == node ? Attachment : IsStandby(node) ? Sharing!.Standby : null;
 }
 
 /// <summary>
@@ -304,6 +323,14 @@ internal sealed record ClusterState
     [JsonPropertyName("logins")]
     public IReadOnlyList<LoginRecord>? RecordedLogins { get; init; }
 
+    /// <summary>The remote clients, sorted by name.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<AccessRecord> Accesses => RecordedAccesses ?? [];
+
+    /// <summary>The accesses as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("accesses")]
+    public IReadOnlyList<AccessRecord>? RecordedAccesses { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
@@ -317,6 +344,9 @@ internal sealed record ClusterState
 
     /// <summary>A volume by its name; null if there is none.</summary>
     public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
+
+    /// <summary>An access by its name; null if there is none.</summary>
+    public AccessRecord? Access(string name) => Accesses.FirstOrDefault(access => access.Name == name);
 
     /// <summary>A login by its name; null if there is none.</summary>
     public LoginRecord? Login(string name) => Logins.FirstOrDefault(login => login.Name == name);

@@ -33,6 +33,14 @@ public sealed class ClusterFindingTests
     }
 
     [Fact]
+    public void AMaintenanceIsForgotten()
+    {
+        using RealVolume volume = new RealVolume().Ready();
+        volume.State.Done(new BeginMaintenance(3, NowMs: 0, []));
+        volume.UntilTold(FindingCode.MaintenanceForgotten);
+    }
+
+    [Fact]
     public void ItsHostIsSilent()
     {
         using RealVolume volume = new RealVolume().Ready().GivenTo(4);
@@ -43,6 +51,16 @@ public sealed class ClusterFindingTests
         _ = volume.Silent.Add(3);
         _ = volume.Silent.Add(2);
         volume.UntilTold(FindingCode.TakeoverImpossible);
+    }
+
+    [Fact]
+    public void ANodeThatSharesItIsSilent()
+    {
+        using RealVolume volume = new RealVolume().Ready().GivenTo(2, isDevice: true);
+        volume.State.Done(
+            new ShareVolume("v", new AttachmentRecord { Node = 4, Nonce = 4, Epoch = 0, Nbd = "" }, 0));
+        _ = volume.Silent.Add(4);
+        volume.UntilTold(FindingCode.SharedWithAbsent);
     }
 
     [Fact]
