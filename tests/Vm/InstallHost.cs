@@ -14,7 +14,7 @@ internal sealed partial class InstallHost : IDisposable
 {
     // The first boot on a machine installs Debian.
     private static readonly TimeSpan s_bootLimit = TimeSpan.FromMinutes(20);
-    private static readonly TimeSpan s_commandLimit = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan s_commandLimit = TimeSpan.FromMinutes(10);
 
     private readonly Process _machine;
     private readonly Task<string> _complaints;

@@ -56,7 +56,8 @@ internal sealed partial record InstallStep(string Section, string Remark, string
 
     [GeneratedRegex(
         @"^\#+\ (?<heading>.+)$ |
-          ^```sh\n (?<remark>\#.*\n)? (?:(?!```)(?<command>(?:.*\\\n)*.+)\n)+ ```\n
+          ^```sh\n (?:(?<remark>\#.*)\n)?
+          (?:(?!```)(?<command>(?:.*\\\n)*.+)\n)+ ```\n
           (?:\n```text\n (?<output>(?:.*\n)*?) ```\n)?",
         RegexOptions.Multiline | RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture, 60_000)]
     private static partial Regex HeadingOrBlock();
