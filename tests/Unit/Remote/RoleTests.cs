@@ -71,24 +71,23 @@ public sealed class RoleTests
     }
 
     [Theory]
-    [InlineData("--nbd /etc/nologin")]
-    [InlineData("--nbd 192.0.2.1:10809")]
-    [InlineData("--nbd --tls-cert /a --tls-key /b --tls-ca /c")]
-    public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string options)
+    [InlineData("attach web --node a --nbd /etc/nologin")]
+    [InlineData("attach web --node a --nbd 192.0.2.1:10809")]
+    [InlineData("attach web --node a --nbd --tls-cert /a --tls-key /b --tls-ca /c")]
+    [InlineData("share web b --nbd /etc/nologin")]
+    public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string line)
     {
         await using RemoteHost host = await RemoteHost.StartAsync();
         AccessFile operate = host.Admit(AccessRole.Operate);
-        CommandResult refused = await host.RunAsync(operate, $"volume attach web --node a {options}");
+        CommandResult refused = await host.RunAsync(operate, $"volume {line}");
         Assert.Equal(4, refused.Code);
         Assert.Contains("naming an NBD address or TLS files on a node needs administer", refused.Error);
         Assert.Empty(host.Operations.Calls);
 
         Assert.Equal(0, (await host.RunAsync(operate, "volume attach web --node a --nbd")).Code);
-        Assert.Equal(0, (await host.RunAsync(
-            host.Admit(AccessRole.Administer), $"volume attach web --node a {options}")).Code);
-        Assert.Single(await host.AuditAsync(), line => line.StartsWith(
-            "remote-refused by access operate from 127.0.0.1: POST /v1/volumes/web/attach refused: access",
-            StringComparison.Ordinal));
+        Assert.Equal(0, (await host.RunAsync(host.Admit(AccessRole.Administer), $"volume {line}")).Code);
+        Assert.Single(await host.AuditAsync(), record =>
+            record.StartsWith("remote-refused by access operate") && record.Contains("needs administer"));
     }
 
     [Theory]
@@ -99,6 +98,7 @@ public sealed class RoleTests
     [InlineData("events --after 1", "--cluster")]
     [InlineData("node init --address 192.0.2.1", "'node init' works only on the host where it runs")]
     [InlineData("bench web", "'bench' works only")]
+    [InlineData("upgrade check", "'upgrade check' works only")]
     [InlineData("local list", "'local list' works only")]
     [InlineData("status --socket /nonexistent", "different daemons")]
     [InlineData("status --cluster other", "given twice")]
