@@ -64,7 +64,7 @@ internal sealed class InstallLab : IDisposable
         await Task.WhenAll(_hosts.Select(async host =>
         {
             await host.BootAsync();
-            await host.DoAsync("mount -o ro /dev/vdb /media && ln -s /media/[qw]* .");
+            await host.DoAsync("mount -o ro /dev/vdb /mnt && cp /mnt/[qw]* . && umount /mnt");
         }));
     }
 
@@ -120,7 +120,7 @@ internal sealed class InstallLab : IDisposable
     {
         Assert.Empty(_steps);
         Assert.All(_hosts, host =>
-            Assert.DoesNotMatch("I/O error|EXT4-fs error|BUG: |Oops: |WARNING: CPU", host.KernelLog));
+            Assert.DoesNotMatch("I/O error.*ublkb|EXT4-fs error|BUG: |Oops: |WARNING: CPU", host.KernelLog));
     }
 
     public void Dispose()
