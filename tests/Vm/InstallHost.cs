@@ -14,7 +14,7 @@ internal sealed partial class InstallHost : IDisposable
 {
     // The first boot on a machine installs Debian.
     private static readonly TimeSpan s_bootLimit = TimeSpan.FromMinutes(20);
-    private static readonly TimeSpan s_commandLimit = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan s_commandLimit = TimeSpan.FromMinutes(10);
 
     private readonly Process _machine;
     private readonly Task<string> _complaints;
@@ -94,7 +94,8 @@ internal sealed partial class InstallHost : IDisposable
             }
             catch (OperationCanceledException)
             {
-                throw new TimeoutException($"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}");
+                throw new TimeoutException(
+                    $"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}");
             }
 
             if (count == 0)

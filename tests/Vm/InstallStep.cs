@@ -30,7 +30,8 @@ internal sealed partial record InstallStep(string Section, string Remark, string
             }
 
             yield return new InstallStep(
-                section, part.Groups["remark"].Value, [.. part.Groups["command"].Captures.Select(c => c.Value)],
+                section, part.Groups["remark"].Value,
+                [.. part.Groups["command"].Captures.Select(c => c.Value)],
                 part.Groups["output"].Success ? part.Groups["output"].Value : null);
         }
     }
@@ -55,7 +56,8 @@ internal sealed partial record InstallStep(string Section, string Remark, string
 
     [GeneratedRegex(
         @"^\#+\ (?<heading>.+)$ |
-          ^```sh\n (?<remark>\#.*\n)? (?:(?!```)(?<command>(?:.*\\\n)*.+)\n)+ ```\n
+          ^```sh\n (?:(?<remark>\#.*)\n)?
+          (?:(?!```)(?<command>(?:.*\\\n)*.+)\n)+ ```\n
           (?:\n```text\n (?<output>(?:.*\n)*?) ```\n)?",
         RegexOptions.Multiline | RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture, 60_000)]
     private static partial Regex HeadingOrBlock();
