@@ -58,7 +58,7 @@ public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockT
     {
         if (!_isEnded)
         {
-            (_target, _isFlushed) = (target, false);
+            _target = target;
             Resubmit();
         }
     }
@@ -67,7 +67,7 @@ public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockT
     public void Hold()
     {
         Grow(SizeBytes);
-        _target = null;
+        (_target, _isFlushed) = (null, false);
     }
 
     /// <summary>

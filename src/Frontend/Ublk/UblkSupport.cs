@@ -61,12 +61,7 @@ public static class UblkSupport
                 $"'qublk local detach {deviceId}'");
         }
 
-        int result = driver.GetParameters(deviceId, out UblkParameters parameters);
-        if (result < 0)
-        {
-            throw UblkException.ForCommand($"read the parameters of device {deviceId}", result);
-        }
-
+        UblkParameters parameters = ParametersOf(driver, deviceId);
         long deviceBytes = (long)parameters.DeviceSectors << UblkAbi.SectorShift;
         int blockBytes = 1 << parameters.LogicalBlockShift;
         if (deviceBytes > target.SizeBytes || blockBytes < target.Limits.LogicalBlockBytes)
@@ -79,6 +74,12 @@ public static class UblkSupport
 
         return info;
     }
+
+    /// <summary>Reads a device's size in bytes.</summary>
+    /// <param name="driver">The driver.</param>
+    /// <param name="deviceId">Device.</param>
+    public static long SizeOf(IUblkDriver driver, int deviceId) =>
+        (long)ParametersOf(driver, deviceId).DeviceSectors << UblkAbi.SectorShift;
 
     /// <summary>Reads a device's state.</summary>
     /// <param name="driver">The driver.</param>
@@ -186,4 +187,11 @@ public static class UblkSupport
         UblkDeviceState.FailIo => "failing until a server comes",
         _ => $"in state {(ushort)state}",
     };
+
+    private static UblkParameters ParametersOf(IUblkDriver driver, int deviceId)
+    {
+        int result = driver.GetParameters(deviceId, out UblkParameters parameters);
+        return result >= 0 ? parameters
+            : throw UblkException.ForCommand($"read the parameters of device {deviceId}", result);
+    }
 }

@@ -32,7 +32,8 @@ internal static class AdminTables
             output.Say($"node {node.Name} is in maintenance {Maintenance(node)}");
         }
 
-        if (cluster.Nodes.Where(one => one.Version is not null).DistinctBy(one => one.Version).Count() > 1)
+        if (cluster.Nodes.Select(one => one.Version).OfType<string>()
+            .ToHashSet(StringComparer.Ordinal).Count > 1)
         {
             output.Say("the nodes run different versions; see 'qublk upgrade plan'");
         }

@@ -70,7 +70,7 @@ internal sealed class DaemonParts(
         await control.DisposeAsync().ConfigureAwait(false);
         await host.StopAsync().ConfigureAwait(false);
         await admin.StopAsync(CancellationToken.None).ConfigureAwait(false);
-        await (remote?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
+        await (remote?.DisposeAsync().AsTask() ?? Task.CompletedTask).ConfigureAwait(false);
         await monitoring.DisposeAsync().ConfigureAwait(false);
         await audit.CloseAsync().ConfigureAwait(false);
     }

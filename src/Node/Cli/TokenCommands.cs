@@ -1,5 +1,4 @@
 using System.CommandLine;
-using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;

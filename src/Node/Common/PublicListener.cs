@@ -130,7 +130,9 @@ internal sealed partial class PublicListener : IDisposable
 
         // The handshake proves that the client has the key. Each request checks whose key it is, so that a
         // refusal can say why, and a revocation reaches open connections.
+#pragma warning disable CA5359
         return AsksForCertificate ? TlsSides.SetUp(tls, (_, _, _, _) => true) : tls;
+#pragma warning restore CA5359
     }
 
     // A connection that is refused here is closed before it costs a handshake.

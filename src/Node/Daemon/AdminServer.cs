@@ -160,7 +160,9 @@ internal sealed class AdminServer
             !context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested &&
             remote?.Ended is { } ended)
         {
+#pragma warning disable MA0027 // It is another exception than the one that was caught.
             throw ended;
+#pragma warning restore MA0027
         }
     }
 

@@ -122,10 +122,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             }
             finally
             {
-                lock (_lock)
-                {
-                    _ = _begun.Remove(order.Volume);
-                }
+                EndBegun(order.Volume);
             }
         });
 
@@ -136,9 +133,18 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         if (Find(order.Volume) is { } there &&
             (!order.IsOnlyTemporary || there.IsAs(new AttachOrder { Volume = order.Volume })))
         {
+            // Until the metadata has the end, a turn that arrives must not attach the volume again.
             await CheckSharingAsync(order).ConfigureAwait(false);
-            await there.DetachAsync(order).ConfigureAwait(false);
-            Forget(there);
+            Begin(order.Volume, null);
+            try
+            {
+                await there.DetachAsync(order).ConfigureAwait(false);
+                Forget(there);
+            }
+            finally
+            {
+                EndBegun(order.Volume);
+            }
         }
     });
 
@@ -289,21 +295,25 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     {
         lock (_lock)
         {
-            if (Find(volume) is { } there)
-            {
-                return there;
-            }
-
-            _begun[volume] = null;
-            return null;
+            return Find(volume) ?? (_begun[volume] = null);
         }
     }
 
-    private void Begin(ServedVolume attachment)
+    private void Begin(ServedVolume attachment) => Begin(attachment.Name, attachment);
+
+    private void Begin(string volume, ServedVolume? attachment)
     {
         lock (_lock)
         {
-            _begun[attachment.Name] = attachment;
+            _begun[volume] = attachment;
+        }
+    }
+
+    private void EndBegun(string volume)
+    {
+        lock (_lock)
+        {
+            _ = _begun.Remove(volume);
         }
     }
 

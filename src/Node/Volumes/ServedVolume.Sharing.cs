@@ -94,21 +94,31 @@ internal sealed partial class ServedVolume
 
     private async Task ResumeStandbyAsync()
     {
-        await StandByAsync().ConfigureAwait(false);
-        _standbyStart = StartAsync();
+        if (await TryAsync(StandByAsync).ConfigureAwait(false))
+        {
+            _standbyStart = TryAsync(StartAsync);
+        }
+
         await FollowAsync().ConfigureAwait(false);
 
         async Task StartAsync()
         {
+            await StartFrontendsAsync().ConfigureAwait(false);
+            Tell("resumed", $"volume {Name} is shared with this node again{_frontends.Describe()}");
+        }
+
+        async Task<bool> TryAsync(Func<Task> step)
+        {
             try
             {
-                await StartFrontendsAsync().ConfigureAwait(false);
-                Tell("resumed", $"volume {Name} is shared with this node again{_frontends.Describe()}");
+                await step().ConfigureAwait(false);
+                return true;
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
                 Tell("resume-failed", $"volume {Name} is shared with this node, but its device or NBD " +
                     $"export did not start: {failure.Message}; see 'qublk volume explain {Name}'");
+                return false;
             }
         }
     }
@@ -124,7 +134,7 @@ internal sealed partial class ServedVolume
     }
 
     // At shutdown no turn will come for the partition scan of a new device, which has no users yet.
-    private Task AbandonNewDeviceAsync() => _standbyStart.IsCompleted || _host.Run.DeviceOf(Name) is not null
+    private Task AbandonNewDeviceAsync() => _standbyStart.IsCompleted || _frontends.LeftDevice() is not null
         ? Task.CompletedTask : Loop.InvokeAsync(_switch!.Dispose);
 
     // Takes one step. The task that it returns completes when another may be due without new metadata.
@@ -150,7 +160,7 @@ internal sealed partial class ServedVolume
         await (step switch
         {
             TurnStep.Ask => AnnounceAsync(new WantTurn(Name, _host.Node.Value, _host.Nonce)),
-            TurnStep.Take => TakeTurn(volume.Attachment!.Epoch),
+            TurnStep.Take => TakeTurnAsync(volume.Attachment!.Epoch),
             TurnStep.Renew => RenewAsync(volume),
             TurnStep.Claim => BeginAsync(),
             TurnStep.Open => OpenTurnAsync(writer!),
@@ -172,18 +182,19 @@ internal sealed partial class ServedVolume
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private Task TakeTurn(ulong epoch)
+    // From now on flushes wait for the writer: the former turn may have ended without one.
+    private Task TakeTurnAsync(ulong epoch)
     {
         AcceptEpochs(epoch);
         _stage = TurnStage.Claiming;
-        return Task.CompletedTask;
+        return Loop.InvokeAsync(_switch!.Hold);
     }
 
     private async Task RenewAsync(VolumeRecord volume)
     {
         CommandAnswer answer = await ProposeAsync(
             CommandOf(above: 0) with { After = volume.Epoch, TakesOver = true }).ConfigureAwait(false);
-        await (answer.Status == CommandStatus.Done ? TakeTurn(answer.Epoch)
+        await (answer.Status == CommandStatus.Done ? TakeTurnAsync(answer.Epoch)
             : throw new InvalidOperationException(answer.Problem)).ConfigureAwait(false);
     }
 

@@ -86,6 +86,10 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
         _nbd?.Open();
     });
 
+    /// <summary>The device that an earlier daemon left; null if the kernel has none.</summary>
+    public int? LeftDevice() =>
+        host.Run.DeviceOf(order.Volume) is { } left && UblkSupport.Exists(Driver(), left) ? left : null;
+
     /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
     public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
 
@@ -210,12 +214,13 @@ internal sealed class VolumeFrontends(VolumeServices host, AttachOrder order)
     private async Task StartDeviceAsync(Loop loop, IBlockTarget target, PayloadPool pool)
     {
         _counters = UblkCounters.Create(host.Run.CountersOf(order.Volume));
-        int? left = host.Run.DeviceOf(order.Volume);
-        bool isThere = left is { } known && UblkSupport.Exists(Driver(), known);
-        _deviceBytes = target.SizeBytes;
-        _device = isThere
+        int? left = LeftDevice();
+
+        // The volume may have grown while no daemon served the device.
+        _deviceBytes = left is null ? target.SizeBytes : UblkSupport.SizeOf(Driver(), left.Value);
+        _device = left is not null
             ? await UblkDevice.RecoverAsync(
-                Driver(), left!.Value, loop, target, pool, s_shape, _counters, host.Time)
+                Driver(), left.Value, loop, target, pool, s_shape, _counters, host.Time)
                 .ConfigureAwait(false)
             : await UblkDevice.CreateAsync(
                 Driver(), loop, target, pool, s_shape, _counters, host.Time).ConfigureAwait(false);

@@ -69,7 +69,7 @@ public sealed class LogFormatTests
     private static string LineOf(LogFormat format)
     {
         using var log = new CapturedLog(format);
-        VolumeLog.Said(log.Log, "db", "hook", "one\ntwo");
+        VolumeLog.Said(log.Log, LogLevel.Information, "db", "hook", "one\ntwo");
         return Assert.Single(log.Close());
     }
 }

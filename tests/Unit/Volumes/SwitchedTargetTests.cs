@@ -46,6 +46,15 @@ public sealed class SwitchedTargetTests : IBlockCompletion, IDisposable
     }
 
     [Fact]
+    public void AFlushWaitsOnceTheTurnIsTaken()
+    {
+        _switch.HoldFlushed();
+        _switch.Hold();
+        Submit(BlockOperation.Flush, 1);
+        Assert.Empty(_answers);
+    }
+
+    [Fact]
     public void AfterItsEndEveryRequestFails()
     {
         _switch.HoldFlushed();

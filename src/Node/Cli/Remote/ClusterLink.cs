@@ -86,7 +86,7 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
     {
         foreach (Attempt attempt in await Task.WhenAll(late).ConfigureAwait(false))
         {
-            await (attempt.Stream?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
+            await (attempt.Stream?.DisposeAsync().AsTask() ?? Task.CompletedTask).ConfigureAwait(false);
         }
     }
 

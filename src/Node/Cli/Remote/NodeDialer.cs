@@ -47,11 +47,11 @@ internal sealed class NodeDialer : IDisposable
                     address, _own, (_, shown, _, _) => (problem = ProblemOf(shown)) is null,
                     cancellationToken).ConfigureAwait(false);
             }
-            catch (IOException) when (problem is not null)
+            catch (IOException refused) when (problem is not null)
             {
                 if (!mayLearn || !await LearnAsync(address, cancellationToken).ConfigureAwait(false))
                 {
-                    throw new IOException(problem);
+                    throw new IOException(problem, refused);
                 }
             }
         }
@@ -78,7 +78,7 @@ internal sealed class NodeDialer : IDisposable
         }
         catch (Exception failure)
         {
-            await (tls?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
+            await (tls?.DisposeAsync().AsTask() ?? Task.CompletedTask).ConfigureAwait(false);
             socket.Dispose();
             if (failure is not (SocketException or AuthenticationException or IOException))
             {
@@ -106,7 +106,9 @@ internal sealed class NodeDialer : IDisposable
         {
             UseProxy = false,
             AllowAutoRedirect = false,
+#pragma warning disable CA5359 // The reply is verified, not the connection, and the client shows no key.
             ConnectCallback = (_, ended) => new(ShakeHandsAsync(address, null, (_, _, _, _) => true, ended)),
+#pragma warning restore CA5359
         })
         {
             MaxResponseContentBufferSize = MaxLineBytes,

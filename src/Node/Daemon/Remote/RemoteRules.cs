@@ -20,8 +20,6 @@ internal static class RemoteRules
         ["POST /v1/volumes/{name}/move"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/share"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/unshare"] = AccessRole.Operate,
-        ["POST /v1/volumes/{name}/share"] = AccessRole.Operate,
-        ["POST /v1/volumes/{name}/unshare"] = AccessRole.Operate,
         ["POST /v1/volumes/{name}/scrub"] = AccessRole.Operate,
         ["POST /v1/nodes/{name}/maintain"] = AccessRole.Operate,
         ["POST /v1/nodes/{name}/end-maintenance"] = AccessRole.Operate,
