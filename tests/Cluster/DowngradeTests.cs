@@ -69,7 +69,8 @@ public sealed class DowngradeTests
             await node.TerminateAsync();
 
             string path = Path.Combine(node.Data, "node.json");
-            await File.WriteAllTextAsync(path, """{"format": 3, "level": 99, "identity": "in another form"}""");
+            await File.WriteAllTextAsync(
+                path, """{"format": 3, "level": 99, "identity": "in another form"}""");
             string[] files = FilesOf(node);
             await node.RefusesToStartAsync(BadImage, node.Data, "needs a program of level 99");
             (await node.AskAsync("upgrade", "check", "--data", node.Data)).Refused(BadImage, "level 99");

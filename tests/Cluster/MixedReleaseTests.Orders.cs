@@ -75,7 +75,8 @@ public sealed partial class MixedReleaseTests
             () => $"a restart of {next.Name} does not become safe: {plan}");
         string[] old = [.. cluster.Nodes.Where(node => node.IsReleased()).Select(node => node.Name)];
         Assert.All(plan.GetProperty("abilities").EnumerateArray(), ability => Assert.Equal(
-            old, ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString())));
+            old, ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString()),
+            StringComparer.Ordinal));
         Assert.True(old.Length == 0 || old.Contains(plan.GetProperty("next").GetString()), $"{plan}");
         Assert.Equal("leader", plan.GetProperty("restarts")[2].GetProperty("role").GetString());
     }

@@ -25,7 +25,8 @@ public sealed class RemoteTests
             Outcome admin = await cluster.Beta.DoAsync("access", "create", "admin", "--role", "administer");
             Assert.Equal(
                 cluster.Nodes.Select(node => $"{node.Address}:{Port}"),
-                admin.Json.GetProperty("addresses").EnumerateArray().Select(one => one.GetString()));
+                admin.Json.GetProperty("addresses").EnumerateArray().Select(one => one.GetString()),
+                StringComparer.Ordinal);
             (await desk.RunAsync("--cluster prod status")).Refused(NotFound, "qublk access import");
             (await desk.ImportAsync(admin, "--as", "prod")).Done();
             Assert.Equal(
@@ -107,7 +108,8 @@ public sealed class RemoteTests
         JsonElement refreshed = (await desk.RunAsync("access refresh --json")).Done().Json;
         Assert.Equal(
             cluster.Nodes.Skip(1).Append(cluster.Alpha).Select(node => $"{node.Address}:{Port}"),
-            refreshed.GetProperty("addresses").EnumerateArray().Select(one => one.GetString()));
+            refreshed.GetProperty("addresses").EnumerateArray().Select(one => one.GetString()),
+            StringComparer.Ordinal);
 
         // The last node cannot know whether the access still exists.
         await cluster.Beta.KillAsync();

@@ -36,7 +36,7 @@ public sealed class InstallContainerTests : IDisposable
         await _lab.FollowAsync("Restart and upgrade");
         await InstallLab.AwaitWritesAsync(host, Written);
         string after = await host.DoAsync(daemon);
-        Assert.NotEqual(before, after);
+        Assert.NotEqual(before, after, StringComparer.Ordinal);
         await host.DoAsync($"kill -KILL {after}");
         await InstallLab.AwaitWritesAsync(host, Written);
         await InstallLab.StopWriterAsync(host);

@@ -31,6 +31,7 @@ internal sealed partial class InstallHost : IDisposable
         string script = Path.Combine(Checkout.Root, "tests", "Vm", "install", "host");
         _machine = Process.Start(new ProcessStartInfo(script, [directory, name, .. arguments])
         {
+            UseShellExecute = false,
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -92,10 +93,10 @@ internal sealed partial class InstallHost : IDisposable
             {
                 count = await _machine.StandardOutput.ReadAsync(piece, late.Token);
             }
-            catch (OperationCanceledException)
+            catch (OperationCanceledException ended)
             {
                 throw new TimeoutException(
-                    $"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}");
+                    $"{Name}: no prompt within {limit} of {what}\n{shown}\n{KernelLog}", ended);
             }
 
             if (count == 0)

@@ -29,7 +29,7 @@ public sealed class InstallTests : IDisposable
         const string BootId = "cat /proc/sys/kernel/random/boot_id";
         string boot = await alpha.DoAsync(BootId);
         await _lab.FollowAsync("Reboot the host");
-        Assert.NotEqual(boot, await alpha.DoAsync(BootId));
+        Assert.NotEqual(boot, await alpha.DoAsync(BootId), StringComparer.Ordinal);
         await _lab.FollowAsync("Move the volume");
         await _lab.FollowAsync("Without the ublk driver");
 
@@ -57,7 +57,7 @@ public sealed class InstallTests : IDisposable
         {
             string daemon = await host.DoAsync(Daemon);
             await _lab.FollowAsync("Upgrade", host);
-            Assert.NotEqual(daemon, await host.DoAsync(Daemon));
+            Assert.NotEqual(daemon, await host.DoAsync(Daemon), StringComparer.Ordinal);
             Assert.Equal(Newer, await host.DoAsync("dpkg-query --show --showformat '${Version}' qublk"));
             await InstallLab.AwaitWritesAsync(writer, Written);
         }

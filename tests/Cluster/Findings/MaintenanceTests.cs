@@ -23,13 +23,13 @@ public sealed class MaintenanceTests
             {
                 (await asked.AskAsync("node", "maintain", node.Name))
                     .Refused(Busy, $"volume busy stays on node {node.Name}", "then repeat the command");
-                Assert.NotEqual(node.Name, await HostOfAsync(asked, "free"));
+                Assert.NotEqual(node.Name, await HostOfAsync(asked, "free"), StringComparer.Ordinal);
                 await user.FinishAsync();
             }
 
             await asked.DoAsync("upgrade", "plan", "--node", node.Name, "--wait");
             Assert.Contains("can be stopped", (await asked.DoAsync("node", "maintain", node.Name)).Output);
-            Assert.NotEqual(node.Name, await HostOfAsync(asked, "busy"));
+            Assert.NotEqual(node.Name, await HostOfAsync(asked, "busy"), StringComparer.Ordinal);
             string? holder = await HostOfAsync(asked, "free");
             TestNode host = cluster.Nodes.First(one => one != node && one.Name == holder);
             (await asked.AskAsync("node", "maintain", asked.Name)).Refused(
@@ -77,7 +77,8 @@ public sealed class MaintenanceTests
                 host, "lost", volume => !TestCluster.HoldersOf(volume).Contains(lost.Name), "is rebuilt");
             Assert.Equal(
                 ["alpha", "beta", kept.Name],
-                TestCluster.HoldersOf((await host.VolumeAsync("kept"))!.Value).Order(StringComparer.Ordinal));
+                TestCluster.HoldersOf((await host.VolumeAsync("kept"))!.Value).Order(StringComparer.Ordinal),
+                StringComparer.Ordinal);
         });
     }
 

@@ -185,7 +185,7 @@ public sealed class ApplyPlannerTests
         Assert.Empty(plan.Problems);
         Assert.Equal(
             AutomationPage.Example("text").TrimEnd().Split('\n').Select(line => line[2..]),
-            plan.Steps.Select(step => step.ToString()));
+            plan.Steps.Select(step => step.ToString()), StringComparer.Ordinal);
     }
 
     private static ReplicaView Replica(uint id, string node) =>

@@ -126,15 +126,15 @@ public sealed class RepeatableCommandTests
         using var temp = new TempDirectory();
         async Task<(int Code, string Text)> FormatAsync(string replica)
         {
-            using var text = new StringWriter();
-            int code = await AdminHost.Command.InvokeAsync(
+            using var said = new StringWriter();
+            int exit = await AdminHost.Command.InvokeAsync(
                 [
                     "replica", "format", Path.Combine(temp.Root, "a.img"), "--size", "1M", "--json",
                     "--cluster", new string('1', 32), "--volume", new string('2', 32), "--replica", replica,
                     "--if-not-exists",
                 ],
-                new CommandSurroundings { Output = text, Error = text });
-            return (code, text.ToString());
+                new CommandSurroundings { Output = said, Error = said });
+            return (exit, said.ToString());
         }
 
         (int Code, string Text)[] both = await Task.WhenAll(

@@ -112,7 +112,7 @@ public sealed class VolumeFileTests
         ["f:2", "f:3"],
         Assert.Throws<CommandException>(
             () => VolumeFile.Parse("f", "volumes:\n- {name: a, ack: x}\n- {name: B}"))
-            .Message.Split('\n').Skip(1).Select(line => line[..3]));
+            .Message.Split('\n').Skip(1).Select(line => line[..3]), StringComparer.Ordinal);
 
     [Fact]
     public void ADamagedFileIsReadOrRefused() => Gen.Select(

@@ -14,13 +14,14 @@ public sealed class UpgradePlannerTests
     public void NonVotersComeFirstAndTheLeaderLast()
     {
         UpgradeView plan = PlanOf(Healthy.Joined("delta", 4));
-        Assert.Equal(["delta", "beta", "gamma", "alpha"], plan.Restarts.Select(one => one.Node));
+        Assert.Equal(["delta", "beta", "gamma", "alpha"], plan.Restarts.Select(one => one.Node),
+            StringComparer.Ordinal);
         Assert.All(plan.Restarts, one => Assert.True(one.IsSafe));
         Assert.Equal("delta", plan.Next);
         Assert.Empty(plan.Restarts[1].Effects);
         Assert.Contains(
             "volume db pauses until the daemon is back, and its device stays; if the daemon stays away, " +
-            "the volume stops", plan.Restarts[3].Effects);
+            "the volume stops", plan.Restarts[3].Effects, StringComparer.Ordinal);
     }
 
     [Theory]
@@ -74,7 +75,8 @@ public sealed class UpgradePlannerTests
         UpgradeView plan = PlanOf(strict, node => node with { IsVoter = node.Name == "alpha" });
         Assert.All(plan.Restarts, one => Assert.True(one.IsSafe));
         Assert.Equal(["writes to volume db wait until the daemon is back"], plan.Restarts[0].Effects);
-        Assert.Contains("changes of the metadata wait until the daemon is back", plan.Restarts[2].Effects);
+        Assert.Contains("changes of the metadata wait until the daemon is back", plan.Restarts[2].Effects,
+            StringComparer.Ordinal);
         Assert.Equal("quorum", CodesOf(
             strict.Record(record => record with { OnQuorumLoss = QuorumLossPolicy.Error }), "beta"));
     }

@@ -31,7 +31,8 @@ public sealed class ClusterLinkTests
             Assert.Equal((0, ""), (done.Code, done.Error));
         }
 
-        Assert.Equal(Enumerable.Repeat("detach web {'isForced':false}", 4), good.Operations.Calls);
+        Assert.Equal(Enumerable.Repeat("detach web {'isForced':false}", 4), good.Operations.Calls,
+            StringComparer.Ordinal);
         Assert.Empty(foreign.Operations.Calls.Concat(cutOff.Operations.Calls));
 
         CommandResult none = await good.RunAsync(

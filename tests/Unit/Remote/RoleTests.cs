@@ -87,7 +87,8 @@ public sealed class RoleTests
         Assert.Equal(0, (await host.RunAsync(operate, "volume attach web --node a --nbd")).Code);
         Assert.Equal(0, (await host.RunAsync(host.Admit(AccessRole.Administer), $"volume {line}")).Code);
         Assert.Single(await host.AuditAsync(), record =>
-            record.StartsWith("remote-refused by access operate") && record.Contains("needs administer"));
+            record.StartsWith("remote-refused by access operate", StringComparison.Ordinal) &&
+            record.Contains("needs administer", StringComparison.Ordinal));
     }
 
     [Theory]
