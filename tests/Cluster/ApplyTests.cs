@@ -36,7 +36,7 @@ public sealed class ApplyTests
     }
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task TheDaemonsMayBeThoseOfTheFirstRelease()
     {
         string[] released = await ReleasedProgram.CommandAsync();

@@ -14,7 +14,7 @@ public sealed partial class MixedReleaseTests
     public Task AClusterIsUpgradedAndDowngraded() => RollAsync([s_orders[0]], failsOver: true);
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public Task EveryOrderOfRestartsWorksBothWays() => RollAsync(s_orders[1..], failsOver: false);
 
     private static async Task RollAsync(string[] orders, bool failsOver)

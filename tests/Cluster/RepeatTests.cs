@@ -29,7 +29,7 @@ public sealed class RepeatTests
     }
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task TheDaemonsMayBeThoseOfTheFirstRelease()
     {
         string[] released = await ReleasedProgram.CommandAsync();

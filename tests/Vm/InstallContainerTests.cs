@@ -4,7 +4,7 @@ using Xunit;
 namespace Ublk.Tests.Vm;
 
 /// <summary>docs/CONTAINER.md, typed word by word into a Debian host with a container engine.</summary>
-[Trait("Kind", "Long")]
+[Trait("Kind", "Delivery")]
 public sealed class InstallContainerTests : IDisposable
 {
     private const string Version = "1.0.0";

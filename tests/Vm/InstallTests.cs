@@ -4,7 +4,7 @@ using Xunit;
 namespace Ublk.Tests.Vm;
 
 /// <summary>docs/INSTALL.md, typed word by word into three empty Debian hosts.</summary>
-[Trait("Kind", "Long")]
+[Trait("Kind", "Delivery")]
 public sealed class InstallTests : IDisposable
 {
     private const string Older = "1.0.0";

@@ -15,7 +15,7 @@ public sealed class NuGetTests : IDisposable
     public void Dispose() => _home.Delete(recursive: true);
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task TheSamplesRunFromThePackages()
     {
         string[] packages = (await RunAsync($"'{Checkout.Root}/eng/nuget' --output '{Feed}'", isUser: false))

@@ -55,7 +55,7 @@ public sealed class MaintenanceTests
 
     // Of two nodes that are away, the one without maintenance left later, and is given up first.
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task ItsReplicaIsNotRebuilt()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(

@@ -32,7 +32,7 @@ public sealed class HypervisorTests : IDisposable
     }
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task VirshStartsMigratesAndDestroysAGuest()
     {
         Assert.SkipUnless(Signals.IsRoot, "namespaces and libvirtd need root");
@@ -83,7 +83,7 @@ public sealed class HypervisorTests : IDisposable
     }
 
     [Fact]
-    [Trait("Kind", "Long")]
+    [Trait("Kind", "Delivery")]
     public async Task TheProxmoxPackageHoldsThePluginAndPassesLintian()
     {
         string package = await RunAsync(
