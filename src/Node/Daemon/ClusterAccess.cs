@@ -258,7 +258,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         {
             await DetachAsync(volume, from, isForced, cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception inUse) when (ExitCodes.Of(inUse) == ExitCode.Busy)
+        catch (Exception inUse) when (
+            ExitCodes.Of(inUse) == ExitCode.Busy && Metadata.State.Volume(volume)?.Sharing is null)
         {
             // The node's own advice is for a detach, and names an option that a move does not have.
             throw new CommandException(ExitCode.Busy,

@@ -18,7 +18,12 @@ public sealed class NodeFindingTests
             .SelectMany(path => Regex.Matches(File.ReadAllText(path), @"\.TellsAsync\([^)]*")));
         MatchCollection all = Regex.Matches(codes, "\"[a-z-]+\"");
         Assert.NotEmpty(all);
-        Assert.DoesNotContain(all, code => !waits.Contains(code.Value, StringComparison.Ordinal));
+
+        // That one takes a day. ClusterFindingTests awaits it with a clock of its own.
+        Assert.Equal(
+            ["\"maintenance-forgotten\""],
+            all.Select(code => code.Value).Where(code => !waits.Contains(code, StringComparison.Ordinal)),
+            StringComparer.Ordinal);
     }
 
     [Fact]
