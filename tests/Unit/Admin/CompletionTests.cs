@@ -21,7 +21,9 @@ public sealed class CompletionTests
         Assert.Equal(
             ["a", "b"], await WordsAsync($"volume attach web {socket} --node "), StringComparer.Ordinal);
         Assert.Contains("b", await WordsAsync($"node drain {socket} "), StringComparer.Ordinal);
-        Assert.Equal(["b"], await WordsAsync($"volume {socket} move web b"), StringComparer.Ordinal);
+        Assert.Equal(
+            ["a", "--wait", "--no-wait"], await WordsAsync($"volume {socket} move web a"),
+            StringComparer.Ordinal);
         await host.StopServerAsync();
         Assert.DoesNotContain("web", await WordsAsync($"volume {socket} show "), StringComparer.Ordinal);
     }

@@ -100,7 +100,8 @@ public sealed class LogFloodTests : IDisposable
         string text = new('x', 10_000);
         for (int i = 0; i < Records; i++)
         {
-            VolumeLog.Said(_log.Log, LogLevel.Information, $"v{i}", "hook", text);
+            string volume = $"v{i}";
+            VolumeLog.Said(_log.Log, LogLevel.Information, volume, "hook", text);
         }
 
         VolumeLog.Warned(_log.Log, "db", text);
