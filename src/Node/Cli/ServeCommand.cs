@@ -54,7 +54,7 @@ internal static class ServeCommand
         Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),
         Setting("web", "Where to serve metrics and the status page, ADDRESS[:PORT]; on an address that " +
             "other hosts reach, with TLS and a login (default: off; port 7453)"),
-        Setting("remote", "Where to serve the admin API over HTTPS, to clients from 'qublk access create': " +
+        Setting("remote", "Where to serve the admin API over HTTPS, to clients from 'access create': " +
             "on, or ADDRESS[:PORT] (default: off; port 7454)"),
         Setting("notify", "Webhook URLs or programs that are told of this node's events, with commas " +
             "(default: none)"),

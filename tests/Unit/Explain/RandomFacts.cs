@@ -38,8 +38,20 @@ internal sealed class RandomFacts(int[] choices)
             Replicas = [.. facts.Record.Replicas.Select(replica => Said(replica.Id))],
             Writer = Writer(facts.Writer!),
         };
-        return facts;
+        return facts with
+        {
+            Nodes = [.. facts.Nodes.Select(node => node with { MaintenanceSince = Since() })],
+            View = facts.View with
+            {
+                Sharing = Since() is not { } since ? null : new SharingView(
+                    since, new("alpha", IsWriter: true),
+                    new("beta", IsWriter: false, Problem: Among(null, "no\nanswer"))),
+            },
+        };
     }
+
+    private DateTimeOffset? Since() =>
+        Among<DateTimeOffset?>(null, null, VolumeStory.Now.AddMinutes(-2), VolumeStory.Now.AddDays(-3));
 
     private NodeView Node(NodeView node) => node with
     {

@@ -11,7 +11,7 @@ internal static class AccessFileCommands
     {
         var source = new Argument<string>("FILE")
         {
-            Description = "What 'qublk access create' has printed; - for standard input",
+            Description = "What 'access create' has printed; - for standard input",
         };
         var name = new Option<string?>("--as")
         {

@@ -100,7 +100,7 @@ internal sealed record ClusterChoice(string Text, string Source)
     {
         var option = new Option<string?>("--cluster")
         {
-            Description = "Ask a remote cluster over HTTPS: a name from 'qublk access import', or the path " +
+            Description = "Ask a remote cluster over HTTPS: a name from 'access import', or the path " +
                 $"of an access file; add @HOST[:PORT] to ask one node only (default: ${Variable})",
             HelpName = "NAME",
             Recursive = isRecursive,
