@@ -54,5 +54,5 @@ systemctl enable qublk
 same /etc/qublk "$(leftovers)"
 [[ -s /var/lib/qublk/node.pem ]]
 
-dpkg --install /packages/new/*.deb
+dpkg --install --force-confold /packages/new/*.deb
 says 6 'a package has installed qublk' /tmp/new/install
