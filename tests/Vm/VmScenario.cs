@@ -24,6 +24,9 @@ internal sealed record VmScenario
     /// <summary>Kernels for which eng/test has no time without --long.</summary>
     public required IReadOnlyList<string> LongKernels { get; init; }
 
+    /// <summary>Whether its daemons miss their deadlines if other tests share the processors.</summary>
+    public required bool RunsAlone { get; init; }
+
     /// <summary>Reads the header of a script.</summary>
     /// <param name="path">The script.</param>
     /// <param name="isFull">Whether the full counts and kernels are wanted.</param>
@@ -53,6 +56,7 @@ internal sealed record VmScenario
             TimeoutSeconds = int.Parse(timeout, CultureInfo.InvariantCulture),
             Kernels = [.. kernels],
             LongKernels = Words("long-kernels"),
+            RunsAlone = Value("alone", "no") is "yes",
         };
     }
 

@@ -14,10 +14,10 @@ public sealed class VmScenarioTests
 
     private static readonly string s_seed = Environment.GetEnvironmentVariable("QUBLK_SEED") ?? "1";
 
-    public static TheoryData<string, string> Scenarios(bool isLong)
+    public static TheoryData<string, string> Scenarios(bool isLong, bool isAlone)
     {
         var data = new TheoryData<string, string>();
-        foreach (VmScenario scenario in All(Thoroughness.IsFull))
+        foreach (VmScenario scenario in All(Thoroughness.IsFull).Where(s => isLong || s.RunsAlone == isAlone))
         {
             foreach (string kernel in isLong ? scenario.LongKernels : scenario.Kernels)
             {
@@ -30,11 +30,16 @@ public sealed class VmScenarioTests
 
     [Theory]
     [Trait("Kind", "Long")]
-    [MemberData(nameof(Scenarios), true)]
+    [MemberData(nameof(Scenarios), true, true)]
     public Task LongScenarioHolds(string name, string kernel) => ScenarioHolds(name, kernel);
 
     [Theory]
-    [MemberData(nameof(Scenarios), false)]
+    [Trait("Kind", "Alone")]
+    [MemberData(nameof(Scenarios), false, true)]
+    public Task ClusterScenarioHolds(string name, string kernel) => ScenarioHolds(name, kernel);
+
+    [Theory]
+    [MemberData(nameof(Scenarios), false, false)]
     public async Task ScenarioHolds(string name, string kernel)
     {
         VmScenario scenario = All(Thoroughness.IsFull).Single(s => s.Name == name);

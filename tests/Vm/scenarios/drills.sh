@@ -6,6 +6,7 @@
 # full-timeout: 3000
 # boots: 1
 # full-boots: 2
+# alone: yes
 # kernels: newest
 # full-kernels: 6.12
 . "$(dirname "$0")/lib.sh"

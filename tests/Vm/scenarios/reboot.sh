@@ -5,6 +5,7 @@
 # timeout: 500
 # boots: 3
 # full-boots: 11
+# alone: yes
 # kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
