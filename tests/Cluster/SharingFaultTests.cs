@@ -4,7 +4,6 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>Nodes die, restart and are cut off while they share a volume.</summary>
-[Trait("Kind", "Delivery")]
 public sealed class SharingFaultTests
 {
     private const int TimedOut = 8;
