@@ -106,6 +106,54 @@ public sealed class SharingFaultTests
     });
 
     [Fact]
+    public Task ATurnThatArrivesDuringAnUnshareAttachesNothing() => RunAsync(async (cluster, volume) =>
+    {
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+        for (int round = 0; round < 8; round++)
+        {
+            using (NbdClient asking = await SharedVolume.ConnectAsync(beta))
+            {
+                // The frozen writer passes the turn only while the unshare is under way.
+                alpha.Freeze();
+                Task read = asking.ReadAsync(0, new byte[BlockRecord.Bytes]);
+                Task unshare = beta.DoAsync("volume", "unshare", "db", "beta", "--force", "--yes");
+                await Task.Delay(Random.Shared.Next(100));
+                alpha.Thaw();
+                await unshare;
+                await read.ConfigureAwait(
+                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            }
+
+            await volume.Load.GoOnAsync(100);
+            Assert.False(File.Exists(beta.SocketOf("db")));
+            await alpha.DoAsync("volume", "share", "db", "beta");
+        }
+
+        Assert.DoesNotMatch(": (resumed|taken-over|lost):", beta.ReadLog());
+        await volume.FinishAsync(alpha);
+    });
+
+    [Fact]
+    public Task AStandbyThatCannotResumeSaysSoAndCanLeave() => RunAsync(async (cluster, volume) =>
+    {
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+        await beta.KillAsync();
+        File.Delete(beta.SocketOf("db"));
+        DirectoryInfo obstacle = Directory.CreateDirectory(beta.SocketOf("db"));
+        await beta.StartAsync();
+        await Wait.UntilAsync(
+            () => Task.FromResult(beta.ReadLog().Contains(": resume-failed:", StringComparison.Ordinal)),
+            () => "beta does not report its export");
+        await volume.Load.GoOnAsync(100);
+
+        obstacle.Delete();
+        await alpha.DoAsync("volume", "unshare", "db", "beta");
+        await alpha.DoAsync("volume", "share", "db", "beta");
+        await volume.MoveClientAsync(beta);
+        await volume.FinishAsync(beta);
+    });
+
+    [Fact]
     public async Task WithoutALeaderTheWriterKeepsItsTurn()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
