@@ -86,7 +86,6 @@ need_scenario_tools() {
         dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
         nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3 \
         nft:nftables
-    need_hypervisor_tools
 }
 
 # What tests/Cluster/Hypervisors needs. These packages of libvirt bring no service and no network.

@@ -67,7 +67,8 @@ public sealed class RepeatTests
     {
         const string Create = "volume create db --size 4M --node alpha --node beta --node gamma";
         await RepeatAsync(one, other, $"{Create} --if-not-exists --wait");
-        (await one.TypeAsync(Create)).Refused(Busy, "volume db");
+        (await one.TypeAsync(Create))
+            .Refused(Busy, other is null ? "there is a volume db" : "volume db already exists");
         (await one.TypeAsync("volume create db --size 8M --checksums --if-not-exists"))
             .Refused(Busy, "size is 4 MiB, not 8 MiB; checksums is false, not true");
         foreach (string line in (string[])

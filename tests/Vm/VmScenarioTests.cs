@@ -14,32 +14,24 @@ public sealed class VmScenarioTests
 
     private static readonly string s_seed = Environment.GetEnvironmentVariable("QUBLK_SEED") ?? "1";
 
-    public static TheoryData<string, string> Scenarios(bool isLong, bool isAlone)
-    {
-        var data = new TheoryData<string, string>();
-        foreach (VmScenario scenario in All(Thoroughness.IsFull).Where(s => isLong || s.RunsAlone == isAlone))
-        {
-            foreach (string kernel in isLong ? scenario.LongKernels : scenario.Kernels)
-            {
-                data.Add(scenario.Name, kernel);
-            }
-        }
+    public static TheoryData<string, string> Long => RunsOf(one => one.LongKernels);
 
-        return data;
-    }
+    public static TheoryData<string, string> Alone => RunsOf(one => one.RunsAlone ? one.Kernels : []);
+
+    public static TheoryData<string, string> Short => RunsOf(one => one.RunsAlone ? [] : one.Kernels);
 
     [Theory]
     [Trait("Kind", "Long")]
-    [MemberData(nameof(Scenarios), true, true)]
+    [MemberData(nameof(Long))]
     public Task LongScenarioHolds(string name, string kernel) => ScenarioHolds(name, kernel);
 
     [Theory]
     [Trait("Kind", "Alone")]
-    [MemberData(nameof(Scenarios), false, true)]
+    [MemberData(nameof(Alone))]
     public Task ClusterScenarioHolds(string name, string kernel) => ScenarioHolds(name, kernel);
 
     [Theory]
-    [MemberData(nameof(Scenarios), false, false)]
+    [MemberData(nameof(Short))]
     public async Task ScenarioHolds(string name, string kernel)
     {
         VmScenario scenario = All(Thoroughness.IsFull).Single(s => s.Name == name);
@@ -86,6 +78,9 @@ public sealed class VmScenarioTests
         await process.WaitForExitAsync();
         return (process.ExitCode, await output + await errors);
     }
+
+    private static TheoryData<string, string> RunsOf(Func<VmScenario, IEnumerable<string>> kernels) =>
+        [.. All(Thoroughness.IsFull).SelectMany(one => kernels(one).Select(kernel => (one.Name, kernel)))];
 
     private static IEnumerable<VmScenario> All(bool isFull) =>
         Directory.EnumerateFiles(Path.Combine(Checkout.Root, "tests", "Vm", "scenarios"), "*.sh")

@@ -217,6 +217,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task DetachAsync(
         string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
     {
+        // The attached node refuses this too, but it may be down, or not know of the sharing yet.
         if (!isForced && Metadata.State.Volume(volume) is { } record &&
             SharingRules.ObstacleOf(Metadata.State, record) is { } shared)
         {

@@ -133,8 +133,9 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         if (Find(order.Volume) is { } there &&
             (!order.IsOnlyTemporary || there.IsAs(new AttachOrder { Volume = order.Volume })))
         {
-            // Until the metadata has the end, a turn that arrives must not attach the volume again.
             await CheckSharingAsync(order).ConfigureAwait(false);
+
+            // Until the metadata has the end, a turn that arrives must not attach the volume again.
             Begin(order.Volume, null);
             try
             {
@@ -295,7 +296,13 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     {
         lock (_lock)
         {
-            return Find(volume) ?? (_begun[volume] = null);
+            ServedVolume? there = Find(volume);
+            if (there is null)
+            {
+                Begin(volume, null);
+            }
+
+            return there;
         }
     }
 

@@ -63,8 +63,9 @@ public sealed class AccessCommandTests
         Assert.Equal(2, (await host.RunAsync("access create backup")).Code);
         Assert.Equal(2, (await host.RunAsync("access create Backup --role read")).Code);
         Assert.Equal(2, (await host.RunAsync("access create b --role read --expires 99999999d")).Code);
-        Assert.Equal(
-            ["accesses"], host.Operations.Calls.Distinct(StringComparer.Ordinal), StringComparer.Ordinal);
+
+        // After a refusal the command looks once more, in case a concurrent run has made the access.
+        Assert.Equal(["accesses", "accesses", "accesses"], host.Operations.Calls, StringComparer.Ordinal);
     }
 
     [Fact]

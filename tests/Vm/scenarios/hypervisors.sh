@@ -4,6 +4,7 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400
+# hypervisors: yes
 # full-kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
