@@ -77,7 +77,7 @@ public interface IUblkDriver : IDisposable
     /// <summary>Numbers of the devices that exist, ascending.</summary>
     IReadOnlyList<int> ListDevices();
 
-    /// <summary>Whether another process holds the block device (a mount, an exclusive open).</summary>
+    /// <summary>Whether the block device is mounted, or a visible process has it open.</summary>
     /// <param name="deviceId">Device.</param>
     bool IsInUse(int deviceId);
 }

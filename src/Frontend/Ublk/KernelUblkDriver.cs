@@ -154,7 +154,7 @@ public sealed class KernelUblkDriver : IUblkDriver
         int result = FileHandle.TryOpen(
             BlockPath(deviceId), FileAccess.Read, OpenOptions.Exclusive, out FileHandle? file);
         file?.Dispose();
-        return result == -Errno.EBUSY;
+        return result == -Errno.EBUSY || DeviceOpeners.Exist(BlockPath(deviceId));
     }
 
     /// <inheritdoc/>

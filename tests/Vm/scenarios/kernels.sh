@@ -17,6 +17,13 @@ partitions() {
     mount "${dev}p1" /mnt/fs
     expect_code 6 "$qublk" local detach "$dev"
     umount /mnt/fs
+
+    # As a hypervisor opens its disks: not exclusively.
+    for opened in "$dev" "${dev}p2"; do
+        exec 3<"$opened"
+        expect_code 6 "$qublk" local detach "$dev" 3<&-
+        exec 3<&-
+    done
     detach "$dev"
 }
 
