@@ -74,8 +74,10 @@ public sealed class ApplyTests
     {
         TestNode alpha = cluster.Alpha;
         await using BlockLoad load = await BlockLoad.StartAsync(cluster.Gamma.SocketOf("db"), "db");
+        await alpha.DoAsync("volume", "create", "old", "--size", "4M");
         string file = Write(alpha, """
             volumes:
+              - {name: old, state: absent}
               - {name: db, size: 80M, replicas: 4, on-quorum-loss: error}
               - {name: web, nodes: [gamma], attachment: {node: beta, nbd: true}}
             """);
@@ -83,6 +85,7 @@ public sealed class ApplyTests
         // The first run begins jobs and leaves them; Ctrl-C ends the second after its first step.
         Outcome begun = (await alpha.TypeAsync($"apply {file} --yes --no-wait --json")).Done();
         Assert.True(begun.Json.GetProperty("differs").GetBoolean(), begun.Text);
+        Assert.NotNull(await alpha.VolumeAsync("old"));
         using (var output = new InterruptingWriter())
         {
             (await alpha.TypeAsync($"apply {file} --yes", null, output, output.Ended.Token))

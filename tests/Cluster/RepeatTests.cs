@@ -110,6 +110,9 @@ public sealed class RepeatTests
     private async Task ShareAsync(TestNode one, TestNode other)
     {
         (await one.TypeAsync("volume attach web --node alpha --nbd")).Done();
+        (await one.TypeAsync("node cordon alpha")).Done();
+        (await one.TypeAsync("volume attach web --node alpha --nbd")).Done();
+        (await one.TypeAsync("node uncordon alpha")).Done();
         await RepeatAsync(one, other, "volume share web beta --wait");
         await RepeatAsync(one, other, "volume unshare web alpha");
         (await one.TypeAsync("volume detach web")).Done();

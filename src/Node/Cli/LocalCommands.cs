@@ -159,9 +159,10 @@ internal static class LocalCommands
             using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
             var operations = new LocalOperations(driver, run, s_time);
             string[] names = parse.GetValue(devices) ?? [];
-            List<int> ids = names.Length > 0
-                ? [.. names.Select(operations.Resolve)] : operations.Orphans();
             bool mayBeNone = parse.GetValue(Repetition.IfExists);
+            List<int> ids = names.Length == 0 ? operations.Orphans()
+                : [.. names.Where(name => !mayBeNone || operations.Find(name) is not null)
+                    .Select(operations.Resolve)];
             ids = mayBeNone ? [.. ids.Intersect(operations.Orphans())] : ids;
             if (ids.Count == 0)
             {

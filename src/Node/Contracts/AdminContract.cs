@@ -178,6 +178,12 @@ internal sealed record AttachmentView
 
     /// <summary>Why it is not served; null when it is.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>
+    /// The frontends that were asked for, whether they run or not; none for a job's attachment. Older daemons
+    /// omit it.
+    /// </summary>
+    public AttachRequest? Requested { get; init; }
 }
 
 /// <summary>A volume as the cluster sees it.</summary>

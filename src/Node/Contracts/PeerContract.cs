@@ -264,6 +264,10 @@ internal sealed record NodeReport
     /// <summary>The progress of the jobs that this node carries out; null from an older release.</summary>
     public IReadOnlyList<JobProgressReport>? Jobs { get; init; }
 
+    /// <summary>Its level; 0 for a program without jobs, and null for one that only announces it.</summary>
+    [JsonIgnore]
+    public int? KnownLevel => Level ?? (Jobs is null ? 0 : null);
+
     public required IReadOnlyList<ReplicaStatus> Replicas { get; init; }
 
     public required IReadOnlyList<AttachmentReport> Attachments { get; init; }

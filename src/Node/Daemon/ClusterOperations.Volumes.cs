@@ -138,10 +138,11 @@ internal sealed partial class ClusterOperations
         string volume, AttachRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        _ = VolumeIn(state, volume);
+        AttachmentRecord? now = VolumeIn(state, volume).Attachment;
         NodeRecord node = request.Node is { } name ? NodeIn(state, name)
             : state.Node(Node.Identity.Node)!;
-        if (node.Standing != NodeStanding.Active)
+        bool isRepeated = now is { IsTemporary: false } && now.Node == node.Id;
+        if (node.Standing != NodeStanding.Active && !isRepeated)
         {
             throw new CommandException(ExitCode.Busy,
                 $"node {node.Name} accepts no volumes: " + (node.Maintenance is null

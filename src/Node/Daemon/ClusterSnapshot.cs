@@ -146,9 +146,7 @@ internal sealed class ClusterSnapshot
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             IsLeader = _known.Leader == node.Address,
             Version = report?.Version,
-
-            // A program without jobs announces no level, so the book would tell of an earlier program.
-            Level = report?.Level ?? (report is { Jobs: null } ? 0 : _known.Addresses?.LastLevelOf(node)),
+            Level = report?.KnownLevel ?? _known.Addresses?.LastLevelOf(node),
             FreeBytes = report?.FreeBytes ?? 0,
             TotalBytes = report?.TotalBytes ?? 0,
             UsedBytes = report?.TotalBytes - report?.FreeBytes,
@@ -338,6 +336,12 @@ internal sealed class ClusterSnapshot
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
                     "its daemon has not started the volume yet, or has stopped it"
                 : report.Problem,
+            Requested = new AttachRequest
+            {
+                Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress,
+                TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
+                TlsCa = attachment.SecureNbd?.Authority,
+            },
         };
     }
 }

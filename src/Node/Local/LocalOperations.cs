@@ -33,7 +33,11 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
 
     /// <summary>Finds a device by its number, its path, or an attached image.</summary>
     /// <exception cref="CommandException">No device matches.</exception>
-    public int Resolve(string text)
+    public int Resolve(string text) => Find(text) ?? throw new CommandException(ExitCode.NotFound,
+        $"{text} is neither a device number nor an attached image; see 'qublk local list'");
+
+    /// <summary>Like <see cref="Resolve"/>; null for an image that is not attached.</summary>
+    public int? Find(string text)
     {
         const string Node = "ublkb";
         string name = text.StartsWith("/dev/", StringComparison.Ordinal) ? text[5..] : text;
@@ -54,8 +58,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             }
         }
 
-        throw new CommandException(ExitCode.NotFound,
-            $"{text} is neither a device number nor an attached image; see 'qublk local list'");
+        return null;
     }
 
     /// <summary>Stops a device, whichever process serves it, and waits until it is removed.</summary>

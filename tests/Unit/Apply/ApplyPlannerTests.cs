@@ -77,6 +77,8 @@ public sealed class ApplyPlannerTests
     [InlineData("name: web, attachment: absent", "qublk volume detach web --force")]
     [InlineData("name: new, size: 1G, nodes: [a]", "node a does not answer")]
     [InlineData("name: web, nodes: [a, b]", "its replica on c cannot go while the one on a is not in sync")]
+    [InlineData("name: web, state: absent", "node a has a replica, and does not answer")]
+    [InlineData("name: web, quorum: 3", "writes would wait for 3 replicas, and 2 answer")]
     public void ASilentNodeIsNeverOverruled(string volume, string problem) =>
         Assert.Contains(problem, Problems(volume, WithoutA()));
 
@@ -155,9 +157,52 @@ public sealed class ApplyPlannerTests
     }
 
     [Fact]
+    public void AnAttachmentWhoseFrontendsDoNotRunIsStillTheUsers()
+    {
+        var tls = new AttachRequest { Nbd = "0.0.0.0:7", TlsCert = "/c", TlsKey = "/k", TlsCa = "/a" };
+        Assert.Contains("detach it first", Problems("name: web, state: absent", Idle(tls)));
+        Assert.Contains("detach it first", Problems("name: web, state: absent", Idle(requested: null)));
+        Assert.Equal("detach it from a", Steps("name: web, attachment: absent", Idle(tls)));
+        VolumeFile exported = VolumeFile.Parse("f", VolumeExport.Of(Idle(tls).Volumes, isJson: false));
+        Assert.Equal(tls with { Node = "a" }, Assert.Single(exported.Volumes).Attachment);
+    }
+
+    [Fact]
+    public void ALaterPlanPairsTheReplicasAsTheFirstDid()
+    {
+        const string Volume = "name: web, nodes: [d, e]";
+        ClusterView cluster = With(s_web with { Attachment = null }) with
+        {
+            Nodes = [.. Nodes(100L << 30, "a", "b", "c", "d", "e")
+                .Select(node => node with { Domain = node.Name is "a" or "d" ? "rack" : node.Name })],
+        };
+        IReadOnlyList<ApplyStep> shown = Plan(Volume, cluster).Steps;
+        Assert.Equal("move its replica on c to d", shown[0].Text);
+        ApplyPlan later = Plan(Volume, cluster with
+        {
+            Volumes = [cluster.Volumes[0] with { Replicas = [.. s_web.Replicas.Take(2), Replica(4, "d")] }],
+        });
+        Assert.Equal([false, true, true], shown.Select(step => step.DueIn(later) is not null));
+    }
+
+    [Fact]
+    public void AReplicaGoesToTheNodeThatWasShown()
+    {
+        const string Volume = "name: web, replicas: 4";
+        NodeView[] nodes = Nodes(100L << 30, "a", "b", "c", "d", "e");
+        ClusterView cluster = s_cluster with { Nodes = nodes };
+        Assert.Contains("on e;", Steps($"{Volume}}}, {{name: new, size: 50G, nodes: [d]", cluster));
+
+        ApplyStep shown = Assert.Single(Plan(Volume, cluster).Steps);
+        ApplyPlan later = Plan(
+            Volume, cluster with { Nodes = [.. nodes[..4], nodes[4] with { FreeBytes = 900L << 30 }] });
+        Assert.Equal(("e", "d"), (later.Steps[0].Replica.Node, shown.DueIn(later)!.Replica.Node));
+    }
+
+    [Fact]
     public void TheAttachmentOfAJobIsNotTheUsers()
     {
-        ClusterView cluster = With(s_web with { Attachment = s_web.Attachment! with { Device = null } });
+        ClusterView cluster = Idle(new AttachRequest());
         Assert.Equal("", Steps("name: web, attachment: absent", cluster));
         Assert.Equal("attach it to a for a block device", Steps("name: web, attachment: {node: a}", cluster));
     }
@@ -198,6 +243,9 @@ public sealed class ApplyPlannerTests
     ];
 
     private static ClusterView With(VolumeView volume) => s_cluster with { Volumes = [volume] };
+
+    private static ClusterView Idle(AttachRequest? requested) =>
+        With(s_web with { Attachment = s_web.Attachment! with { Device = null, Requested = requested } });
 
     private static ClusterView WithoutA() => With(s_web with
     {

@@ -41,6 +41,7 @@ repeat local attach "$image" --background --if-not-exists --take-over
 repeat local detach "$image" --if-exists
 expect_code 0 "$qublk" local detach 0 --if-exists
 expect_code 5 "$qublk" local detach 0
+expect_code 0 "$qublk" local recover "$image" --if-exists
 
 say 'a mirror'
 id=0123456789abcdef0123456789abcdef

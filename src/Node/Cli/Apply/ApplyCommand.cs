@@ -59,19 +59,33 @@ internal sealed class ApplyCommand
         using var wait = new CommandWait(session);
         var run = new ApplyRun(session, wait, file, session.Value(_move));
         var done = new List<ApplyStep>();
-        foreach (ApplyStep shown in steps)
+        ILookup<bool, ApplyStep> deletes = steps.ToLookup(step => step.Kind == StepKind.Delete);
+        await DoAsync(deletes[false]).ConfigureAwait(false);
+
+        // A step may have been skipped, or only begun.
+        if (deletes.Contains(true) &&
+            (await run.CheckAsync(now => now.OnlyDeletes).ConfigureAwait(false)).OnlyDeletes)
         {
-            if (await run.DoAsync(shown).ConfigureAwait(false) is { } step)
-            {
-                done.Add(step);
-                session.Output.Say($"{(wait.IsWaived ? "accepted" : "done")}: {step}");
-            }
+            await DoAsync(deletes[true]).ConfigureAwait(false);
         }
 
-        ApplyPlan left = steps.Length == 0 ? plan : await run.CheckAsync().ConfigureAwait(false);
+        ApplyPlan left =
+            steps.Length == 0 ? plan : await run.CheckAsync(now => now.IsEmpty).ConfigureAwait(false);
         await run.SettleAsync().ConfigureAwait(false);
         return Answer(session, done, left, plan.IsEmpty ? null : left.IsEmpty ? "the volumes are as described"
             : "changes are under way; run the command again for the rest");
+
+        async Task DoAsync(IEnumerable<ApplyStep> shown)
+        {
+            foreach (ApplyStep one in shown)
+            {
+                if (await run.DoAsync(one).ConfigureAwait(false) is { } step)
+                {
+                    done.Add(step);
+                    session.Output.Say($"{(wait.IsWaived ? "accepted" : "done")}: {step}");
+                }
+            }
+        }
     }
 
     private static async Task<VolumeFile> ReadAsync(AdminSession session, string path)

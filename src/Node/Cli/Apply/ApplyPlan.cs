@@ -45,7 +45,14 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
 
     /// <summary>Whether consent to this step covers a step of a later plan for the same volume.</summary>
     public bool Covers(ApplyStep later) =>
-        later.Kind == Kind && later.Leaving == Leaving && (Found is null || later.Found?.Id == Found.Id);
+        later.Kind == Kind && later.Leaving == Leaving && (Found is null || later.Found?.Id == Found.Id) &&
+        later.Found?.Replicas.Any(one => one.Decides && one.Node == Replica.Node) != true;
+
+    /// <summary>The step of a later plan that this one covers, on the node that this one has named.</summary>
+    /// <returns>Null if it is not due any more.</returns>
+    public ApplyStep? DueIn(ApplyPlan later) => later.Steps.FirstOrDefault(Covers) is not { } step ? null
+        : step.Replica.Node == Replica.Node ? step
+        : step with { Text = Text, Replica = step.Replica with { Node = Replica.Node } };
 
     public override string ToString() => $"{Wanted.Name}: {Text}";
 }
@@ -62,4 +69,7 @@ internal sealed record ApplyPlan(
 
     /// <summary>Whether the volumes are as described.</summary>
     public bool IsEmpty => Steps.Count == 0 && Problems.Count == 0;
+
+    /// <summary>Whether nothing but deletions is left to do.</summary>
+    public bool OnlyDeletes => Steps.All(step => step.Kind == StepKind.Delete) && Problems.Count == 0;
 }

@@ -5,14 +5,12 @@ using Key = Ublk.Node.Cli.Apply.VolumeKeys;
 
 namespace Ublk.Node.Cli.Apply;
 
-/// <content>Attachments. No step uses force, so a volume that is in use stays where it is.</content>
+/// <content>Attachments. No step uses force: only a node's hook stops the users of a volume.</content>
 internal sealed partial class ApplyPlanner
 {
-    // A job attaches a detached volume for itself, without frontends; that gives way to an attach.
-    private AttachmentView? UsersAttachment => _found?.Attachment is { } now &&
-        (now.HasFrontends() || now.Stage is null ||
-            !(AdminTables.IsServed(now) || ChangeUnderWay is not null))
-            ? now : null;
+    // A job's attachment gives way to an attach.
+    private AttachmentView? UsersAttachment =>
+        _found?.Attachment is { } now && !now.IsOfJob(ChangeUnderWay is not null) ? now : null;
 
     private void PlanAttachment(bool mayMove)
     {

@@ -41,6 +41,10 @@ internal sealed partial class ApplyPlanner
 
         if (before == after && _wanted.WriteQuorum is { } quorum && quorum != found.WriteQuorum)
         {
+            int there = coming.Length + staying.Count(one => _room.IsReachable(one.Node));
+            Refuse(Key.Quorum, quorum <= there || quorum > after ? null
+                : $"it would stand still: writes would wait for {quorum} replicas, and {there} answer; " +
+                "bring the others back first");
             Add(StepKind.SetQuorum, $"change quorum from {found.WriteQuorum} to {quorum}");
         }
 
@@ -56,7 +60,8 @@ internal sealed partial class ApplyPlanner
         };
     }
 
-    // The least useful replica leaves first.
+    // The least useful replica leaves first. If the file names the nodes, domains do not count: they change
+    // with each step, and a later plan must pair the replicas as the first one did.
     private List<ReplicaView> TakeLeaving(List<ReplicaView> staying, int count)
     {
         var leaving = new List<ReplicaView>();
@@ -66,8 +71,8 @@ internal sealed partial class ApplyPlanner
             .OrderBy(one => one.IsWell())
             .ThenBy(one => _room.ProblemOf(one.Node) is null)
             .ThenBy(one => one.Node == (_wanted.Attachment?.Node ?? UsersAttachment?.Node))
-            .ThenByDescending(
-                one => staying.Count(other => _room.DomainOf(other.Node) == _room.DomainOf(one.Node)))
+            .ThenByDescending(one => _wanted.Nodes is not null ? 0
+                : staying.Count(other => _room.DomainOf(other.Node) == _room.DomainOf(one.Node)))
             .ThenByDescending(one => one.Id)
             .FirstOrDefault() is { } next)
         {

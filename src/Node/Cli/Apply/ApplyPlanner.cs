@@ -31,7 +31,9 @@ internal sealed partial class ApplyPlanner
     {
         var room = new PlannedRoom(cluster);
         ApplyPlanner[] planners = [.. volumes.Select(volume => new ApplyPlanner(volume, cluster, room))];
-        foreach (ApplyPlanner planner in planners)
+
+        // New volumes take their room first, as they do when the steps are done.
+        foreach (ApplyPlanner planner in planners.OrderBy(one => one._found is not null))
         {
             planner.PlanVolume(mayMove);
         }
@@ -71,7 +73,9 @@ internal sealed partial class ApplyPlanner
             return;
         }
 
-        if (UsersAttachment is { } attachment && !_wanted.IsDetached)
+        // No volume is deleted on the guess that its attachment is a job's.
+        AttachmentView? users = _found.Attachment is { Requested: null } unsure ? unsure : UsersAttachment;
+        if (users is { } attachment && !_wanted.IsDetached)
         {
             Refuse(Key.State, $"it is attached to node {attachment.Node}; detach it first, or write " +
                 $"'{Key.Attachment}: {Key.Absent}' too");
@@ -79,6 +83,13 @@ internal sealed partial class ApplyPlanner
         else if (_found.Attachment is { } any)
         {
             PlanDetachment(any);
+        }
+
+        foreach (ReplicaView silent in _found.Replicas.Where(
+            one => _room.Find(one.Node) is not null && !_room.IsReachable(one.Node)))
+        {
+            Refuse(Key.State, $"node {silent.Node} has a replica, and does not answer; start it, or if it " +
+                "is lost for good, see 'qublk node remove --help'");
         }
 
         Add(StepKind.Delete, $"delete it, with all of its data ({ByteSize.Exact(_found.SizeBytes)})");

@@ -45,7 +45,7 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 ExitCode.Busy, $"stopped, because the cluster has changed:\n{file.Describe(now.Problems)}");
         }
 
-        if (now.Steps.FirstOrDefault(shown.Covers) is not { } step)
+        if (shown.DueIn(now) is not { } step)
         {
             return null;
         }
@@ -57,8 +57,8 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         }
         catch (CommandException failure)
         {
-            bool IsDue(ApplyPlan? plan) => plan is null || plan.Problems.Count > 0 ||
-                plan.Steps.Any(other => step.Covers(other) && other.Replica == step.Replica);
+            bool IsDue(ApplyPlan? plan) =>
+                plan is null || plan.Problems.Count > 0 || step.DueIn(plan) is not null;
 
             // A concurrent run that does the same step gets in the way with these codes.
             bool isFailure = failure.Code is not (ExitCode.Busy or ExitCode.NotFound) || IsDue(
@@ -72,15 +72,16 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
     }
 
     /// <summary>
-    /// Checks the result of all steps, and returns what still differs because of --no-wait.
+    /// Checks the result of the steps so far, and returns what still differs.
     /// </summary>
+    /// <param name="isReached">What must hold, unless --no-wait was given.</param>
     /// <exception cref="CommandException">The volumes are not as described.</exception>
-    public async Task<ApplyPlan> CheckAsync()
+    public async Task<ApplyPlan> CheckAsync(Func<ApplyPlan, bool> isReached)
     {
         ApplyPlan left = await wait.BrieflyAsync(
-            () => SettledPlanAsync(file.Volumes), plan => !plan.IsEmpty && !wait.IsWaived, s_patience)
+            () => SettledPlanAsync(file.Volumes), plan => !isReached(plan) && !wait.IsWaived, s_patience)
             .ConfigureAwait(false);
-        return left.IsEmpty || wait.IsWaived ? left : throw new CommandException(ExitCode.Busy,
+        return isReached(left) || wait.IsWaived ? left : throw new CommandException(ExitCode.Busy,
             "the cluster has changed meanwhile, and still differs; run the command again:\n" +
             (left.Problems.Count > 0 ? file.Describe(left.Problems) : string.Join('\n', left.Steps)));
     }

@@ -19,11 +19,19 @@ internal static class Frontends
         attachment.Nbd?.StartsWith("nbds", StringComparison.Ordinal) == true;
 
     /// <summary>
-    /// The request that attaches a volume as it is now. It has no frontends if they are not known, and if
-    /// they use TLS, because the cluster does not tell the files.
+    /// Whether a job has attached a detached volume for itself. With an older daemon this is a guess.
     /// </summary>
-    public static AttachRequest RequestOf(string volume, AttachmentView now) => now.HasTls()
-        ? new AttachRequest { Node = now.Node }
+    public static bool IsOfJob(this AttachmentView now, bool isChanging) => now.Requested is { } requested
+        ? !requested.HasFrontends()
+        : !now.HasFrontends() && now.Stage is not null && (AdminTables.IsServed(now) || isChanging);
+
+    /// <summary>
+    /// The request that attaches a volume as it is now. With an older daemon, it has no frontends if they do
+    /// not run or use TLS.
+    /// </summary>
+    public static AttachRequest RequestOf(string volume, AttachmentView now) => now.Requested is { } requested
+        ? requested with { Node = now.Node }
+        : now.HasTls() ? new AttachRequest { Node = now.Node }
         : new AttachRequest
         {
             Node = now.Node,

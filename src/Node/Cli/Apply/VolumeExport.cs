@@ -58,8 +58,7 @@ internal static class VolumeExport
             [Key.Failover] = ValueWords.Of(volume.Failover),
         };
 
-        // Without frontends, a served attachment is only that of a job.
-        if (volume.Attachment is { } now && (now.HasFrontends() || !AdminTables.IsServed(now)))
+        if (volume.Attachment is { } now && !now.IsOfJob(isChanging: false))
         {
             AttachRequest request = Frontends.RequestOf(volume.Name, now);
             var attachment = new JsonObject { [Key.Node] = request.Node };
@@ -68,6 +67,12 @@ internal static class VolumeExport
                 attachment[Key.Ublk] = request.Ublk;
                 attachment[Key.Nbd] = request.Nbd is { Length: > 0 } address
                     ? JsonValue.Create(address) : JsonValue.Create(request.Nbd is not null);
+            }
+
+            if (request.TlsCert is not null)
+            {
+                (attachment[Key.TlsCert], attachment[Key.TlsKey], attachment[Key.TlsCa]) =
+                    (request.TlsCert, request.TlsKey, request.TlsCa);
             }
 
             json[Key.Attachment] = attachment;
