@@ -14,9 +14,6 @@ internal sealed class AdminApi(IReadOnlyList<Daemon> daemons)
 {
     private volatile int _preferred;
 
-    /// <summary>The API of only the daemon that answered last.</summary>
-    public AdminApi OfLastDaemon() => new([daemons[_preferred]]);
-
     public async Task TellAsync(Call call, CancellationToken cancellationToken)
     {
         using Exchange exchange = await SendAsync(call, cancellationToken).ConfigureAwait(false);

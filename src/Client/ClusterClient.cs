@@ -4,7 +4,7 @@ namespace Ublk.Client;
 
 /// <summary>
 /// The admin API of a Ublk cluster, with one method for each operation of its OpenAPI document. Any thread
-/// may call it. It keeps no connection open, never repeats a request, and sets no time limit for a reply.
+/// may call it. It keeps no connection open, never repeats an order, and sets no time limit for a reply.
 /// </summary>
 public sealed partial class ClusterClient
 {
@@ -60,14 +60,11 @@ public sealed partial class ClusterClient
     /// <param name="progress">Hears of each change; null for none.</param>
     /// <param name="cancellationToken">Ends the wait; the job goes on.</param>
     /// <returns>The finished job.</returns>
-    /// <exception cref="ClusterException">The job has failed, or its daemon has stopped.</exception>
+    /// <exception cref="ClusterException">The job has failed, or no node tells of it.</exception>
     public async Task<JobView> WaitAsync(
         JobView job, IProgress<JobView>? progress = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(job);
-
-        // Each daemon numbers its own jobs.
-        var node = new ClusterClient(_api.OfLastDaemon());
         while (job.Stage != JobStage.Done)
         {
             if (job.Stage == JobStage.Failed || job.ExitCode != 0)
@@ -76,7 +73,7 @@ public sealed partial class ClusterClient
                     Math.Max(job.ExitCode, ExitCodes.Failure), $"{job.Title}: {job.Step}");
             }
 
-            JobView next = await node.NextAsync(job, cancellationToken).ConfigureAwait(false);
+            JobView next = await NextAsync(job, mayRepeat: true, cancellationToken).ConfigureAwait(false);
             if (next.Version != job.Version)
             {
                 progress?.Report(next);
@@ -88,19 +85,24 @@ public sealed partial class ClusterClient
         return job;
     }
 
-    private async Task<JobView> NextAsync(JobView job, CancellationToken cancellationToken)
+    private async Task<JobView> NextAsync(JobView job, bool mayRepeat, CancellationToken cancellationToken)
     {
         JobView next;
         try
         {
             next = await JobAsync(job.Id, job.Version, cancellationToken).ConfigureAwait(false);
         }
+        catch (ClusterException failure) when (mayRepeat && failure.Problem is null or { Status: >= 500 })
+        {
+            // The node may have stopped during the wait, and the others know the job too.
+            return await NextAsync(job, mayRepeat: false, cancellationToken).ConfigureAwait(false);
+        }
         catch (ClusterException failure)
         {
             throw Lost(failure.ExitCode, failure.Message, failure);
         }
 
-        // A daemon that has restarted gives the number to another job.
+        // Until the cluster records jobs, a daemon that has restarted gives the number to another job.
         return next.BeganAt == job.BeganAt ? next
             : throw Lost(ExitCodes.Failure, "the daemon has another job of this number", null);
 

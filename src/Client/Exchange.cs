@@ -119,7 +119,10 @@ internal sealed class Exchange : IDisposable
         new(Math.Max(problem.ExitCode, ExitCodes.Failure), problem.Detail ?? $"{_daemon.Name} refused")
         {
             Problem = problem,
-            IsOutcomeUnknown = _call.IsOrder && problem.Status == (int)HttpStatusCode.GatewayTimeout,
+
+            // With Retry-After, the node says that it has not begun.
+            IsOutcomeUnknown = _call.IsOrder && _response is { StatusCode: HttpStatusCode.GatewayTimeout } or
+                { StatusCode: HttpStatusCode.ServiceUnavailable, Headers.RetryAfter: null },
         };
 
     private ClusterException Unanswered(string what, Exception? cause = null) => new(

@@ -41,6 +41,11 @@ public sealed class RemoteTests
             await RevokeAsync(cluster, desk);
             await LoseNodesAsync(cluster, desk);
 
+            // A repeated import keeps the refreshed addresses.
+            Assert.False((await desk.ImportAsync(admin, "--as", "prod", "--json")).Changed());
+            Assert.True((await desk.ImportAsync(admin, "--as", "prod", "--json", "--replace")).Changed());
+            Assert.False((await desk.ImportAsync(admin, "--as", "prod", "--json", "--replace")).Changed());
+
             string key = backup.Json.GetProperty("key").GetString()!.Split('\n')[2];
             Assert.DoesNotContain(
                 cluster.Nodes.SelectMany(

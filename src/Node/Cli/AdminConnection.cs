@@ -20,6 +20,7 @@ internal sealed class AdminConnection : IDisposable
 
     private readonly HttpClient _http;
     private readonly IAdminLink _link;
+    private bool _hasAsked;
 
     /// <summary>Creates the HTTP client without connecting.</summary>
     /// <param name="link">The way to the daemon; disposed with the connection.</param>
@@ -112,11 +113,12 @@ internal sealed class AdminConnection : IDisposable
         HttpResponseMessage response =
             await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);
 
-        // Only a node that has not begun the request answers like this.
-        for (int tried = 1;
-            response is { StatusCode: HttpStatusCode.ServiceUnavailable, Headers.RetryAfter: not null } &&
-                _link.TryAnother(tried);
-            tried++)
+        // Only a node that has not begun the request, or has answered a read from an unconfirmed copy, is
+        // passed over. The latter only at first: a drill's command must stay with its coordinator.
+        bool isFirst = !Interlocked.Exchange(ref _hasAsked, true);
+        bool IsPassedOver() => (isFirst && response.Headers.Contains(AdminCall.StaleHeader)) ||
+            response is { StatusCode: HttpStatusCode.ServiceUnavailable, Headers.RetryAfter: not null };
+        for (int tried = 1; IsPassedOver() && _link.TryAnother(tried); tried++)
         {
             response.Dispose();
             response = await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);

@@ -23,6 +23,9 @@ internal sealed class AdminCall(
     /// <summary>The event kind that reports an error.</summary>
     public const string ProblemEvent = "problem";
 
+    /// <summary>Marks a remote reply from a node that could not confirm its copy of the metadata.</summary>
+    public const string StaleHeader = "Qublk-Stale";
+
     private const string JsonType = "application/json";
 
     public IClusterOperations Operations => services.Operations;

@@ -33,7 +33,11 @@ public sealed class RemoteClientTests
             await IsRefusedByTheClientAsync(With(file, "serverName", "example.org"));
 
             Assert.Equal("alpha", (await client.StatusAsync()).Node);
+            JobView scrub = await client.ScrubVolumeAsync("db");
+            _ = await client.WaitAsync(scrub);
+            await cluster.Beta.DoAsync("job", $"{scrub.Id}");
             await cluster.Alpha.KillAsync();
+            Assert.Equal(JobStage.Done, (await client.WaitAsync(scrub)).Stage);
             Assert.Equal("beta", (await client.StatusAsync()).Node);
         });
     }

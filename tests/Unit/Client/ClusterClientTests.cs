@@ -5,6 +5,8 @@ using Ublk.Node.Common;
 using Ublk.Tests.Unit.Admin;
 using Xunit;
 using ExitCodes = Ublk.Client.ExitCodes;
+using MetadataError = Ublk.Node.Metadata.MetadataError;
+using MetadataException = Ublk.Node.Metadata.MetadataException;
 using Server = Ublk.Node.Contracts;
 
 namespace Ublk.Tests.Unit.Client;
@@ -67,6 +69,15 @@ public sealed class ClusterClientTests
         Assert.Equal(
             ("no, and this is why", code, status, isUnknown),
             (failure.Message, failure.ExitCode, failure.Problem!.Status, failure.IsOutcomeUnknown));
+    }
+
+    [Fact]
+    public async Task AnOrderMayBeHalfDoneWhenTheLeaderIsLost()
+    {
+        await using AdminHost host = await AdminHost.StartAsync();
+        host.Operations.Failure = new MetadataException(MetadataError.Unavailable, "no leader");
+        Assert.True((await FailureAsync(ClusterClient.FromSocket(host.SocketPath).DeleteVolumeAsync("web")))
+            .IsOutcomeUnknown);
     }
 
     [Fact]

@@ -43,6 +43,21 @@ public sealed class ClusterLinkTests
     }
 
     [Fact]
+    public async Task AReadPrefersANodeWithALeader()
+    {
+        await using RemoteHost good = await RemoteHost.StartAsync();
+        AccessFile file = good.Admit(AccessRole.Read);
+        await using RemoteHost cutOff = await RemoteHost.StartAsync(good);
+        cutOff.HasLeader = false;
+        using Socket closed = Bound();
+        Assert.Equal(0, (await good.RunAsync(
+            file with { Addresses = [cutOff.Address, good.Address] }, "status")).Code);
+        Assert.Single(good.Operations.Calls);
+        Assert.Equal(0, (await good.RunAsync(
+            file with { Addresses = [cutOff.Address, $"{closed.LocalEndPoint}"] }, "status")).Code);
+    }
+
+    [Fact]
     public async Task AnOrderThatMayHaveArrivedIsNotSentAgain()
     {
         await using RemoteHost first = await RemoteHost.StartAsync();

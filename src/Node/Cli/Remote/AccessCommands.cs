@@ -85,8 +85,7 @@ internal static class AccessCommands
         }
 
         RemoteView cluster = await session.Cluster.RemoteAsync(session.Ended).ConfigureAwait(false);
-        AccessView access =
-            await session.Cluster.CreateAccessAsync(request, session.Ended).ConfigureAwait(false);
+        AccessView access = await AdmitAsync(session, request).ConfigureAwait(false);
         var file = AccessFile.Of(access, key, cluster);
         try
         {
@@ -117,6 +116,21 @@ internal static class AccessCommands
 
         AccessFileCommands.RemarkOn(cluster, session.Output);
         return (int)ExitCode.Success;
+    }
+
+    // The key exists only in this process, so Ctrl-C does not end the wait, and a lost reply is explained.
+    private static async Task<AccessView> AdmitAsync(AdminSession session, AccessRequest request)
+    {
+        try
+        {
+            return await session.Cluster.CreateAccessAsync(request, CancellationToken.None)
+                .ConfigureAwait(false);
+        }
+        catch (CommandException unsure) when (unsure.Code is ExitCode.Failure or ExitCode.TimedOut)
+        {
+            throw new CommandException(unsure.Code, $"{unsure.Message}. If the access was made, nobody has " +
+                $"its key; before you try again, run: qublk access revoke {request.Name} --if-exists");
+        }
     }
 
     private static Command List() => new Command("list", "List all accesses").Runs(async session =>

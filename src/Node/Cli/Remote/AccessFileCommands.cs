@@ -19,7 +19,7 @@ internal static class AccessFileCommands
         };
         var replace = new Option<bool>("--replace")
         {
-            Description = "Replace another access that has this name; its key is lost",
+            Description = "Replace the stored file of this name; if it has another key, that is lost",
         };
         var command = new Command("import", "Store an access file for this user; asks no daemon")
         {
@@ -32,11 +32,13 @@ internal static class AccessFileCommands
                 : AccessFiles.Read(((CommandSurroundings)parse.InvocationConfiguration).Input, "the input");
             string cluster = parse.GetValue(name) ?? file.Name;
             string path = AccessFiles.PathOf(cluster);
-            AccessFile? before = File.Exists(path) && !parse.GetValue(replace) ? Stored(path) : null;
-            if (before is not null && before.Key != file.Key)
+            AccessFile? before = File.Exists(path) ? Stored(path, parse.GetValue(replace)) : null;
+            if (before is not null && !parse.GetValue(replace))
             {
-                throw new CommandException(ExitCode.Busy, $"{path} holds another access, {before.Name}; " +
-                    "choose another name with --as, or use --replace");
+                // The stored file may have been refreshed since.
+                file = before.Key == file.Key ? before
+                    : throw new CommandException(ExitCode.Busy, $"{path} holds another access, " +
+                        $"{before.Name}; choose another name with --as, or use --replace");
             }
 
             return Task.FromResult(output.Answer(
@@ -85,7 +87,7 @@ internal static class AccessFileCommands
         }
     }
 
-    private static AccessFile Stored(string path)
+    private static AccessFile? Stored(string path, bool mayBeDamaged)
     {
         try
         {
@@ -93,7 +95,8 @@ internal static class AccessFileCommands
         }
         catch (CommandException damaged)
         {
-            throw new CommandException(damaged.Code, $"{path} exists, but is damaged; use --replace");
+            return mayBeDamaged ? null
+                : throw new CommandException(damaged.Code, $"{path} exists, but is damaged; use --replace");
         }
     }
 

@@ -76,7 +76,7 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
             return false;
         }
 
-        _current = (_current + 1) % file.Addresses.Count;
+        (_current, _isChosen) = ((_current + 1) % file.Addresses.Count, false);
         return true;
     }
 

@@ -127,6 +127,11 @@ internal sealed class RemoteGate : IAsyncDisposable
                 "nothing was done; use another node, or run the command on a node itself", ExitCode.Failure));
         }
 
+        if (!isCurrent)
+        {
+            context.Response.Headers[AdminCall.StaleHeader] = "true";
+        }
+
         if (RemoteRules.ProblemOf(access, _time.GetUtcNow()) is { } problem)
         {
             return (access, Unauthorized(problem));
