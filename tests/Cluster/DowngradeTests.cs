@@ -57,6 +57,24 @@ public sealed class DowngradeTests
     }
 
     [Fact]
+    public async Task AnOldNodeThatIsDownKeepsTheWayBackOpen()
+    {
+        string[] released = await ReleasedProgram.CommandAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode nonVoter) = (cluster.Alpha, cluster.Nodes[3]);
+            (await alpha.TypeAsync("volume create db --size 4M --node alpha --node beta")).Done();
+            await nonVoter.RestartAsync(released);
+            await TestCluster.UntilAsync(
+                alpha, status => status.GetProperty("nodes")[3].Member("level")?.GetInt32() == 0, "sees it");
+            await nonVoter.TerminateAsync();
+            await alpha.DoAsync("volume", "scrub", "db");
+            Assert.Equal(0, (await alpha.StatusAsync()).Member("level")?.GetInt32() ?? 0);
+        });
+    }
+
+    [Fact]
     public async Task TodaysProgramRefusesTheDirectoryOfALaterOne()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);

@@ -88,10 +88,19 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         ClusterState state, string? leader, Func<NodeRecord, bool> isAsked, Patience patience,
         CancellationToken cancellationToken)
     {
+        NodeContact[] contacts = Node.Addresses.Contacts;
         NodeAnswers answers = await _questions.AskAsync(
             Node.Agents,
             state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
             patience, cancellationToken).ConfigureAwait(false);
+        foreach (NodeContact contact in contacts)
+        {
+            if (answers.Reports.GetValueOrDefault(contact.Node)?.KnownLevel is { } level)
+            {
+                Node.Addresses.Correct(contact, level);
+            }
+        }
+
         return new ClusterSnapshot(
             new ClusterKnowledge(state, Metadata.Voters, leader, Node.Identity.Name, time.GetUtcNow())
             {
@@ -183,12 +192,14 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     }
 
     /// <summary>Prefers a reachable node with a replica in sync; otherwise any reachable node.</summary>
-    public async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, uint leaving)
+    public async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, AttachmentRecord? leaving)
     {
         ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
-        bool MayHave(uint node) => node != leaving && snapshot.Nodes.Any(one => one.Id == node &&
+        bool isDevice = leaving is { IsDevice: true };
+        bool MayHave(uint node) => node != leaving?.Node && snapshot.Nodes.Any(one => one.Id == node &&
             one is { IsReachable: true, Standing: NodeStanding.Active } &&
-            (one.Level ?? snapshot.State.Level) >= snapshot.State.Level);
+            (one.Level ?? snapshot.State.Level) >= snapshot.State.Level) &&
+            !(isDevice && snapshot.ReportOf(node)?.HasDevices == false);
         AttachmentReport? attachment = snapshot.AttachmentOf(volume);
         ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
             attachment?.Places.Any(place => place.Place == replica.Place &&
@@ -196,7 +207,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
             ?? volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node));
         uint? node = best?.Node ?? snapshot.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
         return node is { } id ? snapshot.State.Node(id)! : throw new CommandException(ExitCode.Failure,
-            $"no other node can take volume {volume.Name}: no active node is reachable");
+            $"no other node can take volume {volume.Name}: no active node " +
+            $"{(isDevice ? "with the ublk driver " : "")}is reachable");
     }
 
     public static ReplicaOrder OrderOf(VolumeRecord volume, ReplicaRecord replica, bool isFirst) => new()

@@ -33,7 +33,7 @@ internal sealed partial class ClusterOperations
         {
             Nodes = [.. now.Nodes.Where(node => state.Node(node.Id)!.IsMember)],
         };
-        return new UpgradePlanner(cluster, SituationsIn(now), fates).Plan();
+        return new UpgradePlanner(cluster, SituationsIn(now), fates, [.. now.Jobs]).Plan();
     }
 
     /// <inheritdoc/>

@@ -36,7 +36,7 @@ internal sealed class JobBoard(ClusterAccess cluster, RecentEvents events, TimeP
     /// <summary>Accepts a job. Repeating the request for a running job returns that job.</summary>
     public async Task<JobView> BeginAsync(JobRecord job, CancellationToken cancellationToken)
     {
-        bool isRecorded = await cluster.Node.Levels.AllowsAsync(ClusterRules.JobsLevel, cancellationToken)
+        bool isRecorded = await cluster.Node.Levels.AllKnowAsync(ClusterRules.JobsLevel, cancellationToken)
             .ConfigureAwait(false);
         var begin = new BeginJob(job with
         {

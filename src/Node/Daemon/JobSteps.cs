@@ -79,7 +79,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
 
             ClusterState state = cluster.Metadata.State;
             NodeRecord to = state.Node(step.Node ?? 0) ??
-                await cluster.NextHolderAsync(volume, from.Node).ConfigureAwait(false);
+                await cluster.NextHolderAsync(volume, from).ConfigureAwait(false);
             await (volume.Attachment is { } now && state.Node(now.Node) is { IsMember: true }
                 ? cluster.MoveAsync(volume.Name, now, to, work.Ending)
                 : cluster.AgentOf(to.Id).AttachAsync(

@@ -153,7 +153,7 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
 
         if (await ReadAsync().ConfigureAwait(false) is { Attachment: null } volume)
         {
-            NodeRecord node = await cluster.NextHolderAsync(volume, leaving: 0).ConfigureAwait(false);
+            NodeRecord node = await cluster.NextHolderAsync(volume, leaving: null).ConfigureAwait(false);
             try
             {
                 _ = await cluster.AgentOf(node.Id).AttachAsync(new AttachOrder { Volume = name }, work.Ending)

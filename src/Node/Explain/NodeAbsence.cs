@@ -30,7 +30,8 @@ internal sealed class NodeAbsence(
 
     /// <summary>What would stop, if the node's own volumes were attached elsewhere.</summary>
     public IEnumerable<Stop> StopsWithout(NodeView node) => VolumesOf(node)
-        .Select(volume => StopOf(volume, node)).Prepend(StopOfMetadata(node)).OfType<Stop>()
+        .Select(volume => StopOf(volume, node) ?? StopOfWriter(volume, node))
+        .Prepend(StopOfMetadata(node)).OfType<Stop>()
         .Concat(_shared.Where(s => s.Facts.Record.AttachmentOn(node.Id) is not null).Select(s => new Stop(
             new Obstacle("migration", $"the live migration that shares volume {s.Volume} would break",
                 OperatorCommand.Explain(s.Volume).Line),
@@ -76,6 +77,29 @@ internal sealed class NodeAbsence(
                     new Obstacle("quorum", $"volume {s.Volume} would lose its quorum: {why}",
                         OperatorCommand.Explain(s.Volume).Line),
                     IsUnavoidable: away.Length == 0, s);
+            }
+        }
+
+        return null;
+    }
+
+    // The next writer needs more replicas than the present one if W is less than a majority.
+    private static Stop? StopOfWriter(VolumeSituation s, NodeView node)
+    {
+        foreach (GroupStanding group in s.Groups.Where(_ => s.AttachedNode == node.Name))
+        {
+            ReplicaStanding[] away =
+            [
+                .. group.Members.Where(one =>
+                    !one.CanAnswer || (one.Node != node.Name && one.NodeView?.MaintenanceSince is not null)),
+            ];
+            if (group.Replicas - away.Length < group.PromiseQuorum)
+            {
+                return new Stop(
+                    new Obstacle("quorum", $"volume {s.Volume} could not be served again: that takes " +
+                        $"{group.PromiseQuorum} replicas, and {group.Replicas - away.Length} would answer",
+                        OperatorCommand.Explain(s.Volume).Line),
+                    IsUnavoidable: false, s);
             }
         }
 

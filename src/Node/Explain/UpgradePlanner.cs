@@ -1,5 +1,6 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Explain;
 
@@ -7,8 +8,10 @@ namespace Ublk.Node.Explain;
 /// <param name="cluster">The cluster's status.</param>
 /// <param name="volumes">All volumes.</param>
 /// <param name="fates">What would happen to the volumes if a node did not come back.</param>
+/// <param name="progress">The jobs that the nodes carry out, recorded or not.</param>
 internal sealed class UpgradePlanner(
-    ClusterView cluster, IReadOnlyList<VolumeSituation> volumes, WhatIfView fates)
+    ClusterView cluster, IReadOnlyList<VolumeSituation> volumes, WhatIfView fates,
+    IReadOnlyList<JobProgressReport> progress)
 {
     private readonly NodeAbsence _absence = new(cluster.Nodes, volumes, cluster.Level);
 
@@ -86,6 +89,14 @@ internal sealed class UpgradePlanner(
             yield return new Obstacle("job", $"job {job.Id} runs: {job.Title}", $"qublk job {job.Id}");
         }
 
+        // While a node runs the first release, only the daemon that was asked lists a job.
+        foreach (JobProgressReport job in progress.Where(
+            job => !cluster.Jobs.Any(listed => listed.Id == job.Job && listed.Stage == JobStage.Running)))
+        {
+            yield return new Obstacle(
+                "job", $"a job runs in another daemon: {job.Step}", OperatorCommand.Status.Line);
+        }
+
         if (volumes.Any(volume => DrillVolume.Is(volume.Facts.Record)))
         {
             yield return new Obstacle("drill", "a drill runs", "qublk drill list");
@@ -100,6 +111,9 @@ internal sealed class UpgradePlanner(
             : s.Facts.Record.IsChanging ? ("change", "is being changed")
             : s.Replicas.FirstOrDefault(one => one.IsOpen && !one.IsInSync) is { } replica
             ? ("resync", $"resyncs {replica.Label}{Phrase.InParentheses(Outlook.Missing(s, replica))}")
+            : s.Replicas.FirstOrDefault(
+                one => one is { IsOpen: false, IsNodeReachable: true, Fault: ReplicaFault.None }) is { } back
+            ? ("resync", $"has not opened {back.Label} again")
             : null;
         return found is var (code, text)
             ? new Obstacle(code, $"volume {s.Volume} {text}", OperatorCommand.Explain(s.Volume).Line) : null;

@@ -44,6 +44,17 @@ internal sealed class AddressBook(string directory, Func<ClusterState> state)
     /// <summary>The command level that a node has last announced; null if it never has.</summary>
     public int? LastLevelOf(NodeRecord node) => Of(node).Level is > 0 and int level ? level : null;
 
+    /// <summary>Corrects a node's level. The first release announces none, also after a downgrade.</summary>
+    /// <param name="contact">Its contact from before it was asked, so that a later announcement wins.</param>
+    /// <param name="level">The level that it has answered with.</param>
+    public void Correct(NodeContact contact, int level)
+    {
+        if (contact.Level != level)
+        {
+            Merge([contact with { Level = level, Version = contact.Version + 1 }]);
+        }
+    }
+
     /// <summary>The current address of the node with a first address.</summary>
     public string Resolve(string firstAddress) => Find(firstAddress)?.Address ?? firstAddress;
 

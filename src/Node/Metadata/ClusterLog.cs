@@ -24,10 +24,16 @@ internal sealed class ClusterLog(NewestState newest) : IReplicatedMachine
     public byte[] Apply(ulong index, ReadOnlySequence<byte> command)
     {
         ReadOnlyMemory<byte> bytes = command.IsSingleSegment ? command.First : command.ToArray();
-        if (CommandLevels.NamedBy(bytes) is > ClusterRules.Level and int level)
+        int level = CommandLevels.NamedBy(bytes);
+        if (level > ClusterRules.SteeringLevel)
+        {
+            // Even if it changes nothing: programs since that level cannot replay a log that holds it.
+            newest.Reach(level);
+        }
+
+        if (level > ClusterRules.Level)
         {
             // If this voter skipped the command, its state would differ from that of the others.
-            newest.Reach(level);
             throw new InvalidDataException(CommandLevels.TooOld("this node", level));
         }
 

@@ -25,6 +25,16 @@ internal sealed class LevelQuestions(
     public async Task<bool> AllowsAsync(int level, CancellationToken cancellationToken) =>
         await ProblemOfAsync(level, cancellationToken).ConfigureAwait(false) is null;
 
+    /// <summary>
+    /// Like <see cref="AllowsAsync"/>, for work that can do without the level. A node that is down and has
+    /// never told its level holds it back too, because an operator may keep it old to be able to return.
+    /// </summary>
+    /// <param name="level">The level.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    public async Task<bool> AllKnowAsync(int level, CancellationToken cancellationToken) =>
+        metadata.State.Level >= level ||
+        (await AskAllAsync(cancellationToken).ConfigureAwait(false)).All(node => node.Level >= level);
+
     /// <summary>The level of the program that a node runs now; null if it does not answer.</summary>
     /// <param name="address">The node's first address.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>

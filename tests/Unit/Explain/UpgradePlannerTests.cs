@@ -1,6 +1,7 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Runtime;
 using Ublk.Tests.Unit.Admin;
 using Xunit;
 using static Ublk.Tests.Unit.Explain.VolumeStory;
@@ -56,6 +57,14 @@ public sealed class UpgradePlannerTests
     }
 
     [Fact]
+    public void ARestartWaitsForAllReplicasThatTheNextWriterNeeds()
+    {
+        VolumeStory loose = Of(3, writeQuorum: 1).Closed(3, ReplicaFault.DiskFailed, "EIO");
+        Assert.Equal(("quorum", ""), (CodesOf(loose, "alpha"), CodesOf(loose, "beta")));
+        Assert.Equal("resync", CodesOf(Healthy.Closed(2, ReplicaFault.None, "not yet"), "beta"));
+    }
+
+    [Fact]
     public void AJobHoldsEveryRestartUp()
     {
         var job = new JobView
@@ -66,6 +75,7 @@ public sealed class UpgradePlannerTests
         Assert.All(PlanOf(Healthy, jobs: [job]).Restarts,
             one => Assert.Equal("qublk job 4", Assert.Single(one.Obstacles).Command));
         Assert.True(PlanOf(Healthy, jobs: [job with { Stage = JobStage.Failed }]).IsSafe);
+        Assert.False(PlanOf(Healthy, progress: [new(4, "scrubbing", 0.5)]).IsSafe);
     }
 
     [Fact]
@@ -102,7 +112,8 @@ public sealed class UpgradePlannerTests
         ' ', PlanOf(story).Restarts.Single(one => one.Node == node).Obstacles.Select(one => one.Code));
 
     private static UpgradeView PlanOf(
-        VolumeStory story, Func<NodeView, NodeView>? change = null, JobView[]? jobs = null)
+        VolumeStory story, Func<NodeView, NodeView>? change = null, JobView[]? jobs = null,
+        JobProgressReport[]? progress = null)
     {
         NodeView[] nodes =
         [
@@ -116,8 +127,8 @@ public sealed class UpgradePlannerTests
             Volumes = [], Jobs = jobs ?? [],
         };
         var fates = new WhatIfView(false, [new("alpha", true, [new("db", WhatIfOutcome.Stops, "stops")])]);
-        UpgradeView plan =
-            new UpgradePlanner(cluster, [new(story.Facts with { Nodes = nodes })], fates).Plan();
+        UpgradeView plan = new UpgradePlanner(
+            cluster, [new(story.Facts with { Nodes = nodes })], fates, progress ?? []).Plan();
         Assert.All(plan.Restarts.SelectMany(one => one.Obstacles),
             one => Assert.Empty(AdvisedCommands.ComplaintsOf(one.Command)));
         return plan;
