@@ -85,7 +85,7 @@ public sealed class ApplyTests
         // The first run begins jobs and leaves them; Ctrl-C ends the second after its first step.
         Outcome begun = (await alpha.TypeAsync($"apply {file} --yes --no-wait --json")).Done();
         Assert.True(begun.Json.GetProperty("differs").GetBoolean(), begun.Text);
-        Assert.NotNull(await alpha.VolumeAsync("old"));
+        await alpha.DoAsync("volume", "delete", "old", "--yes"); // Fails if apply has deleted it too early.
         using (var output = new InterruptingWriter())
         {
             (await alpha.TypeAsync($"apply {file} --yes", null, output, output.Ended.Token))

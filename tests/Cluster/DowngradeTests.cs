@@ -65,6 +65,7 @@ public sealed class DowngradeTests
         {
             (TestNode alpha, TestNode nonVoter) = (cluster.Alpha, cluster.Nodes[3]);
             (await alpha.TypeAsync("volume create db --size 4M --node alpha --node beta")).Done();
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
             await nonVoter.RestartAsync(released);
             await TestCluster.UntilAsync(
                 alpha, status => status.GetProperty("nodes")[3].Member("level")?.GetInt32() == 0, "sees it");
