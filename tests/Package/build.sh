@@ -8,4 +8,5 @@ need_history
 released=$(eng/released --single-file 20cedc1)
 eng/package --fast --binary "$released" --output "$built/old" &
 eng/package --fast --binary "$program" --output "$built/new"
+eng/package-proxmox --output "$built/proxmox"
 wait $!
