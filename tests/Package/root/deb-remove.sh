@@ -79,3 +79,16 @@ dpkg --install /packages/new/*.deb
 debconf-set-selections <<<'qublk qublk/purge-data boolean true'
 says 0 'other filesystems' dpkg --purge qublk
 same /var/lib/qublk/replicas/image "$(find /var/lib/qublk -type f)"
+
+# Nor does it hold for a bind mount, which has the device number of the directory around it.
+umount /var/lib/qublk/replicas
+mount -t tmpfs tmpfs /srv
+mkdir -p /srv/{data/{'a b/bound',gone},other/empty}
+touch /srv/{data/{.hidden,gone/file},other/image}
+mount --bind /srv/data /var/lib/qublk
+mount --bind /srv/other '/var/lib/qublk/a b/bound'
+dpkg --install /packages/new/*.deb
+debconf-set-selections <<<'qublk qublk/purge-data boolean true'
+says 0 'was kept' dpkg --purge qublk
+same 'empty image' "$(cd /srv/other && echo *)"
+same 'a b' "$(ls -A /var/lib/qublk)"
