@@ -5,11 +5,19 @@ say() { printf 'qublk: %s\n' "$@" >&2; }
 
 has_systemd() { [ -d /run/systemd/system ]; }
 
+settings_file=/etc/qublk/qublk.json
+json_string='"(([^"\\]|\\.)*)"'
+
+# Prints the daemon's settings on one line, without comments.
+read_settings() {
+    tr -d '\000' 2>/dev/null <"$settings_file" | tr '\r' '\n' |
+        LC_ALL=C sed -zE 's#('"$json_string"')|//[^\n]*|/\*([^*]|\*+[^*/])*\*+/#\1#g' | tr -d '\n'
+}
+
 # setting NAME DEFAULT: a directory from the daemon's settings.
 setting() {
-    value=$(tr -d '\000' 2>/dev/null </etc/qublk/qublk.json | tr '\r' '\n' |
-        sed -e 's|^[[:space:]]*//.*||' -e 's|\\/|/|g' | tr -d '\n' |
-        sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|Ip')
+    value=$(read_settings | sed 's|\\/|/|g' |
+        LC_ALL=C sed -n 's|.*"'"$1"'"[[:space:]]*:[[:space:]]*"\([^"]*\)".*|\1|Ip')
     echo "${value:-$2}"
 }
 
@@ -22,6 +30,18 @@ check_level() {
     say "version @VERSION@ has level $level, but the node in $data needs level $needed," \
         "because its cluster has used newer abilities. Nothing was changed." \
         "Keep the installed version, or install a newer one."
+    return 1
+}
+
+# Fails if this package's daemon would not start, because it does not know a setting.
+check_settings() {
+    known='@SETTINGS@'
+    unknown=$(read_settings | LC_ALL=C sed -E "s#${json_string}[[:space:]]*:|$json_string|[^\"]#\\1\\n#g" |
+        sed -E "/^($(echo "$known" | tr ' ' '|'))?\$/Id" | paste -s -d ' ')
+    [ -n "$unknown" ] || return 0
+    say "version @VERSION@ does not know these settings in $settings_file: $unknown" \
+        "Its daemon would not start. Nothing was changed." \
+        "Remove them from the file and install again, or choose a version that has them."
     return 1
 }
 

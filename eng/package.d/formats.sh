@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Makes each format from a copy of the staging tree. Needs program.sh, and version, level and architecture.
+# Makes each format from a copy of the staging tree. Needs program.sh, and the variables version, level,
+# settings and architecture.
 
 # format_fill TREE TEMPLATE: prints a file of deploy/package with the values for its @NAMES@. Installation
 # scripts run before the package's files exist and after they are gone, so what they source is copied in.
@@ -7,7 +8,7 @@ format_fill() {
     local from=${root:?}/deploy/package
     sed -e "\|^\. \.\./functions.sh$|{r $from/functions.sh" -e 'd}' \
         -e "\|^\. \.\./units.sh$|{r $from/units.sh" -e 'd}' "$from/$2" |
-        sed -e "s/@VERSION@/${version:?}/g" -e "s/@LEVEL@/${level:?}/g" \
+        sed -e "s/@VERSION@/${version:?}/g" -e "s/@LEVEL@/${level:?}/g" -e "s/@SETTINGS@/${settings:?}/g" \
             -e "s/@ARCHITECTURE@/${architecture:?}/g" -e "s/@GLIBC@/$(program_glibc "$1/usr/bin/qublk")/g"
 }
 

@@ -66,3 +66,13 @@ program_level() {
         grep -oP '"programLevel": *\K[0-9]+') || true
     echo "${level:-0}"
 }
+
+# The names of its settings, with spaces between them. Every release lists them when it refuses another name.
+program_settings() {
+    local answer list="no setting 'unknown'; (there are|use one of) ([a-z0-9, -]+)"
+    echo '{ "unknown": "" }' >"$package_work/unknown.json"
+    answer=$(program_run serve --config "$package_work/unknown.json" --data "$package_work/no-node" \
+        --run "$package_work/no-run" 2>&1) || true
+    [[ $answer =~ $list ]] || package_fail 7 "the program does not list its settings; it says: $answer"
+    echo "${BASH_REMATCH[2]//,/}"
+}

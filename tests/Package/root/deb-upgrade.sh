@@ -17,7 +17,21 @@ same restart "$(asked qublk.service)"
 cmp /tmp/settings /etc/qublk/qublk.json
 check_volume 1
 
-# Nothing new is in use yet, so the way back is open.
+# The first release would not start with a setting of a later one.
+cat >/etc/qublk/qublk.json <<'END'
+{ // "drills": "off",
+  "Window": "16M", /* "pacing": "on",
+  */ "notify": ["http://localhost/a\":", "/*"], "web"
+  : "off" }
+END
+says 1 'settings in /etc/qublk/qublk.json: notify web
+' dpkg --install /packages/old/*.deb
+same '' "$(asked qublk.service)"
+[[ $(qublk --version) != *+20cedc1* ]]
+dpkg --install /packages/new/*.deb
+
+# Nothing new is in use any more, so the way back is open.
+cp /tmp/settings /etc/qublk/qublk.json
 dpkg --install /packages/old/*.deb
 dpkg --install /packages/new/*.deb
 

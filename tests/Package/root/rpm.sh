@@ -34,3 +34,25 @@ same stop "$(asked qublk.service)"
 cmp /tmp/settings /etc/qublk/qublk.json.rpmsave
 same /etc/qublk "$(leftovers)"
 [[ -s /var/lib/qublk/node.pem ]]
+
+# A new installation continues with the saved files, and its checks read them.
+stop_node 1
+mv /var/lib/qublk /srv/node1
+echo '{ "data": "/srv/node1" }' | tee /tmp/settings >/etc/qublk/qublk.json.rpmsave
+install /bin/true /etc/qublk/volume-hook.rpmsave
+says 1 'the node in /srv/node1 needs level' rpm --install --nodeps /packages/old/*.rpm
+says 0 'is restored' rpm --install --nodeps /packages/new/*.rpm
+cmp /tmp/settings /etc/qublk/qublk.json
+cmp /bin/true /etc/qublk/volume-hook
+same 'qublk.json volume-hook' "$(cd /etc/qublk && echo *)"
+start_node 1
+eventually on 1 volume attach db --nbd
+check_volume 1
+
+# Settings that were written after the removal count instead.
+on 1 volume detach db
+rpm --erase qublk
+echo '{ "web": "off" }' | tee /tmp/settings >/etc/qublk/qublk.json
+says 1 'qublk.json: web' rpm --install --nodeps /packages/old/*.rpm
+rpm --install --nodeps /packages/new/*.rpm
+cmp /tmp/settings /etc/qublk/qublk.json

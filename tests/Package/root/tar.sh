@@ -30,6 +30,8 @@ same /etc/qublk "$(leftovers)"
 
 record_systemctl
 /tmp/new/install
+echo '{ "web": "off" }' >/etc/qublk/qublk.json
+says 1 'qublk.json: web' /tmp/old/install
 echo '{ "window": "16M" }' | tee /tmp/settings >/etc/qublk/qublk.json
 # The pages of commands that the other version lacks go away.
 /tmp/old/install
