@@ -1,16 +1,19 @@
 """Two libvirt daemons with the hook and the domains of deploy/libvirt, steered by virsh alone. See rig.py."""
+import json
 import subprocess
 
 from rig import HERE, VOLUME, Guest, arguments, attempt, run, say, until
 
 frontend, work, nodes = arguments()
 guest = Guest(work / 'serial')
+UUID = '6f1c0a52-3d5e-4b0c-9a57-0c1d2e3f4a5b'
 
 
 class Host:
     def __init__(self, node, domain):
         self.node = node
         self.socket = node.directory / 'libvirt/run/libvirt/libvirt-sock'
+        self.claims = node.directory / 'libvirt/run/libvirt/qublk-claims'
         self.uri = f'qemu+unix:///system?socket={self.socket}'
         self.process = subprocess.Popen(
             ['setpriv', '--pdeathsig', 'KILL', 'nsenter', f'--net=/run/netns/{node.netns}',
@@ -36,13 +39,14 @@ class Host:
     def destroy(self):
         self.virsh('destroy', 'guest')
         assert self.node.volume().get('attachment') is None
+        assert not (self.claims / 'guest.json').exists()
 
 
 def write_domain():
     """The sample domain, but emulated, small, and with a log."""
     text = (HERE.parents[2] / f'deploy/libvirt/guest-{frontend}.xml').read_text()
     for old, new in [
-        ("<domain type='kvm'>", "<domain type='qemu'><uuid>6f1c0a52-3d5e-4b0c-9a57-0c1d2e3f4a5b</uuid>"),
+        ("<domain type='kvm'>", f"<domain type='qemu'><uuid>{UUID}</uuid>"),
         ("<memory unit='GiB'>2<", "<memory unit='MiB'>16<"),
         ("<serial type='pty'/>", f"<serial type='file'><source path='{guest.log}' append='on'>"
                                  "<seclabel model='dac' relabel='no'/></source></serial>"),
@@ -69,8 +73,25 @@ def fail_to_disturb(source, target):
     # This calls the hook as a live migration does, but starts no guest: it must not clear the way for one.
     source.virsh('migrate', '--offline', '--persistent', 'guest', target.uri)
     target.refuses(f'is attached to node {source.node.name}', 'start', 'guest')
+    # A copy under another name neither gets the volume nor releases it. The second time there is no claim,
+    # as after a restart of libvirtd.
+    copy = work / 'copy.xml'
+    copy.write_text((work / 'guest.xml').read_text().replace('<name>guest<', '<name>copy<')
+                    .replace(f'<uuid>{UUID}</uuid>', ''))
+    source.virsh('define', copy)
+    for _ in range(2):
+        source.refuses('is used by guest guest', 'start', 'copy')
+        (source.claims / 'guest.json').unlink(missing_ok=True)
     guest.goes_on(f'on {source.node.name}, undisturbed')
     assert source.node.writes() == epoch
+
+
+def start_behind(claim, host):
+    """Another guest that is still starting keeps the volume, unless its libvirtd has ended."""
+    (host.claims / 'other.json').write_text(json.dumps(claim))
+    host.refuses('is used by guest other', 'start', 'guest')
+    (host.claims / 'other.json').write_text(json.dumps({**claim, 'libvirtd': claim['libvirtd'] + 1}))
+    host.start()
 
 
 def fail_to_start(host, domain):
@@ -95,10 +116,11 @@ def main():
     fail_to_start(alpha, domain)
     alpha.start()
     migrate(alpha, beta)
+    claim = json.loads((beta.claims / 'guest.json').read_text())
     fail_to_disturb(beta, alpha)
     migrate(beta, alpha)
     alpha.destroy()
-    beta.start()
+    start_behind(claim, beta)
     beta.destroy()
     guest.check_images(nodes)
 
