@@ -80,8 +80,17 @@ internal static class Qublk
     /// <summary>Runs a program to its end.</summary>
     /// <param name="variables">Additional environment variables.</param>
     /// <param name="command">The program, and its arguments.</param>
-    public static async Task<Outcome> ProgramAsync(
-        IReadOnlyDictionary<string, string> variables, params string[] command)
+    public static Task<Outcome> ProgramAsync(
+        IReadOnlyDictionary<string, string> variables, params string[] command) =>
+        ProgramAsync(s_limit, variables, command);
+
+    /// <summary>Runs a program that compiles code or boots a guest, which may take minutes.</summary>
+    public static Task<Outcome> SlowProgramAsync(
+        IReadOnlyDictionary<string, string> variables, params string[] command) =>
+        ProgramAsync(5 * s_limit, variables, command);
+
+    private static async Task<Outcome> ProgramAsync(
+        TimeSpan time, IReadOnlyDictionary<string, string> variables, string[] command)
     {
         var start = new ProcessStartInfo(command[0], command[1..])
         {
@@ -97,7 +106,7 @@ internal static class Qublk
 
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
-        using var limit = new CancellationTokenSource(s_limit);
+        using var limit = new CancellationTokenSource(time);
         Task<string> output = process.StandardOutput.ReadToEndAsync(limit.Token);
         Task<string> errors = process.StandardError.ReadToEndAsync(limit.Token);
         try
@@ -108,7 +117,7 @@ internal static class Qublk
         catch (OperationCanceledException late)
         {
             process.Kill(entireProcessTree: true);
-            throw new TimeoutException($"{string.Join(' ', command)} did not end within {s_limit}", late);
+            throw new TimeoutException($"{string.Join(' ', command)} did not end within {time}", late);
         }
     }
 }

@@ -42,7 +42,7 @@ internal static class ReleasedProgram
             return [binary];
         }
 
-        Outcome built = await Qublk.ProgramAsync(
+        Outcome built = await Qublk.SlowProgramAsync(
             new Dictionary<string, string>(StringComparer.Ordinal),
             Path.Combine(Checkout.Root, "eng", "released"), "20cedc1");
         Assert.SkipWhen(built.Code == NoHistory, built.Error.Trim());

@@ -86,7 +86,7 @@ public sealed class NuGetTests : IDisposable
             variables["NUGET_PACKAGES"] = Path.Combine(_home.FullName, "empty-cache");
         }
 
-        return (await Qublk.ProgramAsync(variables, "bash", "-ec", $"cd '{_home.FullName}'\n{script}"))
+        return (await Qublk.SlowProgramAsync(variables, "bash", "-ec", $"cd '{_home.FullName}'\n{script}"))
             .Done();
     }
 }

@@ -110,7 +110,7 @@ public sealed class HypervisorTests : IDisposable
         {
             ["PATH"] = $"{_work}:/usr/sbin:/usr/bin:/sbin:/bin:{dotnet}",
         };
-        Outcome outcome = (await Qublk.ProgramAsync(variables, command)).Done();
+        Outcome outcome = (await Qublk.SlowProgramAsync(variables, command)).Done();
         TestContext.Current.TestOutputHelper?.WriteLine(outcome.Output);
         return outcome.Output;
     }
