@@ -120,6 +120,12 @@ internal sealed class RunDirectory
 
     public void Remove(int deviceId)
     {
+        // A host that has only had a cluster's devices, or those of other programs.
+        if (!Directory.Exists(_path))
+        {
+            return;
+        }
+
         if (ReadIfSound(deviceId)?.Options.Link is { } link)
         {
             DeviceLink.Remove(link, deviceId);
