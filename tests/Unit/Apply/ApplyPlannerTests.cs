@@ -79,8 +79,12 @@ public sealed class ApplyPlannerTests
     [InlineData("name: web, nodes: [a, b]", "its replica on c cannot go while the one on a is not in sync")]
     [InlineData("name: web, state: absent", "node a has a replica, and does not answer")]
     [InlineData("name: web, quorum: 3", "writes would wait for 3 replicas, and 2 answer")]
-    public void ASilentNodeIsNeverOverruled(string volume, string problem) =>
+    public void ASilentNodeIsNeverOverruled(string volume, string problem)
+    {
         Assert.Contains(problem, Problems(volume, WithoutA()));
+        Assert.True(Plan(volume, WithoutA()).IsInDoubt);
+        Assert.False(Plan(volume, s_cluster).IsInDoubt);
+    }
 
     [Fact]
     public void AnUnavailableReplicaGoesFirst() =>

@@ -64,6 +64,9 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
 internal sealed record ApplyPlan(
     IReadOnlyList<ApplyStep> Steps, IReadOnlyList<FileProblem> Problems, IReadOnlyList<string> Notes)
 {
+    /// <summary>Whether its problems may come from a node that did not answer.</summary>
+    public bool IsInDoubt { get; init; }
+
     /// <summary>The first change under way that holds up further steps; null for none.</summary>
     public ApplyStep? Awaited => Steps is [{ Kind: StepKind.Wait } first, ..] ? first : null;
 

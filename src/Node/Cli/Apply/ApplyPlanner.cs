@@ -40,7 +40,11 @@ internal sealed partial class ApplyPlanner
 
         return new ApplyPlan(
             [.. planners.SelectMany(one => one._steps).OrderBy(step => step.Kind)],
-            [.. planners.SelectMany(one => one._problems)], [.. planners.SelectMany(one => one._notes)]);
+            [.. planners.SelectMany(one => one._problems)], [.. planners.SelectMany(one => one._notes)])
+        {
+            IsInDoubt = planners.Any(one => one._problems.Count > 0) &&
+                cluster.Nodes.Any(node => !node.IsReachable),
+        };
     }
 
     private void PlanVolume(bool mayMove)

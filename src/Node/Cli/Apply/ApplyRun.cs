@@ -22,8 +22,10 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
     /// <exception cref="CommandException">Something in the file is impossible.</exception>
     public async Task<ApplyPlan> PlanAsync(bool mayWait)
     {
-        ApplyPlan plan = await (mayWait ? SettledPlanAsync(file.Volumes) : LookAsync(file.Volumes))
-            .ConfigureAwait(false);
+        // The status hardly waits for a node, so a busy one may look silent for a moment.
+        ApplyPlan plan = await wait.BrieflyAsync(
+            () => mayWait ? SettledPlanAsync(file.Volumes) : LookAsync(file.Volumes),
+            now => now.IsInDoubt, s_patience).ConfigureAwait(false);
         return plan.Problems.Count == 0 ? plan
             : throw new CommandException(
                 ExitCode.Usage, $"nothing was changed:\n{file.Describe(plan.Problems)}");
