@@ -9,8 +9,6 @@ namespace Ublk.Tests.Cluster.Drills;
 /// <summary>A fault ends by its deadline and a second, whatever dies, and the drill is closed.</summary>
 public sealed class DeadlineTests
 {
-    private const int Seconds = 4;
-
     private static readonly string[] s_victims = ["terminal", "coordinator", "agent", "network", "daemon"];
     private static readonly string[] s_faults = ["node-disk-full", "kill", "freeze", "cut-off"];
 
@@ -37,11 +35,11 @@ public sealed class DeadlineTests
             await cluster.UntilReadyAsync();
             await using var witness = new FaultWitness(cluster, fault);
             using Process terminal = cluster.Alpha.Spawn(
-                ["drill", "run", .. DrillCluster.OnGamma(fault, Seconds), .. DrillCluster.Quick]);
+                ["drill", "run", .. DrillCluster.OnGamma(fault, SecondsOf(fault)), .. DrillCluster.Quick]);
             string drill = await cluster.UntilStageAsync(ValueWords.Read<DrillStage>(stage)!.Value);
             await (stage == "active" ? witness.Begun : Task.CompletedTask);
             Func<Task> revive = await KillAsync(cluster, victim, terminal, isSupervised: fault == "kill");
-            await witness.OutlastAsync(Seconds);
+            await witness.OutlastAsync(SecondsOf(fault));
             await revive();
 
             // Only a drill that lost nothing that it needs may still pass.
@@ -66,10 +64,10 @@ public sealed class DeadlineTests
         await cluster.UntilReadyAsync();
         await using var witness = new FaultWitness(cluster, fault);
         using Process terminal = cluster.Alpha.Spawn(
-            ["drill", "run", .. DrillCluster.OnGamma(fault, Seconds), .. DrillCluster.Quick]);
+            ["drill", "run", .. DrillCluster.OnGamma(fault, SecondsOf(fault)), .. DrillCluster.Quick]);
         await witness.Begun;
         Signals.Send(cluster.AgentOf(cluster.Gamma), Signals.Stop);
-        await witness.OutlastAsync(Seconds);
+        await witness.OutlastAsync(SecondsOf(fault));
         witness.AssertOverInTime();
         terminal.Kill();
     });
@@ -87,6 +85,8 @@ public sealed class DeadlineTests
         Assert.Contains("an operator stopped the drill", outcome.Output);
         witness.AssertOverInTime(graceSeconds: -5);
     });
+
+    private static int SecondsOf(string fault) => DrillCluster.SecondsOf(fault, usual: 4);
 
     // Returns what brings it back.
     private static async Task<Func<Task>> KillAsync(

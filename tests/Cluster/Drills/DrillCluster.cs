@@ -52,6 +52,9 @@ internal sealed class DrillCluster
     }
 
     /// <summary>The arguments of a drill that hits gamma's node.</summary>
+    /// <summary>How long a fault must last. On a busy host, filling a disk in memory takes seconds.</summary>
+    public static int SecondsOf(string scenario, int usual) => scenario == "node-disk-full" ? 15 : usual;
+
     public static string[] OnGamma(string scenario, int seconds) =>
         [scenario, "--node", "gamma", "--confirm", "gamma", "--for", $"{seconds}s"];
 

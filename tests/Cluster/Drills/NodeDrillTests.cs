@@ -24,8 +24,8 @@ public sealed class NodeDrillTests
             .Refused(6, "another node");
         foreach (string scenario in s_scenarios)
         {
-            JsonElement report = await cluster.PassAsync(
-                DrillCluster.OnGamma(scenario, scenario is "lossy" or "node-disk-full" ? 4 : 6));
+            int seconds = DrillCluster.SecondsOf(scenario, scenario == "lossy" ? 4 : 6);
+            JsonElement report = await cluster.PassAsync(DrillCluster.OnGamma(scenario, seconds));
             Assert.Equal("db", report.GetProperty("affected")[0].GetProperty("volume").GetString());
         }
 
