@@ -51,10 +51,10 @@ internal sealed class DrillCluster
         }
     }
 
-    /// <summary>The arguments of a drill that hits gamma's node.</summary>
     /// <summary>How long a fault must last. On a busy host, filling a disk in memory takes seconds.</summary>
     public static int SecondsOf(string scenario, int usual) => scenario == "node-disk-full" ? 15 : usual;
 
+    /// <summary>The arguments of a drill that hits gamma's node.</summary>
     public static string[] OnGamma(string scenario, int seconds) =>
         [scenario, "--node", "gamma", "--confirm", "gamma", "--for", $"{seconds}s"];
 
