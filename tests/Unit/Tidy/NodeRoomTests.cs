@@ -20,6 +20,8 @@ public sealed partial class NodeRoomTests
         ["Explain"] = ["Common", "Metadata", "Contracts"],
         ["Volumes"] = ["Common", "Metadata", "Identity", "Contracts"],
         ["Peers"] = ["Common", "Metadata", "Identity", "Contracts", "Control", "Volumes"],
+        ["Snapshots"] = ["Common", "Metadata", "Identity", "Contracts", "Volumes"],
+        ["Backups"] = ["Common"],
         ["Audit"] = ["Common", "Contracts"],
         ["Logging"] = ["Common", "Contracts"],
         ["Drills"] =
@@ -27,7 +29,7 @@ public sealed partial class NodeRoomTests
         ["Daemon"] =
         [
             "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Audit",
-            "Drills", "Logging",
+            "Drills", "Logging", "Snapshots",
         ],
         ["Monitoring"] =
             ["Common", "Metadata", "Identity", "Contracts", "Explain", "Audit", "Drills", "Daemon"],
@@ -35,7 +37,7 @@ public sealed partial class NodeRoomTests
         ["Cli"] =
         [
             "Common", "Metadata", "Identity", "Contracts", "Control", "Explain", "Volumes", "Peers", "Daemon",
-            "Audit", "Drills", "Logging", "Monitoring", "Local",
+            "Audit", "Drills", "Logging", "Monitoring", "Local", "Snapshots", "Backups",
         ],
     };
 
