@@ -21,5 +21,7 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.SteeringLevel, "maintenance", "node maintain"),
         new(ClusterRules.SteeringLevel, "access", "access create"),
         new(ClusterRules.SteeringLevel, "sharing", "volume share"),
+        new(ClusterRules.BackupsLevel, "schedules", "snapshot schedule, backup schedule"),
+        new(ClusterRules.BackupsLevel, "filling", "volume create --from, --from-image, --from-backup"),
     ];
 }

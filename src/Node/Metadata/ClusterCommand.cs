@@ -38,6 +38,10 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(EndMaintenance), "end-maintenance")]
 [JsonDerivedType(typeof(AddLogin), "add-login")]
 [JsonDerivedType(typeof(RevokeLogin), "revoke-login")]
+[JsonDerivedType(typeof(ScheduleSnapshots), "schedule-snapshots")]
+[JsonDerivedType(typeof(ScheduleBackups), "schedule-backups")]
+[JsonDerivedType(typeof(RecordBackup), "record-backup")]
+[JsonDerivedType(typeof(EndFilling), "end-filling")]
 internal abstract record ClusterCommand;
 
 /// <summary>The first command: the cluster, and its first node.</summary>
@@ -104,6 +108,11 @@ internal sealed record CreateVolume(
     public QuorumLossPolicy OnQuorumLoss { get; init; }
 
     public FailoverPolicy Failover { get; init; }
+
+    /// <summary>
+    /// See <see cref="VolumeRecord.Filling"/>. Requires <see cref="ClusterRules.BackupsLevel"/>.
+    /// </summary>
+    public string? Filling { get; init; }
 }
 
 /// <summary>A replica to create.</summary>

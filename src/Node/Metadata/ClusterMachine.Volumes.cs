@@ -11,6 +11,7 @@ internal static partial class ClusterMachine
         if ((ClusterRules.ProblemOfName(create.Name) ??
             ClusterRules.ProblemOfSize(create.SizeBytes, create.BlockBytes) ??
             ClusterRules.ProblemOfQuorum(replicas, create.WriteQuorum) ??
+            ScheduleRules.ProblemOfFilling(create.Filling) ??
             (ClusterRules.IsId(create.Id) ? null : "invalid volume identifier")) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);
@@ -50,6 +51,7 @@ internal static partial class ClusterMachine
             Acknowledges = create.Acknowledges,
             OnQuorumLoss = create.OnQuorumLoss,
             Failover = create.Failover,
+            Filling = create.Filling,
             Standing = VolumeStanding.Creating,
             Replicas = made,
             LastReplica = (uint)made.Count,
@@ -127,6 +129,11 @@ internal static partial class ClusterMachine
         if (volume.Standing != VolumeStanding.Ready)
         {
             return Change.Not(CommandStatus.Refused, $"volume {volume.Name} is {volume.Standing}, not ready");
+        }
+
+        if (volume.Filling is not null && attach is not { IsDevice: false, Nbd: null, SecureNbd: null })
+        {
+            return Change.Not(CommandStatus.Refused, ScheduleRules.StillFilling(volume));
         }
 
         AttachmentRecord? now = volume.Attachment;

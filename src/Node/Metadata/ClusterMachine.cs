@@ -50,6 +50,10 @@ internal static partial class ClusterMachine
                 RevokeAccess revoke => Apply(state, revoke),
                 AddLogin add => Apply(state, add),
                 RevokeLogin revoke => Apply(state, revoke),
+                ScheduleSnapshots set => Apply(state, set),
+                ScheduleBackups set => Apply(state, set),
+                RecordBackup record => Apply(state, record),
+                EndFilling end => Apply(state, end),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is not { } changed ? state : changed with

@@ -26,7 +26,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = SteeringLevel;
+    public const int Level = BackupsLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -45,6 +45,9 @@ internal static class ClusterRules
 
     /// <summary>Level of remote access, maintenance of nodes, and volumes shared for a migration.</summary>
     public const int SteeringLevel = 6;
+
+    /// <summary>Level of schedules, the results of backups, and volumes filled from a source.</summary>
+    public const int BackupsLevel = 7;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -250,6 +250,21 @@ internal sealed record VolumeRecord
     /// <summary>Its second node during a live migration; otherwise null.</summary>
     public SharingRecord? Sharing { get; init; }
 
+    /// <summary>
+    /// The source of its first data, until all of them are in it; otherwise null. While it is set, the volume
+    /// gets no frontend and does not fail over.
+    /// </summary>
+    public string? Filling { get; init; }
+
+    /// <summary>Its scheduled snapshots; null for none.</summary>
+    public SnapshotSchedule? SnapshotSchedule { get; init; }
+
+    /// <summary>Its scheduled backups; null for none.</summary>
+    public BackupSchedule? BackupSchedule { get; init; }
+
+    /// <summary>The results of its last backups; null if none was recorded.</summary>
+    public BackupHistory? Backups { get; init; }
+
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
 

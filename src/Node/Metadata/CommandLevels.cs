@@ -34,6 +34,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        ScheduleSnapshots or ScheduleBackups or RecordBackup or EndFilling or
+            CreateVolume { Filling: not null } => ClusterRules.BackupsLevel,
         BeginMaintenance or EndMaintenance or AddAccess or RevokeAccess or ShareVolume or UnshareVolume or
             WantTurn or PassTurn => ClusterRules.SteeringLevel,
         AddLogin or RevokeLogin => ClusterRules.LoginsLevel,

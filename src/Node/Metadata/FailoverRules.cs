@@ -30,6 +30,11 @@ internal static class FailoverRules
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static string? ProblemOf(VolumeRecord volume, long nowMs)
     {
+        if (volume.Filling is not null)
+        {
+            return ScheduleRules.StillFilling(volume);
+        }
+
         if (volume.Failover != FailoverPolicy.Auto)
         {
             return $"volume {volume.Name} has manual failover; to change that: " +
