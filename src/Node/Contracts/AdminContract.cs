@@ -64,6 +64,12 @@ internal sealed record VolumeRequest
 
     /// <summary>Names of the nodes for the replicas; empty lets the cluster choose.</summary>
     public IReadOnlyList<string> Nodes { get; set; } = [];
+
+    /// <summary>
+    /// Names the source from which the caller is going to fill it; null for an empty volume. It cannot be
+    /// used before <see cref="IFillOperations.EndFillAsync"/>.
+    /// </summary>
+    public string? Filling { get; init; }
 }
 
 /// <summary>A request to attach a volume.</summary>
@@ -108,7 +114,15 @@ internal sealed record ResizeRequest(long SizeBytes);
 /// <summary>A request to add, remove or replace a replica.</summary>
 /// <param name="Node">Name of the node; null lets the cluster choose.</param>
 /// <param name="WriteQuorum">The new write quorum; 0 for a majority, or unchanged for a replacement.</param>
-internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0);
+internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0)
+{
+    /// <summary>
+    /// Whether the snapshots on the replica that leaves may be lost. Not sent if false: older daemons refuse
+    /// a member that they do not know.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool DropSnapshots { get; init; }
+}
 
 /// <summary>Settings of a volume; null leaves a setting unchanged.</summary>
 internal sealed record VolumeSettings
@@ -240,6 +254,24 @@ internal sealed record VolumeView
 
     /// <summary>Null unless two nodes share the volume; the attachment is then that of the writer.</summary>
     public SharingView? Sharing { get; init; }
+
+    /// <summary>The source from which it is being filled; null once it can be used.</summary>
+    public string? Filling { get; init; }
+
+    /// <summary>Null for none.</summary>
+    public SnapshotSchedule? SnapshotSchedule { get; init; }
+
+    /// <summary>Null for none.</summary>
+    public BackupSchedule? BackupSchedule { get; init; }
+
+    /// <summary>The last good backup; null for none.</summary>
+    public BackupResult? LastBackup { get; init; }
+
+    /// <summary>The last backup that failed; null if there is none, or a good one has followed.</summary>
+    public BackupResult? LastBackupFailure { get; init; }
+
+    /// <summary>The last trial restore, good or not; null for none.</summary>
+    public BackupResult? LastTrialRestore { get; init; }
 }
 
 /// <summary>The stage of a job.</summary>

@@ -26,7 +26,8 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
-        typeof(WordConverter<AccessRole>),
+        typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
+        typeof(WordConverter<SnapshotConsistency>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -72,6 +73,18 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(LoadView))]
 [JsonSerializable(typeof(LogChange))]
 [JsonSerializable(typeof(LogView))]
+[JsonSerializable(typeof(SnapshotRequest))]
+[JsonSerializable(typeof(SnapshotsView))]
+[JsonSerializable(typeof(ReadingRequest))]
+[JsonSerializable(typeof(ReadingView))]
+[JsonSerializable(typeof(RangeRequest))]
+[JsonSerializable(typeof(RangePage))]
+[JsonSerializable(typeof(DrainRequest))]
+[JsonSerializable(typeof(SnapshotSchedule))]
+[JsonSerializable(typeof(BackupSchedule))]
+[JsonSerializable(typeof(BackupResult))]
+[JsonSerializable(typeof(FillRequest))]
+[JsonSerializable(typeof(FillView))]
 [JsonSerializable(typeof(Nothing))]
 [JsonSerializable(typeof(IReadOnlyList<LoginView>))]
 [JsonSerializable(typeof(IReadOnlyList<ReplicaMoveView>))]

@@ -11,4 +11,14 @@ namespace Ublk.Node.Daemon;
 /// <param name="Audit">Records the requests that change something.</param>
 internal sealed record AdminServices(
     IClusterOperations Operations, IDrillOperations Drills, IMonitorOperations Monitor,
-    IAccessOperations Accesses, AuditLog Audit);
+    IAccessOperations Accesses, AuditLog Audit)
+{
+    /// <summary>Executes requests about snapshots and readings.</summary>
+    public ISnapshotOperations? Snapshots { get; init; }
+
+    /// <summary>Executes requests about schedules and the results of backups.</summary>
+    public IScheduleOperations? Schedules { get; init; }
+
+    /// <summary>Executes requests that fill new volumes.</summary>
+    public IFillOperations? Fills { get; init; }
+}

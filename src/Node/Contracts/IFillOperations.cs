@@ -1,0 +1,30 @@
+namespace Ublk.Node.Contracts;
+
+/// <summary>
+/// Gives a new volume its first contents. It fails like <see cref="IClusterOperations"/>.
+/// </summary>
+internal interface IFillOperations
+{
+    /// <summary>The most that one write may carry.</summary>
+    const int MaxWriteBytes = 1 << 20;
+
+    /// <summary>
+    /// Begins an attempt, and ends any earlier one. The volume then reads as zeros.
+    /// </summary>
+    Task<FillView> BeginFillAsync(string volume, FillRequest request, CancellationToken cancellationToken);
+
+    /// <summary>Writes a range.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="fill">The attempt.</param>
+    /// <param name="offsetBytes">Start, a multiple of the block.</param>
+    /// <param name="bytes">
+    /// Whole blocks, up to <see cref="MaxWriteBytes"/>. They are not used once the task has ended.
+    /// </param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    Task FillAsync(
+        string volume, string fill, long offsetBytes, ReadOnlyMemory<byte> bytes,
+        CancellationToken cancellationToken);
+
+    /// <summary>Makes what was written durable, and the volume an ordinary, detached one.</summary>
+    Task<VolumeView> EndFillAsync(string volume, string fill, CancellationToken cancellationToken);
+}

@@ -1,0 +1,20 @@
+namespace Ublk.Node.Contracts;
+
+/// <summary>
+/// Keeps the schedules of volumes, and how their backups went. It fails like
+/// <see cref="IClusterOperations"/>.
+/// </summary>
+internal interface IScheduleOperations
+{
+    /// <summary>Replaces a volume's snapshot schedule; null clears it.</summary>
+    Task<VolumeView> ScheduleSnapshotsAsync(
+        string volume, SnapshotSchedule? schedule, CancellationToken cancellationToken);
+
+    /// <summary>Replaces a volume's backup schedule; null clears it.</summary>
+    Task<VolumeView> ScheduleBackupsAsync(
+        string volume, BackupSchedule? schedule, CancellationToken cancellationToken);
+
+    /// <summary>Records how a backup or a trial restore has ended, scheduled or not.</summary>
+    Task<VolumeView> RecordBackupAsync(
+        string volume, BackupResult result, CancellationToken cancellationToken);
+}

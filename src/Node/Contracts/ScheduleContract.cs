@@ -1,0 +1,65 @@
+namespace Ublk.Node.Contracts;
+
+/// <summary>How many scheduled snapshots of a volume are kept; 0 takes none of that kind.</summary>
+/// <param name="Hourly">One for each hour.</param>
+/// <param name="Daily">One for each day.</param>
+/// <param name="Weekly">One for each week.</param>
+internal sealed record SnapshotSchedule(int Hourly = 0, int Daily = 0, int Weekly = 0);
+
+/// <summary>A volume's daily backup. All paths are absolute, and on the node that runs it.</summary>
+internal sealed record BackupSchedule
+{
+    /// <summary>A directory, or s3://BUCKET/PREFIX.</summary>
+    public required string Repository { get; init; }
+
+    /// <summary>The time of day in UTC, HH:MM.</summary>
+    public required string At { get; init; }
+
+    /// <summary>The node that runs it; in a request, null for the node that receives it.</summary>
+    public string? Node { get; init; }
+
+    /// <summary>For how many days a backup is kept. If all three counts are 0, all are kept.</summary>
+    public int KeepDaily { get; init; }
+
+    /// <summary>For how many weeks one backup is kept.</summary>
+    public int KeepWeekly { get; init; }
+
+    /// <summary>For how many months one backup is kept.</summary>
+    public int KeepMonthly { get; init; }
+
+    /// <summary>Whether the newest backup is restored on trial once a month.</summary>
+    public bool TrialRestore { get; init; }
+
+    /// <summary>The file with the key of an encrypted repository, for the trial restore.</summary>
+    public string? KeyFile { get; init; }
+
+    /// <summary>The program that checks the image of a trial restore.</summary>
+    public string? CheckProgram { get; init; }
+
+    /// <summary>The file with the endpoint and the keys of S3.</summary>
+    public string? CredentialsFile { get; init; }
+
+    /// <summary>Whether the volume hook freezes the filesystem around the cut.</summary>
+    public bool Freeze { get; init; }
+}
+
+/// <summary>How a backup or a trial restore has ended.</summary>
+internal sealed record BackupResult
+{
+    /// <summary>The repository.</summary>
+    public required string Repository { get; init; }
+
+    /// <summary>Whether it was a trial restore.</summary>
+    public bool IsTrial { get; init; }
+
+    /// <summary>The backup's name in the repository; null if it failed before it had one.</summary>
+    public string? Backup { get; init; }
+
+    /// <summary>
+    /// The moment that a backup holds, or when the attempt ended; in a request, null for now.
+    /// </summary>
+    public DateTimeOffset? At { get; init; }
+
+    /// <summary>Why it failed; null if it succeeded.</summary>
+    public string? Problem { get; init; }
+}
