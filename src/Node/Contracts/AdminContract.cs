@@ -259,19 +259,19 @@ internal sealed record VolumeView
     public string? Filling { get; init; }
 
     /// <summary>Null for none.</summary>
-    public SnapshotSchedule? SnapshotSchedule { get; init; }
+    public SnapshotScheduleSettings? SnapshotSchedule { get; init; }
 
     /// <summary>Null for none.</summary>
-    public BackupSchedule? BackupSchedule { get; init; }
+    public BackupScheduleSettings? BackupSchedule { get; init; }
 
     /// <summary>The last good backup; null for none.</summary>
-    public BackupResult? LastBackup { get; init; }
+    public BackupOutcome? LastBackup { get; init; }
 
     /// <summary>The last backup that failed; null if there is none, or a good one has followed.</summary>
-    public BackupResult? LastBackupFailure { get; init; }
+    public BackupOutcome? LastBackupFailure { get; init; }
 
     /// <summary>The last trial restore, good or not; null for none.</summary>
-    public BackupResult? LastTrialRestore { get; init; }
+    public BackupOutcome? LastTrialRestore { get; init; }
 }
 
 /// <summary>The stage of a job.</summary>

@@ -25,6 +25,12 @@ internal interface IFillOperations
         string volume, string fill, long offsetBytes, ReadOnlyMemory<byte> bytes,
         CancellationToken cancellationToken);
 
+    /// <summary>Says that the attempt's client still lives. An attempt that has ended is not found.</summary>
+    Task RenewFillAsync(string volume, string fill, CancellationToken cancellationToken);
+
+    /// <summary>Gives an attempt up, and deletes the half-filled volume.</summary>
+    Task AbandonFillAsync(string volume, string fill, CancellationToken cancellationToken);
+
     /// <summary>Makes what was written durable, and the volume an ordinary, detached one.</summary>
     Task<VolumeView> EndFillAsync(string volume, string fill, CancellationToken cancellationToken);
 }

@@ -8,13 +8,13 @@ internal interface IScheduleOperations
 {
     /// <summary>Replaces a volume's snapshot schedule; null clears it.</summary>
     Task<VolumeView> ScheduleSnapshotsAsync(
-        string volume, SnapshotSchedule? schedule, CancellationToken cancellationToken);
+        string volume, SnapshotScheduleSettings? schedule, CancellationToken cancellationToken);
 
     /// <summary>Replaces a volume's backup schedule; null clears it.</summary>
     Task<VolumeView> ScheduleBackupsAsync(
-        string volume, BackupSchedule? schedule, CancellationToken cancellationToken);
+        string volume, BackupScheduleSettings? schedule, CancellationToken cancellationToken);
 
     /// <summary>Records how a backup or a trial restore has ended, scheduled or not.</summary>
     Task<VolumeView> RecordBackupAsync(
-        string volume, BackupResult result, CancellationToken cancellationToken);
+        string volume, BackupOutcome result, CancellationToken cancellationToken);
 }

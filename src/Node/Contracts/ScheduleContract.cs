@@ -4,10 +4,10 @@ namespace Ublk.Node.Contracts;
 /// <param name="Hourly">One for each hour.</param>
 /// <param name="Daily">One for each day.</param>
 /// <param name="Weekly">One for each week.</param>
-internal sealed record SnapshotSchedule(int Hourly = 0, int Daily = 0, int Weekly = 0);
+internal sealed record SnapshotScheduleSettings(int Hourly = 0, int Daily = 0, int Weekly = 0);
 
 /// <summary>A volume's daily backup. All paths are absolute, and on the node that runs it.</summary>
-internal sealed record BackupSchedule
+internal sealed record BackupScheduleSettings
 {
     /// <summary>A directory, or s3://BUCKET/PREFIX.</summary>
     public required string Repository { get; init; }
@@ -18,7 +18,10 @@ internal sealed record BackupSchedule
     /// <summary>The node that runs it; in a request, null for the node that receives it.</summary>
     public string? Node { get; init; }
 
-    /// <summary>For how many days a backup is kept. If all three counts are 0, all are kept.</summary>
+    /// <summary>How many of the newest backups are kept. If all four counts are 0, all are kept.</summary>
+    public int KeepLast { get; init; }
+
+    /// <summary>For how many days one backup is kept.</summary>
     public int KeepDaily { get; init; }
 
     /// <summary>For how many weeks one backup is kept.</summary>
@@ -36,6 +39,12 @@ internal sealed record BackupSchedule
     /// <summary>The program that checks the image of a trial restore.</summary>
     public string? CheckProgram { get; init; }
 
+    /// <summary>The directory for a trial restore's image; null for one in the node's directory.</summary>
+    public string? Scratch { get; init; }
+
+    /// <summary>The file with the key that names an encrypted repository's chunks.</summary>
+    public string? NamingKeyFile { get; init; }
+
     /// <summary>The file with the endpoint and the keys of S3.</summary>
     public string? CredentialsFile { get; init; }
 
@@ -44,7 +53,7 @@ internal sealed record BackupSchedule
 }
 
 /// <summary>How a backup or a trial restore has ended.</summary>
-internal sealed record BackupResult
+internal sealed record BackupOutcome
 {
     /// <summary>The repository.</summary>
     public required string Repository { get; init; }
