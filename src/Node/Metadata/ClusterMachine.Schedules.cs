@@ -26,7 +26,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.NotFound, $"there is no node {schedule.Node}");
         }
 
-        BackupResult? run = volume.Backups?.LastRun;
+        BackupResultRecord? run = volume.Backups?.LastRun;
         bool isRunKept = run is { Problem: null } && run.Repository == set.Schedule?.Repository;
         return volume.BackupSchedule == set.Schedule ? Change.Nothing : To(state, volume with
         {
@@ -43,7 +43,7 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        BackupResult result = record.Result;
+        BackupResultRecord result = record.Result;
         if (ScheduleRules.ProblemOf(result) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);

@@ -257,10 +257,10 @@ internal sealed record VolumeRecord
     public string? Filling { get; init; }
 
     /// <summary>Its scheduled snapshots; null for none.</summary>
-    public SnapshotSchedule? SnapshotSchedule { get; init; }
+    public SnapshotScheduleRecord? SnapshotSchedule { get; init; }
 
     /// <summary>Its scheduled backups; null for none.</summary>
-    public BackupSchedule? BackupSchedule { get; init; }
+    public BackupScheduleRecord? BackupSchedule { get; init; }
 
     /// <summary>The results of its last backups; null if none was recorded.</summary>
     public BackupHistory? Backups { get; init; }

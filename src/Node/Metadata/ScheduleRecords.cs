@@ -6,7 +6,7 @@ namespace Ublk.Node.Metadata;
 /// <param name="Hourly">Hours; 0 for none.</param>
 /// <param name="Daily">Days; 0 for none.</param>
 /// <param name="Weekly">Weeks; 0 for none.</param>
-internal sealed record SnapshotSchedule(int Hourly, int Daily, int Weekly);
+internal sealed record SnapshotScheduleRecord(int Hourly, int Daily, int Weekly);
 
 /// <summary>The backups that are kept: the newest, and the newest of so many days, weeks and months.</summary>
 /// <param name="Last">The newest backups.</param>
@@ -31,7 +31,7 @@ internal sealed record TrialSettings
 /// <summary>
 /// A volume's daily backup. Every node has this record, so it names the files with secrets, never a secret.
 /// </summary>
-internal sealed record BackupSchedule
+internal sealed record BackupScheduleRecord
 {
     /// <summary>A directory on <see cref="Node"/>, or s3://BUCKET/PREFIX.</summary>
     public required string Repository { get; init; }
@@ -64,7 +64,7 @@ internal sealed record BackupSchedule
 /// <summary>How a backup or a trial restore ended.</summary>
 /// <param name="AtMs">When, as Unix time in milliseconds.</param>
 /// <param name="Repository">The repository.</param>
-internal sealed record BackupResult(long AtMs, string Repository)
+internal sealed record BackupResultRecord(long AtMs, string Repository)
 {
     /// <summary>The backup's name in the repository; null if unknown.</summary>
     public string? Id { get; init; }
@@ -77,22 +77,22 @@ internal sealed record BackupResult(long AtMs, string Repository)
 internal sealed record BackupHistory
 {
     /// <summary>The last backup that succeeded, scheduled or not.</summary>
-    public BackupResult? LastGood { get; init; }
+    public BackupResultRecord? LastGood { get; init; }
 
     /// <summary>The last backup that failed, scheduled or not.</summary>
-    public BackupResult? LastFailure { get; init; }
+    public BackupResultRecord? LastFailure { get; init; }
 
     /// <summary>The last trial restore, good or not.</summary>
-    public BackupResult? LastTrial { get; init; }
+    public BackupResultRecord? LastTrial { get; init; }
 
     /// <summary>The schedule's last run, good or not; null if it has not run into this repository.</summary>
-    public BackupResult? LastRun { get; init; }
+    public BackupResultRecord? LastRun { get; init; }
 
     /// <summary>The schedule's runs that have failed in a row.</summary>
     public int FailedRuns { get; init; }
 }
 
-/// <summary>What a <see cref="BackupResult"/> is the result of.</summary>
+/// <summary>What a <see cref="BackupResultRecord"/> is the result of.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<BackupWork>))]
 internal enum BackupWork
 {
@@ -110,19 +110,19 @@ internal enum BackupWork
 /// </summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="Schedule">The schedule; null for none.</param>
-internal sealed record ScheduleSnapshots(string Volume, SnapshotSchedule? Schedule) : ClusterCommand;
+internal sealed record ScheduleSnapshots(string Volume, SnapshotScheduleRecord? Schedule) : ClusterCommand;
 
 /// <summary>Sets a volume's backup schedule. A run or trial restore that had failed is due again.</summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="Schedule">The schedule; null for none.</param>
-internal sealed record ScheduleBackups(string Volume, BackupSchedule? Schedule) : ClusterCommand;
+internal sealed record ScheduleBackups(string Volume, BackupScheduleRecord? Schedule) : ClusterCommand;
 
 /// <summary>Records a result in a volume's <see cref="BackupHistory"/>.</summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="Id">Its identifier, because the name may be another volume's by now.</param>
 /// <param name="Work">What has ended.</param>
 /// <param name="Result">How.</param>
-internal sealed record RecordBackup(string Volume, string Id, BackupWork Work, BackupResult Result)
+internal sealed record RecordBackup(string Volume, string Id, BackupWork Work, BackupResultRecord Result)
     : ClusterCommand;
 
 /// <summary>A volume has all the data of its source; see <see cref="VolumeRecord.Filling"/>.</summary>

@@ -19,14 +19,14 @@ internal static class ScheduleRules
     private const long LatestMs = 253_402_300_799_999;
 
     /// <summary>Why a snapshot schedule is invalid; null if it is valid or absent.</summary>
-    public static string? ProblemOf(SnapshotSchedule? schedule) =>
+    public static string? ProblemOf(SnapshotScheduleRecord? schedule) =>
         schedule is null || (schedule is { Hourly: >= 0, Daily: >= 0, Weekly: >= 0 } &&
             (long)schedule.Hourly + schedule.Daily + schedule.Weekly is >= 1 and <= MaxSnapshots)
         ? null
         : $"a schedule keeps 1 to {MaxSnapshots} snapshots in all, for example --hourly 24 --daily 7";
 
     /// <summary>Why a backup schedule is invalid; null if it is valid or absent.</summary>
-    public static string? ProblemOf(BackupSchedule? schedule) => schedule is null ? null
+    public static string? ProblemOf(BackupScheduleRecord? schedule) => schedule is null ? null
         : ProblemOfRepository(schedule.Repository) ?? ProblemOf(schedule.Keep) ??
         (schedule.MinuteOfDay is >= 0 and < DayMinutes && IsTime(schedule.SinceMs)
             ? null : "the time of day is out of range: use 00:00 to 23:59") ??
@@ -34,7 +34,7 @@ internal static class ScheduleRules
             schedule.Trial?.CheckProgram, schedule.Trial?.Scratch);
 
     /// <summary>Why a result is invalid; null if it is valid.</summary>
-    public static string? ProblemOf(BackupResult? result) =>
+    public static string? ProblemOf(BackupResultRecord? result) =>
         result is not null && IsTime(result.AtMs) && IsText(result.Repository) &&
         (result.Id is null || IsText(result.Id)) && (result.Problem is null || IsText(result.Problem))
             ? null : $"a result needs a time and a repository; a text has 1 to {MaxTextLength} characters";
