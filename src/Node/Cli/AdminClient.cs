@@ -62,8 +62,11 @@ internal sealed partial class AdminClient : IClusterOperations, IDisposable
         PostAsync($"{Node(node)}/{(isCordoned ? "cordon" : "uncordon")}", s_json.NodeView,
             cancellationToken);
 
-    public Task<JobView> DrainAsync(string node, CancellationToken cancellationToken) =>
-        PostAsync($"{Node(node)}/drain", s_json.JobView, cancellationToken);
+    // Older daemons refuse any body.
+    public Task<JobView> DrainAsync(string node, DrainRequest request, CancellationToken cancellationToken) =>
+        _connection.SendAsync(HttpMethod.Post, $"{Node(node)}/drain",
+            request.DropSnapshots ? Body(request, s_json.DrainRequest) : null, s_json.JobView,
+            cancellationToken);
 
     public Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken) =>
         GetAsync("balance", s_json.IReadOnlyListReplicaMoveView, cancellationToken);
@@ -166,7 +169,7 @@ internal sealed partial class AdminClient : IClusterOperations, IDisposable
 
     public Task<JobView> AddReplicaAsync(
         string volume, ReplicaRequest request, CancellationToken cancellationToken) =>
-        PostAsync($"{Volume(volume)}/replicas", RequestRules.Checked(request), s_json.ReplicaRequest,
+        PostAsync($"{Volume(volume)}/replicas", RequestRules.CheckedAddition(request), s_json.ReplicaRequest,
             s_json.JobView, cancellationToken);
 
     public Task<JobView> RemoveReplicaAsync(

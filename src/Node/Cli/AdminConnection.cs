@@ -18,7 +18,11 @@ internal sealed class AdminConnection : IDisposable
     // Marks a request that has already opened a connection.
     private const string Connected = "qublk.connected";
 
+    // Further reads and writes wait for one; a remote listener lets a host have 64.
+    private const int MaxKeptConnections = 16;
+
     private readonly HttpClient _http;
+    private readonly HttpClient _bulk;
     private readonly IAdminLink _link;
     private bool _hasAsked;
 
@@ -27,40 +31,74 @@ internal sealed class AdminConnection : IDisposable
     public AdminConnection(IAdminLink link)
     {
         _link = link;
-        _http = new HttpClient(new SocketsHttpHandler
-        {
-            UseProxy = false,
-            UseCookies = false,
-            AllowAutoRedirect = false,
-            // Exactly one connection per request: if the daemon received a request and then died, HttpClient
-            // must not silently send it again.
-            PooledConnectionLifetime = TimeSpan.Zero,
-            ConnectCallback = (context, cancellationToken) =>
-                context.InitialRequestMessage.Options.TryAdd(Connected, true)
-                    ? link.ConnectAsync(cancellationToken)
-                    : throw new IOException("it closed the connection"),
-        })
-        {
-            // The host name is ignored: the link makes every connection, and encrypts it if need be.
-            BaseAddress = new Uri("http://localhost/v1/"),
-            // Some operations take long; the operator can cancel the wait.
-            Timeout = Timeout.InfiniteTimeSpan,
-        };
+
+        // Exactly one connection per request: if the daemon received a request and then died, HttpClient must
+        // not silently send it again.
+        _http = ClientOf(TimeSpan.Zero, (context, cancellationToken) =>
+            context.InitialRequestMessage.Options.TryAdd(Connected, true)
+                ? link.ConnectAsync(cancellationToken)
+                : throw new IOException("it closed the connection"));
+
+        // A range may be read or written twice, and a handshake for each would cost more than its bytes.
+        _bulk = ClientOf(Timeout.InfiniteTimeSpan, (_, cancellationToken) => link.ConnectAsync(cancellationToken));
     }
 
     public void Dispose()
     {
         _http.Dispose();
+        _bulk.Dispose();
         _link.Dispose();
     }
 
     /// <summary>Sends a DELETE request.</summary>
     /// <param name="path">Path of the resource.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    public async Task DeleteAsync(string path, CancellationToken cancellationToken)
+    public Task DeleteAsync(string path, CancellationToken cancellationToken) =>
+        TellAsync(HttpMethod.Delete, path, cancellationToken);
+
+    /// <summary>Sends a request where neither it nor its reply has a body.</summary>
+    /// <param name="method">The HTTP method.</param>
+    /// <param name="path">Path of the resource.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task TellAsync(HttpMethod method, string path, CancellationToken cancellationToken)
     {
-        using HttpResponseMessage response = await AskAsync(
-            HttpMethod.Delete, path, null, cancellationToken).ConfigureAwait(false);
+        using HttpResponseMessage response =
+            await AskAsync(_http, method, path, null, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Fills a buffer with a reply of plain bytes, over a connection that is kept.</summary>
+    /// <param name="path">Path of the bytes.</param>
+    /// <param name="buffer">As long as the reply must be.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task GetBytesAsync(string path, Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        using HttpResponseMessage response =
+            await AskAsync(_bulk, HttpMethod.Get, path, null, cancellationToken).ConfigureAwait(false);
+        if (response.Content.Headers.ContentLength != buffer.Length)
+        {
+            throw Stranger($"it did not reply with {buffer.Length} bytes");
+        }
+
+        try
+        {
+            Stream body = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+            await body.ReadExactlyAsync(buffer, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception failure) when (failure is HttpRequestException or IOException)
+        {
+            throw Broken(failure.Message);
+        }
+    }
+
+    /// <summary>Sends plain bytes over a connection that is kept. They may arrive twice.</summary>
+    /// <param name="path">Path of the bytes.</param>
+    /// <param name="bytes">The bytes.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task PutBytesAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    {
+        var body = new ReadOnlyMemoryContent(bytes) { Headers = { ContentType = new(RequestReader.BytesType) } };
+        using HttpResponseMessage response =
+            await AskAsync(_bulk, HttpMethod.Put, path, body, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Sends a request and returns the reply.</summary>
@@ -73,7 +111,7 @@ internal sealed class AdminConnection : IDisposable
         HttpMethod method, string path, HttpContent? body, JsonTypeInfo<T> answer,
         CancellationToken cancellationToken)
     {
-        using HttpResponseMessage response = await AskAsync(method, path, body, cancellationToken)
+        using HttpResponseMessage response = await AskAsync(_http, method, path, body, cancellationToken)
             .ConfigureAwait(false);
         return Read(await TextOfAsync(response, cancellationToken).ConfigureAwait(false), answer);
     }
@@ -86,7 +124,7 @@ internal sealed class AdminConnection : IDisposable
         string path, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using HttpResponseMessage response = await AskAsync(
-            HttpMethod.Get, path, null, cancellationToken).ConfigureAwait(false);
+            _http, HttpMethod.Get, path, null, cancellationToken).ConfigureAwait(false);
         using Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken)
             .ConfigureAwait(false);
         IAsyncEnumerator<SseItem<string>> items =
@@ -105,13 +143,32 @@ internal sealed class AdminConnection : IDisposable
         throw Lost("it closed the event stream");
     }
 
+    private static HttpClient ClientOf(
+        TimeSpan connectionLife, Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> connect) =>
+        new(new SocketsHttpHandler
+        {
+            UseProxy = false,
+            UseCookies = false,
+            AllowAutoRedirect = false,
+            PooledConnectionLifetime = connectionLife,
+            MaxConnectionsPerServer = connectionLife == TimeSpan.Zero ? int.MaxValue : MaxKeptConnections,
+            ConnectCallback = connect,
+        })
+        {
+            // The host name is ignored: the link makes every connection, and encrypts it if need be.
+            BaseAddress = new Uri("http://localhost/v1/"),
+            // Some operations take long; the operator can cancel the wait.
+            Timeout = Timeout.InfiniteTimeSpan,
+        };
+
     // Returns once the response headers arrive; throws unless the status is a success.
     private async Task<HttpResponseMessage> AskAsync(
-        HttpMethod method, string path, HttpContent? body, CancellationToken cancellationToken)
+        HttpClient http, HttpMethod method, string path, HttpContent? body,
+        CancellationToken cancellationToken)
     {
         using HttpContent? sent = body;
         HttpResponseMessage response =
-            await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);
+            await SendOnceAsync(http, method, path, body, cancellationToken).ConfigureAwait(false);
 
         // Only a node that has not begun the request, or has answered a read from an unconfirmed copy, is
         // passed over. The latter only at first: a drill's command must stay with its coordinator.
@@ -121,7 +178,7 @@ internal sealed class AdminConnection : IDisposable
         for (int tried = 1; IsPassedOver() && _link.TryAnother(tried); tried++)
         {
             response.Dispose();
-            response = await SendOnceAsync(method, path, body, cancellationToken).ConfigureAwait(false);
+            response = await SendOnceAsync(http, method, path, body, cancellationToken).ConfigureAwait(false);
         }
 
         if (response.IsSuccessStatusCode)
@@ -137,18 +194,20 @@ internal sealed class AdminConnection : IDisposable
     }
 
     private async Task<HttpResponseMessage> SendOnceAsync(
-        HttpMethod method, string path, HttpContent? body, CancellationToken cancellationToken)
+        HttpClient http, HttpMethod method, string path, HttpContent? body,
+        CancellationToken cancellationToken)
     {
         try
         {
             // Not disposed: that would dispose of the body, which another node may need.
-            return await _http.SendAsync(
+            return await http.SendAsync(
                 new HttpRequestMessage(method, path) { Content = body },
                 HttpCompletionOption.ResponseHeadersRead, cancellationToken).ConfigureAwait(false);
         }
         catch (HttpRequestException failure)
         {
-            throw failure.InnerException as CommandException ?? Lost(failure.Message);
+            throw failure.InnerException as CommandException ??
+                (http == _bulk ? Broken(failure.Message) : Lost(failure.Message));
         }
     }
 
@@ -189,12 +248,25 @@ internal sealed class AdminConnection : IDisposable
         }
     }
 
-    private static CommandException Refusal(Problem problem)
+    private CommandException Refusal(Problem problem)
     {
         var code = (ExitCode)problem.ExitCode;
         return new CommandException(
-            Enum.IsDefined(code) && code != ExitCode.Success ? code : ExitCode.Failure, problem.Detail);
+            Enum.IsDefined(code) && code != ExitCode.Success ? code : ExitCode.Failure,
+            !IsUnknownThere(problem) ? problem.Detail
+                : $"the daemon at {_link.Place} runs an older program, which cannot do this " +
+                $"({problem.Detail.Split(';')[0]}); nothing was changed; update it first, see " +
+                "'qublk upgrade plan'");
     }
+
+    // This client sends only the routes and members of its own release. Older daemons use these words.
+    private static bool IsUnknownThere(Problem problem) => problem.ExitCode == (int)ExitCode.Usage &&
+        ((HttpStatusCode)problem.Status is HttpStatusCode.NotFound or HttpStatusCode.MethodNotAllowed ||
+        problem.Detail.StartsWith("there is no member '", StringComparison.Ordinal) ||
+        problem.Detail.EndsWith(" takes no body; send none", StringComparison.Ordinal));
+
+    private CommandException Broken(string why) =>
+        new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why}); see 'qublk status'");
 
     private CommandException Lost(string why) => new(ExitCode.Failure,
         $"the daemon at {_link.Place} disconnected without a reply ({why}); the request may have been " +

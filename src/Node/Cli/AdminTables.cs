@@ -1,3 +1,4 @@
+using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
@@ -53,6 +54,7 @@ internal static class AdminTables
 
         output.Say("");
         Volumes(cluster.Volumes, output);
+        SnapshotTables.Backups(cluster.Volumes, output);
         if (cluster.Jobs.Count > 0)
         {
             output.Say("");
@@ -163,6 +165,10 @@ internal static class AdminTables
                 volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
                 : volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
             }));
+        foreach (VolumeView volume in volumes.Where(volume => volume.Filling is not null))
+        {
+            output.Say($"volume {volume.Name} is {Filling(volume)}");
+        }
     }
 
     public static void Volume(VolumeView volume, Output output)
@@ -172,6 +178,11 @@ internal static class AdminTables
         if (volume.Outlook is { } outlook)
         {
             output.Row("until in sync", outlook);
+        }
+
+        if (volume.Filling is not null)
+        {
+            output.Row("contents", Filling(volume));
         }
 
         output.Row("size", $"{Sizes.Format(volume.SizeBytes)} ({volume.SizeBytes} bytes)");
@@ -192,7 +203,8 @@ internal static class AdminTables
         }
         else
         {
-            output.Row("attached", $"nowhere; attach it with 'qublk volume attach {volume.Name}'");
+            output.Row("attached", "nowhere" +
+                (volume.Filling is null ? $"; attach it with 'qublk volume attach {volume.Name}'" : ""));
         }
 
         if (volume.Sharing is { } sharing)
@@ -200,6 +212,7 @@ internal static class AdminTables
             output.Row("shared", $"by {VolumeSharingCommands.Describe(sharing)}, since {sharing.Since:u}");
         }
 
+        SnapshotTables.Protection(volume, output);
         output.Say("");
         output.Table(["REPLICA", "NODE", "STAGE", "MISSING", "NOTE"], volume.Replicas.Select(replica => new[]
         {
@@ -245,6 +258,10 @@ internal static class AdminTables
         replicas.All(replica => replica.MissingRegions is null) ? None
         : Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
+
+    private static string Filling(VolumeView volume) =>
+        $"not yet filled from {volume.Filling}; if its 'qublk volume create' was cut off, repeat it, or give " +
+        $"up: qublk volume delete {volume.Name}";
 
     private static string OwnerOf(string image, ClusterView cluster) =>
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??

@@ -80,6 +80,12 @@ internal static class AdminVerb
         Description = "Do not ask for confirmation",
     };
 
+    /// <summary>Lets a command delete replicas that have snapshots.</summary>
+    public static Option<bool> DropSnapshots { get; } = new("--drop-snapshots")
+    {
+        Description = "Go on even if snapshots are lost with a replica that leaves its node",
+    };
+
     /// <summary>Adds the options of every command that calls the daemon.</summary>
     /// <param name="command">A verb, or a group of them.</param>
     public static Command AsksDaemon(this Command command)

@@ -1,12 +1,13 @@
 using System.CommandLine;
+using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli;
 
 /// <summary>
-/// Volume and node names for shell completion. The lists are empty until they are fetched, and stay empty if
-/// the daemon does not reply quickly.
+/// Volume, node and snapshot names for shell completion. The lists are empty until they are fetched, and stay
+/// empty if the daemon does not reply quickly.
 /// </summary>
 internal sealed class CompletionNames
 {
@@ -19,12 +20,16 @@ internal sealed class CompletionNames
     /// <summary>Names of volumes.</summary>
     public IReadOnlyList<string> Volumes { get; private set; } = [];
 
+    /// <summary>Snapshots, as VOLUME@NAME.</summary>
+    public IReadOnlyList<string> Snapshots { get; private set; } = [];
+
     /// <summary>Fetches the names from the daemon.</summary>
     /// <param name="open">Makes its client.</param>
     /// <param name="time">Clock.</param>
-    public async Task AskAsync(Func<AdminClient> open, TimeProvider time)
+    /// <param name="wantsSnapshots">Whether to fetch the snapshots too, which asks every node.</param>
+    public async Task AskAsync(Func<AdminClient> open, TimeProvider time, bool wantsSnapshots = false)
     {
-        Nodes = Volumes = [];
+        Nodes = Volumes = Snapshots = [];
         try
         {
             using AdminClient cluster = open();
@@ -32,6 +37,11 @@ internal sealed class CompletionNames
             ClusterView status = await cluster.StatusAsync(limit.Token).ConfigureAwait(false);
             Nodes = [.. status.Nodes.Select(node => node.Name)];
             Volumes = [.. status.Volumes.Select(volume => volume.Name)];
+            if (wantsSnapshots)
+            {
+                SnapshotsView all = await cluster.SnapshotsAsync(null, limit.Token).ConfigureAwait(false);
+                Snapshots = [.. all.Snapshots.Select(SnapshotTables.NameOf)];
+            }
         }
         catch (Exception failure) when (failure is OperationCanceledException || ExitCodes.Of(failure) is { })
         {
@@ -44,6 +54,14 @@ internal sealed class CompletionNames
     {
         var name = new Argument<string>("NAME") { Description = "Name of the volume" };
         name.CompletionSources.Add(_ => Volumes);
+        return name;
+    }
+
+    /// <summary>An argument that names a snapshot.</summary>
+    public Argument<string> Snapshot()
+    {
+        var name = new Argument<string>("VOLUME@NAME") { Description = "The snapshot" };
+        name.CompletionSources.Add(_ => Snapshots);
         return name;
     }
 

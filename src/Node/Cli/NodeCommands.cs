@@ -110,12 +110,14 @@ internal sealed class NodeCommands(CompletionNames names)
         return new Command("drain",
             "Move all attached volumes and replicas off a node, and place no new ones on it")
         {
-            name,
+            name, AdminVerb.DropSnapshots,
         }.Changes(async session =>
         {
             NodeView? before = await BeforeAsync(session, session.Value(name)).ConfigureAwait(false);
+            var request = new DrainRequest(session.Value(AdminVerb.DropSnapshots));
             return await session.FollowAsync(
-                await session.Cluster.DrainAsync(session.Value(name), session.Ended).ConfigureAwait(false),
+                await session.Cluster.DrainAsync(session.Value(name), request, session.Ended)
+                    .ConfigureAwait(false),
                 before is not { Standing: NodeStanding.Draining, Replicas: 0, Attachments: 0 })
                 .ConfigureAwait(false);
         });

@@ -6,6 +6,7 @@ using Ublk.Node.Cli.Apply;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
 using Ublk.Node.Cli.Remote;
+using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Cli.Support;
 using Ublk.Node.Cli.Top;
 using Ublk.Node.Common;
@@ -36,6 +37,7 @@ internal sealed class QublkCommand
             LoginCommands.Build(),
             AccessCommands.Build(),
             new VolumeCommands(_names).Build(),
+            new SnapshotCommands(_names).Build(),
             new ApplyCommand().Build(),
             new EventsCommand(_names).Build(),
             new TopCommand().Build(),
@@ -80,7 +82,8 @@ internal sealed class QublkCommand
         if (parse.GetResult(_root.Directives.OfType<SuggestDirective>().First()) is not null)
         {
             ParseResult line = _root.Parse(arguments[^1]);
-            await _names.AskAsync(() => AdminVerb.ClientOf(line, around.Time), around.Time)
+            bool wantsSnapshots = line.Tokens.Any(word => word.Value is "snapshot" or "backup" or "--from");
+            await _names.AskAsync(() => AdminVerb.ClientOf(line, around.Time), around.Time, wantsSnapshots)
                 .ConfigureAwait(false);
             return await parse.InvokeAsync(around, ended).ConfigureAwait(false);
         }

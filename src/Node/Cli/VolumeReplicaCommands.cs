@@ -102,13 +102,13 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Argument<uint> id = Id();
         return new Command("remove-replica", "Remove one replica of a volume and delete that replica's data")
         {
-            name, id, _quorum, AdminVerb.Yes, Repetition.IfExists,
+            name, id, _quorum, AdminVerb.DropSnapshots, AdminVerb.Yes, Repetition.IfExists,
         }.Changes(session =>
         {
             (string volume, uint replica) = (RequestRules.Volume(session.Value(name)), session.Value(id));
             session.Confirm($"replica {replica} of volume {volume} will be deleted", "volume", volume);
             return GiveUpAsync(session, volume, replica, () => session.Cluster.RemoveReplicaAsync(
-                volume, replica, new ReplicaRequest(null, session.Value(_quorum)), session.Ended));
+                volume, replica, Leaving(session, null, session.Value(_quorum)), session.Ended));
         });
     }
 
@@ -120,12 +120,15 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         return new Command("replace-replica",
             "Replace a replica; the old one is removed once the new one counts toward the quorum")
         {
-            name, id, node, Repetition.IfExists,
+            name, id, node, AdminVerb.DropSnapshots, Repetition.IfExists,
         }.Changes(session => GiveUpAsync(
             session, session.Value(name), session.Value(id), () => session.Cluster.ReplaceReplicaAsync(
-                session.Value(name), session.Value(id), new ReplicaRequest(session.Value(node)),
+                session.Value(name), session.Value(id), Leaving(session, session.Value(node), 0),
                 session.Ended)));
     }
+
+    private static ReplicaRequest Leaving(AdminSession session, string? node, int quorum) =>
+        new(node, quorum) { DropSnapshots = session.Value(AdminVerb.DropSnapshots) };
 
     // A volume never reuses the number of a replica, so a repeated command cannot hit another one.
     private static async Task<int> GiveUpAsync(

@@ -1,11 +1,11 @@
 namespace Ublk.Node.Contracts;
 
-/// <summary>A request to fill a volume that was created as filling, from its beginning.</summary>
-/// <param name="Source">Names what is copied, as <see cref="VolumeRequest.Filling"/> does.</param>
-internal sealed record FillRequest(string Source);
+/// <summary>A request to fill a volume that was created as filling.</summary>
+/// <param name="Id">The volume's ID, because its name may be another volume's by now.</param>
+internal sealed record FillRequest(string Id);
 
-/// <summary>One attempt to fill a volume.</summary>
-/// <param name="Id">Names it in later requests: 1 to 128 lowercase letters, digits, '-' and '.'.</param>
+/// <summary>A volume that takes its first contents.</summary>
+/// <param name="Id">The volume's ID, which names the filling in later requests.</param>
 /// <param name="Node">The node that writes.</param>
 /// <param name="SizeBytes">The volume's size.</param>
 /// <param name="BlockBytes">The volume's logical block.</param>

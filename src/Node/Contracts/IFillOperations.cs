@@ -9,13 +9,14 @@ internal interface IFillOperations
     const int MaxWriteBytes = 1 << 20;
 
     /// <summary>
-    /// Begins an attempt, and ends any earlier one. The volume then reads as zeros.
+    /// Attaches the volume to this node, once in its life; to start anew, abandon it and create it again. The
+    /// writes and the end must reach the same node.
     /// </summary>
     Task<FillView> BeginFillAsync(string volume, FillRequest request, CancellationToken cancellationToken);
 
     /// <summary>Writes a range.</summary>
     /// <param name="volume">The volume.</param>
-    /// <param name="fill">The attempt.</param>
+    /// <param name="fill">Its ID.</param>
     /// <param name="offsetBytes">Start, a multiple of the block.</param>
     /// <param name="bytes">
     /// Whole blocks, up to <see cref="MaxWriteBytes"/>. They are not used once the task has ended.
@@ -25,10 +26,7 @@ internal interface IFillOperations
         string volume, string fill, long offsetBytes, ReadOnlyMemory<byte> bytes,
         CancellationToken cancellationToken);
 
-    /// <summary>Says that the attempt's client still lives. An attempt that has ended is not found.</summary>
-    Task RenewFillAsync(string volume, string fill, CancellationToken cancellationToken);
-
-    /// <summary>Gives an attempt up, and deletes the half-filled volume.</summary>
+    /// <summary>Deletes the volume, if it still has that ID and is still filling.</summary>
     Task AbandonFillAsync(string volume, string fill, CancellationToken cancellationToken);
 
     /// <summary>Makes what was written durable, and the volume an ordinary, detached one.</summary>

@@ -129,6 +129,7 @@ internal static class RequestRules
     {
         Volume(request.Name);
         Refuse("size", ClusterRules.ProblemOfSize(request.SizeBytes, request.BlockBytes));
+        Refuse("filling", ScheduleRules.ProblemOfFilling(request.Filling));
         foreach (string node in request.Nodes)
         {
             Node(node);
@@ -212,6 +213,10 @@ internal static class RequestRules
         return request;
     }
 
+    /// <summary>Checks a request to add a replica, which loses no snapshot.</summary>
+    public static ReplicaRequest CheckedAddition(ReplicaRequest request) =>
+        request.DropSnapshots ? throw Wrong("dropSnapshots: not allowed when adding a replica") : Checked(request);
+
     /// <summary>Checks a request to remove a replica, which must not name a node.</summary>
     public static ReplicaRequest CheckedRemoval(ReplicaRequest request) =>
         request.Node is null ? Checked(request)
@@ -255,13 +260,15 @@ internal static class RequestRules
         }
     }
 
-    private static string Name(string kind, string? name) =>
+    /// <summary>A name of any kind.</summary>
+    public static string Name(string kind, string? name) =>
         ClusterRules.ProblemOfName(name) is { } problem ? throw Wrong($"{kind}: {problem}") : name!;
 
     private static ulong? Number(string? text) => ulong.TryParse(
         text, System.Globalization.NumberStyles.None, null, out ulong number) ? number : null;
 
-    private static void InRange(string member, long value, long least, long most)
+    /// <summary>Refuses a number outside its limits.</summary>
+    public static void InRange(string member, long value, long least, long most)
     {
         if (value < least || value > most)
         {
@@ -269,7 +276,8 @@ internal static class RequestRules
         }
     }
 
-    private static void Refuse(string member, string? problem)
+    /// <summary>Refuses a member that has a problem.</summary>
+    public static void Refuse(string member, string? problem)
     {
         if (problem is not null)
         {
@@ -277,5 +285,6 @@ internal static class RequestRules
         }
     }
 
-    private static CommandException Wrong(string message) => new(ExitCode.Usage, message);
+    /// <summary>A usage error.</summary>
+    public static CommandException Wrong(string message) => new(ExitCode.Usage, message);
 }

@@ -172,6 +172,27 @@ internal sealed record RangePage(bool IsKnown, IReadOnlyList<long> Ranges, long?
         return new RangePage(
             IsKnown: true, numbers, first + count < all.Count ? all[first + count].OffsetBytes : null);
     }
+
+    /// <summary>Adds its ranges to those of the pages before; false if it does not continue them.</summary>
+    /// <param name="all">The ranges so far.</param>
+    /// <param name="fromBytes">Where it was asked to begin.</param>
+    public bool TryAppendTo(IList<ByteRange> all, long fromBytes)
+    {
+        long endBytes = fromBytes;
+        for (int index = 0; index + 1 < Ranges.Count; index += 2)
+        {
+            var range = new ByteRange(Ranges[index], Ranges[index + 1]);
+            if (range.OffsetBytes < endBytes || range.LengthBytes <= 0 || range.EndBytes < 0)
+            {
+                return false;
+            }
+
+            ByteRange.Append(all, range);
+            endBytes = range.EndBytes;
+        }
+
+        return Ranges.Count % 2 == 0 && (NextBytes is null || (NextBytes >= endBytes && NextBytes > fromBytes));
+    }
 }
 
 /// <summary>A request to move everything off a node.</summary>

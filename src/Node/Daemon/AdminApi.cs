@@ -36,6 +36,7 @@ internal static class AdminApi
         .. Volumes(),
         .. VolumeOrders(),
         .. Replicas(),
+        .. SnapshotApi.Routes(),
         .. DrillApi.Routes(),
         .. MonitorApi.Routes(),
         AdminRoute.Get("/v1/jobs/{id}", s_json.JobView,
@@ -72,8 +73,11 @@ internal static class AdminApi
             call => call.Operations.CordonAsync(call.Node, true, call.Ended)),
         AdminRoute.Post("/v1/nodes/{name}/uncordon", Ok, s_json.NodeView,
             call => call.Operations.CordonAsync(call.Node, false, call.Ended)),
-        AdminRoute.Post("/v1/nodes/{name}/drain", Accepted, s_json.JobView,
-            call => call.Operations.DrainAsync(call.Node, call.Ended)),
+        WithBody("/v1/nodes/{name}/drain", Accepted, s_json.DrainRequest, request => request, s_json.JobView,
+            (call, request) => call.Operations.DrainAsync(call.Node, request, call.Ended)) with
+        {
+            UsualRequest = new DrainRequest(),
+        },
         AdminRoute.Post("/v1/nodes/{name}/remove", Ok, s_json.NodeView,
             call => call.Operations.RemoveNodeAsync(call.Node, call.Ended)),
         AdminRoute.Post("/v1/nodes/{name}/rotate", Ok, s_json.NodeView,
@@ -150,8 +154,8 @@ internal static class AdminApi
 
     private static IEnumerable<AdminRoute> Replicas() =>
     [
-        WithBody("/v1/volumes/{name}/replicas", Accepted, s_json.ReplicaRequest, RequestRules.Checked,
-            s_json.JobView,
+        WithBody("/v1/volumes/{name}/replicas", Accepted, s_json.ReplicaRequest,
+            RequestRules.CheckedAddition, s_json.JobView,
             (call, request) => call.Operations.AddReplicaAsync(call.Volume, request, call.Ended)),
         WithBody("/v1/volumes/{name}/replicas/{id}/remove", Accepted, s_json.ReplicaRequest,
             RequestRules.CheckedRemoval, s_json.JobView, (call, request) =>

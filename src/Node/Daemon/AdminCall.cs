@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Http;
@@ -36,6 +37,12 @@ internal sealed class AdminCall(
 
     public IAccessOperations Accesses => services.Accesses;
 
+    public ISnapshotOperations Snapshots => services.Snapshots!;
+
+    public IScheduleOperations Schedules => services.Schedules!;
+
+    public IFillOperations Fills => services.Fills!;
+
     /// <summary>Who sent the request.</summary>
     public Caller Caller => RequestAudit.CallerOf(context);
 
@@ -72,9 +79,51 @@ internal sealed class AdminCall(
     /// <summary>The file of a report that the path names.</summary>
     public string ReportFile => DrillRules.FileName(PathValue("file"));
 
+    /// <summary>The snapshot that the path names.</summary>
+    public string Snapshot => SnapshotRules.SnapshotName(PathValue("snapshot"));
+
+    /// <summary>The reading that the path names.</summary>
+    public string Reading => SnapshotRules.Reading(PathValue("reading"));
+
+    /// <summary>The filling that the path names.</summary>
+    public string Fill => SnapshotRules.Fill(PathValue("fill"));
+
     /// <summary>The value of "after"; null if it is absent.</summary>
     public ulong? After => context.Request.Query.TryGetValue("after", out var after)
         ? RequestRules.After(after) : null;
+
+    /// <summary>A number of bytes that the path has.</summary>
+    /// <param name="name">Its name in the route.</param>
+    public long Bytes(string name) => SnapshotRules.Bytes(name, PathValue(name));
+
+    /// <summary>Answers with plain bytes. Nothing is sent before all of them are there.</summary>
+    /// <param name="lengthBytes">How many.</param>
+    /// <param name="fill">Fills a buffer, which is lent to it until its task ends.</param>
+    public async Task AnswerBytesAsync(int lengthBytes, Func<Memory<byte>, Task> fill)
+    {
+        HttpResponse response = context.Response;
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(lengthBytes);
+        Memory<byte> bytes = lent.Memory[..lengthBytes];
+        await fill(bytes).ConfigureAwait(false);
+        (response.ContentType, response.ContentLength) = (RequestReader.BytesType, lengthBytes);
+        await response.StartAsync(Stopping).ConfigureAwait(false);
+
+        // In one piece: a plain write would cut it into pages.
+        bytes.CopyTo(response.BodyWriter.GetMemory(lengthBytes));
+        response.BodyWriter.Advance(lengthBytes);
+        _ = await response.BodyWriter.FlushAsync(Stopping).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads a body of plain bytes.</summary>
+    /// <param name="take">Uses them; they are lent to it until its task ends.</param>
+    public async Task ReadBytesAsync(Func<ReadOnlyMemory<byte>, Task> take)
+    {
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(RequestReader.MaxBodyBytes);
+        int length = await RequestReader.ReadBytesAsync(context.Request, lent.Memory, Stopping)
+            .ConfigureAwait(false);
+        RemoteCall.Of(context)?.RequireFor(body: null);
+        await take(lent.Memory[..length]).ConfigureAwait(false);
+    }
 
     /// <summary>Answers with JSON.</summary>
     /// <param name="status">HTTP status code.</param>
@@ -142,7 +191,9 @@ internal sealed class AdminCall(
     /// <summary>The body of the request.</summary>
     /// <param name="type">Its type.</param>
     public Task<T> ReadAsync<T>(JsonTypeInfo<T> type) =>
-        RequestReader.ReadAsync(context.Request, type, Ended);
+        context.GetEndpoint()?.Metadata.GetMetadata<AdminRoute>()?.UsualRequest is T usual &&
+        !RequestReader.HasBody(context.Request)
+            ? Task.FromResult(usual) : RequestReader.ReadAsync(context.Request, type, Ended);
 
     /// <summary>Checks that the caller may send a body, and records it, without a join token.</summary>
     /// <param name="body">The request's valid body.</param>

@@ -16,6 +16,12 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
     /// <summary>Type of the body; null for none.</summary>
     public JsonTypeInfo? Request { get; init; }
 
+    /// <summary>The request for which an empty body stands; null if the body is required.</summary>
+    public object? UsualRequest { get; init; }
+
+    /// <summary>Whether the body is plain bytes.</summary>
+    public bool TakesBytes { get; init; }
+
     /// <summary>Type of the reply; null if there is none or it is not typed JSON.</summary>
     public JsonTypeInfo? Answer { get; init; }
 
@@ -61,13 +67,18 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
 
     /// <summary>A DELETE route.</summary>
     public static AdminRoute Delete(string path, Func<AdminCall, Task> ask) =>
-        new(HttpMethods.Delete, path, StatusCodes.Status204NoContent, async call =>
+        WithoutAnswer(HttpMethods.Delete, path, ask);
+
+    /// <summary>A route whose reply has no body.</summary>
+    public static AdminRoute WithoutAnswer(string method, string path, Func<AdminCall, Task> ask) =>
+        new(method, path, StatusCodes.Status204NoContent, async call =>
         {
             await ask(call).ConfigureAwait(false);
             call.AnswerNothing();
         });
 
-    private static AdminRoute Plain<TAnswer>(
+    /// <summary>A route without a request body.</summary>
+    public static AdminRoute Plain<TAnswer>(
         string method, string path, int status, JsonTypeInfo<TAnswer> answer,
         Func<AdminCall, Task<TAnswer>> ask) =>
         new(method, path, status, async call => await call.AnswerAsync(

@@ -23,9 +23,12 @@ internal sealed class AdminServer
 
     private const string Interrupted = "interrupted";
 
-    // Commands repeat these while they wait or watch, so they have no spans.
+    // Commands repeat these while they wait, watch or copy, so they have no spans.
     private static readonly string[] s_polled =
-        ["/v1/jobs/{id}", "/v1/events", "/v1/load", "/v1/drills/{drill}", "/v1/nodes/{name}/audit"];
+    [
+        "/v1/jobs/{id}", "/v1/events", "/v1/load", "/v1/drills/{drill}", "/v1/nodes/{name}/audit",
+        SnapshotApi.Reading + "/renew", SnapshotApi.ReadingBytes, SnapshotApi.FillBytes,
+    ];
 
     private readonly WebApplication _host;
     private readonly AdminServices _services;
@@ -136,7 +139,7 @@ internal sealed class AdminServer
         }
 
         RequestAudit? audit = route.IsAudited ? new RequestAudit(_services.Audit, context, _time) : null;
-        if (route.Request is null)
+        if (route is { Request: null, TakesBytes: false })
         {
             RequestReader.ExpectNone(context.Request);
             await (audit?.BeginAsync("") ?? Task.CompletedTask).ConfigureAwait(false);

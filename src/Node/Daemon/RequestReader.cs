@@ -16,6 +16,9 @@ internal static class RequestReader
     /// <summary>Longest body of a request.</summary>
     public const int MaxBodyBytes = 1 << 20;
 
+    /// <summary>The media type of a volume's bytes.</summary>
+    public const string BytesType = "application/octet-stream";
+
     private const int ReadBytes = 16 << 10;
 
     private static readonly JsonDocumentOptions s_strict = new() { AllowDuplicateProperties = false };
@@ -62,7 +65,27 @@ internal static class RequestReader
         }
     }
 
-    private static bool HasBody(HttpRequest request) =>
+    /// <summary>Reads a body of plain bytes, and returns its length.</summary>
+    /// <param name="request">The request.</param>
+    /// <param name="buffer">Has room for <see cref="MaxBodyBytes"/>.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="RequestException">The body is of another type, or too large.</exception>
+    public static async Task<int> ReadBytesAsync(
+        HttpRequest request, Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        int length = await request.Body.ReadAtLeastAsync(
+            buffer[..MaxBodyBytes], MaxBodyBytes, throwOnEndOfStream: false, cancellationToken)
+            .ConfigureAwait(false);
+        byte[] rest = await BytesOfAsync(request, cancellationToken).ConfigureAwait(false);
+        return rest.Length > 0 ? throw TooLarge()
+            : string.Equals(request.ContentType, BytesType, StringComparison.OrdinalIgnoreCase) ? length
+            : throw new RequestException(StatusCodes.Status415UnsupportedMediaType,
+                $"the body is of type '{request.ContentType}'; send Content-Type: {BytesType}");
+    }
+
+    /// <summary>Whether the request has a body.</summary>
+    /// <param name="request">The request.</param>
+    public static bool HasBody(HttpRequest request) =>
         request.ContentLength is not 0 and not null ||
         (request.ContentLength is null &&
         request.HttpContext.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true);
@@ -84,9 +107,11 @@ internal static class RequestReader
             }
         }
 
-        return length <= MaxBodyBytes ? kept.ToArray() : throw new RequestException(
-            StatusCodes.Status413PayloadTooLarge, $"the body is too large: {MaxBodyBytes} bytes at most");
+        return length <= MaxBodyBytes ? kept.ToArray() : throw TooLarge();
     }
+
+    private static RequestException TooLarge() =>
+        new(StatusCodes.Status413PayloadTooLarge, $"the body is too large: {MaxBodyBytes} bytes at most");
 
     private static T Read<T>(JsonElement body, JsonTypeInfo<T> type)
     {

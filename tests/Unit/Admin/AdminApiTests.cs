@@ -25,7 +25,7 @@ public sealed class AdminApiTests
         await client.ChangeNodeAsync("a", new NodeChange("rack1"), s_none);
         await client.CordonAsync("a", true, s_none);
         await client.CordonAsync("a", false, s_none);
-        await client.DrainAsync("a", s_none);
+        await client.DrainAsync("a", new DrainRequest(), s_none);
         await client.PlanBalanceAsync(s_none);
         await client.BalanceAsync(s_none);
         await client.RemoveNodeAsync("a", s_none);

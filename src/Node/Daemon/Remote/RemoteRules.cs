@@ -30,6 +30,9 @@ internal static class RemoteRules
         ["POST /v1/drills/clean"] = AccessRole.Operate,
         ["POST /v1/drills/{drill}/probes"] = AccessRole.Operate,
 
+        // A volume's data may hold any secret.
+        [$"GET {SnapshotApi.ReadingBytes}"] = AccessRole.Administer,
+
         // These list the ways into the cluster.
         ["GET /v1/tokens"] = AccessRole.Administer,
         ["GET /v1/logins"] = AccessRole.Administer,
@@ -45,6 +48,9 @@ internal static class RemoteRules
         ["POST /v1/volumes/{name}/reserve"] = "run the benchmark on the volume's host",
         ["GET /v1/log"] = "name the node: qublk log level --node NAME",
         ["PATCH /v1/log"] = "name the node: qublk log level LEVEL --node NAME",
+
+        // The daemon would run a program and write files as root, and no role gives a shell on a node.
+        ["PUT /v1/volumes/{name}/backup-schedule"] = "run the command on the node that is to make the backups",
     }.ToFrozenDictionary(StringComparer.Ordinal);
 
     /// <summary>The least role that may use a route.</summary>
