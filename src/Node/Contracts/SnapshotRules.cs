@@ -102,7 +102,7 @@ internal static class SnapshotRules
     public static SnapshotScheduleSettings Checked(SnapshotScheduleSettings schedule)
     {
         Refuse("schedule",
-            ScheduleRules.ProblemOf(new SnapshotSchedule(schedule.Hourly, schedule.Daily, schedule.Weekly)));
+            ScheduleRules.ProblemOf(new SnapshotScheduleRecord(schedule.Hourly, schedule.Daily, schedule.Weekly)));
         return schedule;
     }
 
@@ -119,7 +119,7 @@ internal static class SnapshotRules
     public static BackupOutcome Checked(BackupOutcome outcome)
     {
         Refuse("result", ScheduleRules.ProblemOf(
-            new BackupResult(outcome.At?.ToUnixTimeMilliseconds() ?? 0, outcome.Repository)
+            new BackupResultRecord(outcome.At?.ToUnixTimeMilliseconds() ?? 0, outcome.Repository)
             {
                 Id = outcome.Backup, Problem = outcome.Problem,
             }));
@@ -136,7 +136,7 @@ internal static class SnapshotRules
     /// <param name="schedule">The request.</param>
     /// <param name="node">The number of the node that runs it.</param>
     /// <param name="sinceMs">Now, as Unix time in milliseconds.</param>
-    public static BackupSchedule RecordOf(BackupScheduleSettings schedule, uint node, long sinceMs) => new()
+    public static BackupScheduleRecord RecordOf(BackupScheduleSettings schedule, uint node, long sinceMs) => new()
     {
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
