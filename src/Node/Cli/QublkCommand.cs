@@ -3,6 +3,7 @@ using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using Ublk.Node.Cli.Apply;
+using Ublk.Node.Cli.Backing;
 using Ublk.Node.Cli.Bench;
 using Ublk.Node.Cli.Drilling;
 using Ublk.Node.Cli.Remote;
@@ -38,6 +39,7 @@ internal sealed class QublkCommand
             AccessCommands.Build(),
             new VolumeCommands(_names).Build(),
             new SnapshotCommands(_names).Build(),
+            BackupCommands.Build(_names),
             new ApplyCommand().Build(),
             new EventsCommand(_names).Build(),
             new TopCommand().Build(),

@@ -84,6 +84,9 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
     /// <summary>Syncs a file, or the entries of a directory, to stable media. Returns 0 or −errno.</summary>
     public int Sync() => Libc.Result(Libc.Sync(Fd));
 
+    /// <summary>Syncs the whole filesystem that the file lies on. Returns 0 or −errno.</summary>
+    public int SyncFilesystem() => Libc.Result(Libc.SyncFilesystem(Fd));
+
     /// <summary>
     /// Allocates space for a range of a file, and extends the file if needed. Returns 0 or −errno.
     /// </summary>

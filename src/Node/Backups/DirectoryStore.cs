@@ -1,0 +1,339 @@
+using System.IO.Enumeration;
+using System.Runtime.CompilerServices;
+using Ublk.Node.Common;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Backups;
+
+/// <summary>
+/// Objects as files below a directory. New ones wait in <see cref="Unfinished"/> until one sync has made a
+/// whole batch durable, and only then get their names.
+/// </summary>
+internal sealed class DirectoryStore(string directory) : IObjectStore
+{
+    /// <summary>The folder of files that have no name yet; a crash leaves them there.</summary>
+    public const string Unfinished = "tmp/";
+
+    // A run that is killed stores at most this much again.
+    private const long BatchBytes = 64 << 20;
+    private const int BatchFiles = 1024;
+
+    private const UnixFileMode Search =
+        UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
+    private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+    private const UnixFileMode Group =
+        UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
+
+    private readonly Lock _gate = new();
+    private readonly Lock _naming = new();
+    private readonly HashSet<string> _changedFolders = new(StringComparer.Ordinal);
+    private List<(string File, string Key)> _batch = [];
+    private long _batchBytes;
+    private UnixFileMode? _mode;
+
+    // After a failed sync nobody knows what is on the disk, and a second sync would report success.
+    private Exception? _failure;
+
+    public string Address { get; } = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
+
+    public Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken) => Task.Run(
+        () => Guard("read", key, () =>
+        {
+            NameBatch();
+            try
+            {
+                return (byte[]?)File.ReadAllBytes(PathOf(key));
+            }
+            catch (IOException absent) when (absent is FileNotFoundException or DirectoryNotFoundException)
+            {
+                return null;
+            }
+        }),
+        cancellationToken);
+
+    public Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
+        Task.Run(() => Guard("write", key, () => Put(key, bytes.Span)), cancellationToken);
+
+    public Task FlushAsync(CancellationToken cancellationToken) =>
+        Task.Run(() => Guard("sync", "", Flush), cancellationToken);
+
+    public Task DeleteAsync(string key, CancellationToken cancellationToken) => Task.Run(
+        () => Guard("delete", key, () =>
+        {
+            NameBatch();
+            if (File.Exists(PathOf(key)))
+            {
+                File.Delete(PathOf(key));
+                Changed(key);
+            }
+        }),
+        cancellationToken);
+
+    public async IAsyncEnumerable<StoredObject> ListAsync(
+        string folder, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        Stack<string> folders = new([folder]);
+        while (folders.TryPop(out string? next))
+        {
+            foreach (StoredObject found in await Task.Run(
+                () => Guard("list", next, () => List(next, folders)), cancellationToken).ConfigureAwait(false))
+            {
+                yield return found;
+            }
+        }
+    }
+
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            _batch.ForEach(waiting => Discard(waiting.File));
+            _batch.Clear();
+        }
+    }
+
+    private static void Discard(string file)
+    {
+        try
+        {
+            File.Delete(file);
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            // The next prune deletes it.
+        }
+    }
+
+    private static void Sync(string path, bool wholeFilesystem)
+    {
+        using FileHandle handle = FileHandle.Open(path, FileAccess.Read);
+        if ((wholeFilesystem ? handle.SyncFilesystem() : handle.Sync()) is < 0 and int result)
+        {
+            throw new SystemCallException($"sync {path}", result);
+        }
+    }
+
+    private List<StoredObject> List(string folder, Stack<string> below)
+    {
+        NameBatch();
+        List<StoredObject> found = [];
+        try
+        {
+            foreach ((bool isFolder, StoredObject entry) in new FileSystemEnumerable<(bool, StoredObject)>(
+                PathOf(folder),
+                (ref entry) => (entry.IsDirectory,
+                    new StoredObject($"{folder}{entry.FileName}", entry.Length, entry.LastWriteTimeUtc)),
+                new EnumerationOptions { IgnoreInaccessible = false, AttributesToSkip = FileAttributes.None }))
+            {
+                if (!isFolder)
+                {
+                    found.Add(entry);
+                }
+                else if (entry.Key != "lost+found")
+                {
+                    below.Push($"{entry.Key}/");
+                }
+            }
+        }
+        catch (DirectoryNotFoundException)
+        {
+            // As in a bucket, a folder without objects need not exist.
+        }
+
+        return found;
+    }
+
+    private void Put(string key, ReadOnlySpan<byte> bytes)
+    {
+        // An empty file is never seen in part, and needs no room: a full disk can be locked and pruned.
+        if (bytes.IsEmpty)
+        {
+            NameBatch();
+            Write(key, bytes);
+            Changed(key);
+            return;
+        }
+
+        string fresh = Unfinished + HexIds.NextText();
+        try
+        {
+            Write(fresh, bytes);
+        }
+        catch
+        {
+            Discard(PathOf(fresh));
+            throw;
+        }
+
+        bool isFull;
+        lock (_gate)
+        {
+            _batch.Add((PathOf(fresh), key));
+            _batchBytes += bytes.Length;
+            isFull = _batchBytes >= BatchBytes || _batch.Count >= BatchFiles;
+            _batchBytes = isFull ? 0 : _batchBytes;
+        }
+
+        if (isFull)
+        {
+            NameBatch();
+        }
+    }
+
+    private void Write(string key, ReadOnlySpan<byte> bytes)
+    {
+        using var file = new FileStream(PathOf(key), new FileStreamOptions
+        {
+            UnixCreateMode = MakeFolderOf(key) & ~Search, Mode = FileMode.Create, Access = FileAccess.Write,
+            Share = FileShare.ReadWrite, BufferSize = 0,
+        });
+        file.Write(bytes);
+    }
+
+    // What is inside is open to the group as far as the directory itself is, and never to others.
+    private UnixFileMode MakeFolderOf(string key)
+    {
+        UnixFileMode mode;
+        lock (_gate)
+        {
+            if (_mode is null && !Directory.Exists(Address))
+            {
+                _ = Directory.CreateDirectory(Address, Owner);
+                _ = _changedFolders.Add(Path.GetDirectoryName(Address)!);
+            }
+
+            mode = _mode ??= Owner | (File.GetUnixFileMode(Address) & Group);
+        }
+
+        for (int end = 0; (end = key.IndexOf('/', end + 1)) > 0;)
+        {
+            _ = Directory.CreateDirectory(PathOf(key[..end]), mode);
+        }
+
+        return mode;
+    }
+
+    private void NameBatch()
+    {
+        lock (_naming)
+        {
+            List<(string File, string Key)> batch;
+            lock (_gate)
+            {
+                if (_batch.Count == 0)
+                {
+                    return;
+                }
+
+                (batch, _batch, _batchBytes) = (_batch, [], 0);
+            }
+
+            try
+            {
+                SyncAll([.. batch.Select(waiting => waiting.File)]);
+                foreach ((string file, string key) in batch)
+                {
+                    _ = MakeFolderOf(key);
+                    File.Move(file, PathOf(key), overwrite: true);
+                    Changed(key);
+                }
+            }
+            catch (Exception failure)
+            {
+                _failure ??= failure;
+                batch.ForEach(waiting => Discard(waiting.File));
+                throw;
+            }
+        }
+    }
+
+    private void Flush()
+    {
+        lock (_naming)
+        {
+            NameBatch();
+            if (_failure is not null)
+            {
+                throw new IOException(_failure.Message, _failure) { HResult = _failure.HResult };
+            }
+
+            string[] folders;
+            lock (_gate)
+            {
+                folders = [.. _changedFolders];
+                _changedFolders.Clear();
+            }
+
+            try
+            {
+                SyncAll(folders);
+            }
+            catch (IOException failure)
+            {
+                _failure = failure;
+                throw;
+            }
+        }
+    }
+
+    // One sync of the filesystem writes many files in one go. It does not reach the server of every kind of
+    // filesystem, and may hide errors, so each file is asked as well; by then that costs no writing.
+    private void SyncAll(string[] paths)
+    {
+        const int Few = 8;
+        if (paths.Length > Few)
+        {
+            Sync(Address, wholeFilesystem: true);
+        }
+
+        Array.ForEach(paths, path => Sync(path, wholeFilesystem: false));
+    }
+
+    private void Changed(string key)
+    {
+        lock (_gate)
+        {
+            for (string? folder = Path.GetDirectoryName(key); folder is not null;
+                folder = Path.GetDirectoryName(folder))
+            {
+                _ = _changedFolders.Add(PathOf(folder));
+            }
+        }
+    }
+
+    private string PathOf(string key) => Path.Join(Address, key);
+
+    private void Guard(string verb, string key, Action work) => Guard(verb, key, () =>
+    {
+        work();
+        return true;
+    });
+
+    private T Guard<T>(string verb, string key, Func<T> work)
+    {
+        try
+        {
+            return work();
+        }
+        catch (UnauthorizedAccessException refusal)
+        {
+            throw new StoreRefusedException(
+                $"cannot {verb} {PathOf(key)}: permission denied; run this as the repository's owner", refusal);
+        }
+        catch (IOException failure)
+        {
+            throw new IOException(
+                (failure is SystemCallException call ? call.Number : failure.HResult) is Errno.ENOSPC or Errno.EDQUOT
+                    ? $"the disk of {Address} is full; free some room, for example with 'qublk backup prune'"
+                    : $"cannot {verb} {PathOf(key)}: {failure.Message}",
+                failure);
+        }
+    }
+}
+
+/// <summary>This user may not use a store.</summary>
+internal sealed class StoreRefusedException(string message, Exception cause)
+    : IOException(message, cause), IHasExitCode
+{
+    public ExitCode Code => ExitCode.NoPermission;
+}

@@ -1,0 +1,14 @@
+using System.CommandLine;
+
+namespace Ublk.Node.Cli.Backing;
+
+/// <summary>The commands about backups.</summary>
+internal static class BackupCommands
+{
+    /// <summary>The command group. Only its verbs that need a daemon have the options for one.</summary>
+    /// <param name="names">Names that can be completed.</param>
+    public static Command Build(CompletionNames names) =>
+        new("backup", "Backups of volumes in a directory or in S3; they can be restored without a cluster")
+        {
+        };
+}
