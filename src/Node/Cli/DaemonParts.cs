@@ -5,6 +5,7 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
 using Ublk.Node.Daemon.Drilling;
 using Ublk.Node.Daemon.Remote;
+using Ublk.Node.Daemon.Scheduling;
 using Ublk.Node.Identity;
 using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
@@ -47,7 +48,10 @@ internal sealed class DaemonParts(
             new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
         var services = new AdminServices(
             operations, drills, new MonitorDesk(operations.Cluster, load, around),
-            new AccessDesk(operations.Cluster, settings.Remote, around), audit);
+            new AccessDesk(operations.Cluster, settings.Remote, around), audit)
+        {
+            Schedules = new ScheduleDesk(operations.Cluster, time),
+        };
         RemoteServer? remote = settings.Remote is not { } listen ? null : await RemoteServer.StartAsync(
             new ListenerOptions(listen), new RemoteNode(host, operations.Cluster), services, logs, time)
             .ConfigureAwait(false);

@@ -15,7 +15,7 @@ internal sealed record BackupScheduleSettings
     /// <summary>The time of day in UTC, HH:MM.</summary>
     public required string At { get; init; }
 
-    /// <summary>The node that runs it; in a request, null for the node that receives it.</summary>
+    /// <summary>The node that runs it; in a request, null or the node that receives it.</summary>
     public string? Node { get; init; }
 
     /// <summary>How many of the newest backups are kept. If all four counts are 0, all are kept.</summary>

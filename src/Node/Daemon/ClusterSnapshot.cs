@@ -1,4 +1,5 @@
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon.Scheduling;
 using Ublk.Node.Explain;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
@@ -198,7 +199,7 @@ internal sealed class ClusterSnapshot
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
                 DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
                 SharerOf(volume, SharingRules.DestinationOf(volume))),
-        };
+        }.WithSchedules(volume, State);
     }
 
     /// <summary>The cluster as it would be seen after the loss of a node.</summary>

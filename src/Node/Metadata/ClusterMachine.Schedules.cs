@@ -27,7 +27,10 @@ internal static partial class ClusterMachine
         }
 
         BackupResultRecord? run = volume.Backups?.LastRun;
-        bool isRunKept = run is { Problem: null } && run.Repository == set.Schedule?.Repository;
+
+        // On another node, the same path is another directory.
+        bool isRunKept = run is { Problem: null } && run.Repository == set.Schedule?.Repository &&
+            volume.BackupSchedule?.Node == set.Schedule?.Node;
         return volume.BackupSchedule == set.Schedule ? Change.Nothing : To(state, volume with
         {
             BackupSchedule = set.Schedule,
@@ -53,7 +56,7 @@ internal static partial class ClusterMachine
         bool isGood = result.Problem is null;
         BackupHistory next = record.Work switch
         {
-            BackupWork.Backup when isGood => known with { LastGood = result },
+            BackupWork.Backup when isGood => known with { LastGood = result, LastFailure = null },
             BackupWork.Backup => known with { LastFailure = result },
             BackupWork.Trial => known with { LastTrial = result },
 

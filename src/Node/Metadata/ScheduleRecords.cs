@@ -79,7 +79,7 @@ internal sealed record BackupHistory
     /// <summary>The last backup that succeeded, scheduled or not.</summary>
     public BackupResultRecord? LastGood { get; init; }
 
-    /// <summary>The last backup that failed, scheduled or not.</summary>
+    /// <summary>The last backup that failed, scheduled or not, until one succeeds.</summary>
     public BackupResultRecord? LastFailure { get; init; }
 
     /// <summary>The last trial restore, good or not.</summary>

@@ -43,6 +43,18 @@ internal static class ScheduleRules
     public static string? ProblemOfFilling(string? source) => source is null || IsText(source)
         ? null : $"the source of a volume is named by 1 to {MaxTextLength} printable characters";
 
+    /// <summary>Whether two schedules do the same, whenever they were set.</summary>
+    public static bool AreAlike(BackupScheduleRecord? one, BackupScheduleRecord? other) =>
+        (one is null || other is null ? one : one with { SinceMs = other.SinceMs }) == other;
+
+    /// <summary>
+    /// Whether setting a schedule would change nothing. After a failure it does: the work is due again.
+    /// </summary>
+    public static bool IsSettled(VolumeRecord volume, BackupScheduleRecord? wanted) =>
+        AreAlike(volume.BackupSchedule, wanted) && (wanted is null ||
+            (volume.Backups?.LastRun?.Problem is null &&
+                (wanted.Trial is null || volume.Backups?.LastTrial?.Problem is null)));
+
     /// <summary>Says that a volume cannot be used yet, and what mends it.</summary>
     public static string StillFilling(VolumeRecord volume) =>
         $"volume {volume.Name} is not yet filled from {volume.Filling}; wait for its 'qublk volume " +
@@ -52,7 +64,8 @@ internal static class ScheduleRules
     public static string Fitted(string text)
     {
         string line = string.Concat(text.Select(letter => char.IsControl(letter) ? ' ' : letter)).Trim();
-        return line.Length <= MaxTextLength ? line : $"{line[..(MaxTextLength - 3)]}...";
+        return line.Length == 0 ? "no reason was given"
+            : line.Length <= MaxTextLength ? line : $"{line[..(MaxTextLength - 3)]}...";
     }
 
     /// <summary>Whether a repository is in an S3 store, not a directory.</summary>
