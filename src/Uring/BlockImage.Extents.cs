@@ -5,6 +5,12 @@ namespace Ublk.Uring;
 /// <content>The data and holes of an image, as its filesystem reports them.</content>
 public sealed partial class BlockImage
 {
+    /// <inheritdoc cref="FileHandle.WhileOpen"/>
+    public T WhileOpen<T>(Func<FileHandle, T> use) => File.WhileOpen(use);
+
+    /// <inheritdoc cref="FileHandle.KeepOpen"/>
+    public Action KeepOpen() => File.KeepOpen();
+
     /// <summary>
     /// Finds the next stored byte. Source: lseek(2), SEEK_DATA. A range that was allocated but never written
     /// also counts as a hole: it reads as zeros. This moves the file position, which nothing uses.

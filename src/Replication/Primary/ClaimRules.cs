@@ -10,12 +10,6 @@ namespace Ublk.Replication.Primary;
 /// </summary>
 internal static class ClaimRules
 {
-    /// <summary>
-    /// Numbers left out between the highest that was ever seen and the first of a new epoch: more than a
-    /// writer may have outstanding, so that nothing of the old epoch reaches into the new one.
-    /// </summary>
-    public static ulong EpochGap => 1u << 20;
-
     /// <summary>Whether the claims are enough to start changing data.</summary>
     /// <param name="configuration">The voting replicas.</param>
     /// <param name="claims">One for each place; null if the claim is absent or incomplete.</param>
@@ -87,7 +81,8 @@ internal static class ClaimRules
 
     /// <summary>First sequence of the new epoch.</summary>
     /// <param name="claims">All claims.</param>
-    public static ulong FirstSequence(ReadOnlySpan<ReplicaClaim?> claims)
+    /// <param name="origin">See <see cref="PrimaryOptions.Origin"/>.</param>
+    public static ulong FirstSequence(ReadOnlySpan<ReplicaClaim?> claims, ulong origin = 0)
     {
         ulong highest = 0;
         foreach (ReplicaClaim? claim in claims)
@@ -95,7 +90,8 @@ internal static class ClaimRules
             highest = Math.Max(highest, claim?.HighestSequence ?? 0);
         }
 
-        return highest + EpochGap + 1;
+        // A new volume has no operation, and an imported one has one.
+        return highest + (highest <= 1 ? origin : 0) + EpochHistory.Gap + 1;
     }
 
     /// <summary>Which of two claims of a region is higher: negative when the first is lower.</summary>

@@ -43,7 +43,8 @@ internal sealed class Lineage
             ReadOnlySpan<HistoryPoint> theirs = claim is null ? [] : claim.History;
             for (int at = 0; at < theirs.Length; at++)
             {
-                ulong last = at == theirs.Length - 1 ? claim!.HighestSequence : EndOf(theirs[at + 1]);
+                ulong last = at == theirs.Length - 1
+                    ? claim!.HighestSequence : EpochHistory.EndBefore(theirs[at + 1]);
                 bool isWritten = last >= theirs[at].Sequence || claim!.VoidedIn == theirs[at].Epoch;
                 if (theirs[at].Epoch > earlier && isWritten)
                 {
@@ -68,9 +69,9 @@ internal sealed class Lineage
             int ours = _points.IndexOf(theirs[at]);
             if (ours >= 0)
             {
-                ulong common = at == theirs.Length - 1 ? applied : EndOf(theirs[at + 1]);
+                ulong common = at == theirs.Length - 1 ? applied : EpochHistory.EndBefore(theirs[at + 1]);
                 return ours == _points.Count - 1
-                    ? common : Math.Min(common, EndOf(_points[ours + 1]));
+                    ? common : Math.Min(common, EpochHistory.EndBefore(_points[ours + 1]));
             }
         }
 
@@ -95,7 +96,4 @@ internal sealed class Lineage
 
         return common;
     }
-
-    private static ulong EndOf(HistoryPoint next) =>
-        next.Sequence > ClaimRules.EpochGap ? next.Sequence - 1 - ClaimRules.EpochGap : 0;
 }

@@ -46,6 +46,12 @@ public sealed record PrimaryOptions
     /// </summary>
     public ulong Former { get; init; }
 
+    /// <summary>
+    /// A random number, from which a new or imported volume counts its operations. Without it, a mark from
+    /// before an import could match the new history.
+    /// </summary>
+    public ulong Origin { get; init; }
+
     /// <summary>The voting replicas.</summary>
     public required VolumeConfiguration Configuration { get; init; }
 

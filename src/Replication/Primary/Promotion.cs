@@ -313,7 +313,7 @@ internal sealed partial class Promotion : IReplicaAnswers
             _targets = _targets.Set(place, claims[place] is { IsUsable: true });
         }
 
-        FirstSequence = ClaimRules.FirstSequence(claims);
+        FirstSequence = ClaimRules.FirstSequence(claims, _options.Origin);
         History = Lineage.Of(_claims, new HistoryPoint(_options.Epoch.Value, FirstSequence));
         _plan = new ReconcilePlan(claims, History, _options.Local, _options.SizeBytes);
         _pages = _plan.PagesToCompare();

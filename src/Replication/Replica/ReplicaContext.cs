@@ -180,4 +180,6 @@ internal enum ReplicaIo : byte
     ChecksumWrite,
     /// <summary>The checksum file is synced.</summary>
     ChecksumSync,
+    /// <summary>A read for an overlay; its number.</summary>
+    Overlay,
 }

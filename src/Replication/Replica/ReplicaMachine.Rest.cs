@@ -4,7 +4,8 @@ namespace Ublk.Replication.Replica;
 public sealed partial class ReplicaMachine
 {
     /// <summary>Whether work is in flight, or waits for a grant to expire or for room.</summary>
-    internal bool NeedsTicks => !IsIdle || _promises.IsAsked || _context.IsFailed || _isDead;
+    internal bool NeedsTicks =>
+        !IsIdle || _promises.IsAsked || _context.IsFailed || _isDead || _cuts.IsDraining;
 
     /// <summary>Whether it has intents, which ticks clear once their writes are safe.</summary>
     internal bool HasIntents => _intents.HotRegions > 0;

@@ -54,12 +54,13 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             Now = now,
         };
         bool hasChecksums = opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
-        _context.Image = hasChecksums
+        ImageAccess image = hasChecksums
             ? new ChecksumAccess(effects, State, options.BlockBytes, checksums, options.MaxImageOperations)
             {
                 OnEnded = OnEnded,
             }
             : new PlainAccess(effects) { OnEnded = OnEnded };
+        _context.Image = _image = new OverlayAccess(_context, image) { OnEnded = OnEnded };
         bool isTrusted = opened.Trust == LivePageTrust.Trusted;
         RestoreLive(opened, live, boot, isTrusted);
         _progress = new ReplicaProgress(_context, opened.Applied.Sequence);
@@ -87,6 +88,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         _start = new ReplicaStart(_context, _progress);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
         _copies = new ReplicaCopies(_context, _intents);
+        _cuts = new ReplicaCuts(_context, _progress, _writes, _image);
         _lastWriteAt = now;
         RecordOpening(opened, boot);
     }
@@ -98,7 +100,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     public bool HasChecksums => _context.Image.HasChecksums;
 
     /// <summary>The image with its checksums, for observers; null without checksums.</summary>
-    internal ChecksumAccess? Checksums => _context.Image as ChecksumAccess;
+    internal ChecksumAccess? Checksums => _image.Inner as ChecksumAccess;
 
     /// <summary>A: everything up to it is applied here.</summary>
     public ulong Applied => _progress.Applied;
@@ -181,6 +183,9 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             case ReplicaIo.Read:
                 _reads.OnImageEnded(slot, result);
                 break;
+            case ReplicaIo.Overlay:
+                _image.OnRead(ReplicaContext.ValueOf(io), result);
+                break;
             case ReplicaIo.Copy:
                 FailUnless(_copies.OnImageEnded(slot, result));
                 break;
@@ -237,6 +242,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         }
 
         _writes.TryForRoom();
+        _image.OnTick();
         Settle();
     }
 
@@ -322,6 +328,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     // Runs at the end of every event: resumes waiting work, and issues all appends together.
     private void Settle()
     {
+        StepCuts();
         if (_isDead)
         {
             return;

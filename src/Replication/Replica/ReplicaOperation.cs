@@ -16,6 +16,8 @@ internal enum OperationStage : byte
     Marking,
     /// <summary>An earlier operation on its range is not done.</summary>
     Ordered,
+    /// <summary>It comes after a cut that is not reached yet.</summary>
+    Paused,
     /// <summary>Issued to the image.</summary>
     Issued,
     /// <summary>The image had no room for it: it is tried again.</summary>

@@ -52,13 +52,4 @@ internal sealed partial class ReplicaWrites
         _nextTryAt = _context.Now + PauseNs;
         Answer(operation.Sequence, AnswerStatus.NoSpace);
     }
-
-    private void Forget(int slot)
-    {
-        ReplicaOperation operation = _operations[slot];
-        _operations[slot] = default;
-        Count--;
-        Release(operation.Operation, operation.Payload);
-        _order.Remove(slot);
-    }
 }

@@ -272,36 +272,6 @@ internal sealed partial class ReplicaWrites
         OnApplied();
     }
 
-    /// <summary>Drops operations not yet issued, because the volume was promised to another writer.</summary>
-    public void Drop()
-    {
-        Session = -1;
-        Holds = false;
-        _held = 0;
-        _outOfRoom = 0;
-        _marking.Clear();
-        _crowded.Clear();
-        if (Count == 0)
-        {
-            return;
-        }
-
-        // Mark all before removing any, or an operation that waits behind a dropped one would be issued.
-        foreach (ref ReplicaOperation operation in _operations.AsSpan())
-        {
-            operation.IsOfBefore = true;
-            operation.Stage = operation.IsWithImage ? operation.Stage : OperationStage.Dropped;
-        }
-
-        for (int slot = 0; slot < _operations.Length; slot++)
-        {
-            if (_operations[slot].Stage == OperationStage.Dropped)
-            {
-                Forget(slot);
-            }
-        }
-    }
-
     /// <summary>What an operation waited for is done.</summary>
     /// <param name="slot">Its slot.</param>
     public void OnTurn(int slot)
@@ -360,6 +330,11 @@ internal sealed partial class ReplicaWrites
 
     private void TryIssue(ref ReplicaOperation operation)
     {
+        if (TryPause(ref operation))
+        {
+            return;
+        }
+
         int slot = (int)(operation.Sequence & _mask);
         ulong place = RangeOrder.PlaceOf(operation.Sequence);
         if (_order.TryWait(slot, place, operation.OffsetBytes, operation.LengthBytes))

@@ -189,6 +189,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         }
 
         _sessions.Clear();
+        _cuts.ForEach(cut => cut.Fail($"the replica was closed: {text}"));
         if (hasFailed)
         {
             _files.DistrustLive();
@@ -221,6 +222,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
 
         _isDisposed = true;
         _payloads.ReturnAll();
+        _cuts.ForEach(cut => cut.Dispose());
         _image.Dispose();
         _checksums?.Dispose();
         _checksumMemory?.Dispose();

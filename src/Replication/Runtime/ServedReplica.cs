@@ -1,4 +1,5 @@
 using Ublk.Replication.Meters;
+using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 
@@ -107,6 +108,14 @@ public sealed class ServedReplica : IReplicaKeeper
         });
         return made.Task;
     }
+
+    /// <summary>Cuts its stream, so that its image can be read as it was there. Any thread.</summary>
+    /// <param name="after">The earliest position, from <see cref="VolumeTarget.PositionAsync"/>.</param>
+    /// <param name="sidePath">A free name for the file that takes the old contents of changed blocks.</param>
+    /// <param name="roomBytes">The cut is dropped if that file would grow beyond this.</param>
+    /// <exception cref="SnapshotException">The replica is not in sync, or not in that epoch.</exception>
+    public Task<ReplicaCut> CutAsync(StreamPoint after, string sidePath, long roomBytes) =>
+        ReplicaCut.BeginAsync(_loop, Replica, after, sidePath, roomBytes);
 
     /// <summary>Counts its I/O. Any thread.</summary>
     public DiskMeter Meter => Replica.Meter;

@@ -112,7 +112,7 @@ public abstract partial class VolumeTarget
         {
             Turn.Begin();
             Epoch = attempt.Epoch;
-            Writer.Begin(attempt);
+            Writer.Begin(attempt with { Origin = OriginOf(attempt) });
             ConnectAll();
             Turn.End();
         }
@@ -146,6 +146,13 @@ public abstract partial class VolumeTarget
             ReleaseMemory();
             _stopped.TrySetResult();
         }
+    }
+
+    // The nonce is random. Below 2^52, a sequence in JSON stays exact in every reader.
+    private static ulong OriginOf(PrimaryOptions attempt)
+    {
+        const ulong GoldenRatio = 0x9E3779B97F4A7C15;
+        return (attempt.Writer.Nonce + attempt.Epoch.Value) * GoldenRatio >> 12;
     }
 
     private void OnTimer()

@@ -67,6 +67,9 @@ internal sealed partial class VolumeWrites
     /// </summary>
     public bool IsLocalBehind => _local >= 0 && _lags[_local].Operations > 0;
 
+    /// <summary>No operation gets a sequence before this time.</summary>
+    public long HeldUntil { get; set; } = long.MinValue;
+
     /// <summary>Called with the first read that waited for an operation which has its quorum now.</summary>
     public required Action<ulong> OnAcknowledged { get; init; }
 
@@ -244,6 +247,11 @@ internal sealed partial class VolumeWrites
 
     private bool TrySequence(in WindowOperation wanted)
     {
+        if (_clock.Now < HeldUntil)
+        {
+            return false;
+        }
+
         int payload = wanted.PayloadBytes;
         bool isRead = _reading.TryFindOverlap(wanted.OffsetBytes, wanted.LengthBytes, ulong.MaxValue, out _);
         if (isRead || !HasQuorumFor(wanted) || (!Window.HasRoom(payload) && !TryRelieve(wanted)))

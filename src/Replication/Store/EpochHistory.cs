@@ -9,11 +9,21 @@ public sealed class EpochHistory
     private HistoryPoint[] _points = new HistoryPoint[8];
     private int _count;
 
+    /// <summary>
+    /// Numbers left out between the highest that was ever seen and the first of a new epoch: more than a
+    /// writer may have outstanding, so that nothing of the old epoch reaches into the new one.
+    /// </summary>
+    internal static ulong Gap => 1u << 20;
+
     /// <summary>The epochs, ascending; the sequence of each is its first one.</summary>
     public ReadOnlySpan<HistoryPoint> Points => _points.AsSpan(0, _count);
 
     /// <summary>The newest; all zero when there is none.</summary>
     public HistoryPoint Last => _count > 0 ? _points[_count - 1] : default;
+
+    /// <summary>No operation that an epoch took over from earlier ones is above this.</summary>
+    /// <param name="next">The epoch, with its first sequence.</param>
+    internal static ulong EndBefore(HistoryPoint next) => next.Sequence > Gap ? next.Sequence - 1 - Gap : 0;
 
     /// <summary>Adds an epoch, or sets the first sequence of one that is known.</summary>
     /// <param name="epoch">The epoch.</param>

@@ -32,12 +32,16 @@ public static class Errno
     public const int EBUSY = 16;
     /// <summary>File exists.</summary>
     public const int EEXIST = 17;
+    /// <summary>The files are on different filesystems.</summary>
+    public const int EXDEV = 18;
     /// <summary>No such device; the end of a ublk tag (UBLK_IO_RES_ABORT).</summary>
     public const int ENODEV = 19;
     /// <summary>Is a directory.</summary>
     public const int EISDIR = 21;
     /// <summary>Invalid argument.</summary>
     public const int EINVAL = 22;
+    /// <summary>The file does not know this ioctl.</summary>
+    public const int ENOTTY = 25;
     /// <summary>No space left on device.</summary>
     public const int ENOSPC = 28;
     /// <summary>Read-only file system.</summary>

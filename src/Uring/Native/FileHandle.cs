@@ -47,6 +47,34 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         return Math.Min(fd, 0);
     }
 
+    /// <summary>
+    /// Uses the file although another thread may close it. The closing waits for the end of the work.
+    /// </summary>
+    /// <param name="use">The work.</param>
+    /// <typeparam name="T">Its result.</typeparam>
+    /// <exception cref="ObjectDisposedException">The file is closed.</exception>
+    public T WhileOpen<T>(Func<FileHandle, T> use)
+    {
+        Action release = KeepOpen();
+        try
+        {
+            return use(this);
+        }
+        finally
+        {
+            release();
+        }
+    }
+
+    /// <summary>Puts off the closing until the returned action is called, once, on any thread.</summary>
+    /// <exception cref="ObjectDisposedException">The file is closed.</exception>
+    public Action KeepOpen()
+    {
+        bool isAdded = false;
+        DangerousAddRef(ref isAdded);
+        return DangerousRelease;
+    }
+
     /// <summary>Reads at an offset into memory; returns bytes or −errno, may be short.</summary>
     /// <param name="destination">Where the bytes go.</param>
     /// <param name="offsetBytes">Offset in the file.</param>

@@ -15,4 +15,21 @@ public static class FileHoles
         long data = Libc.Seek(file.Fd, offsetBytes, Libc.SeekData);
         return data < 0 ? Libc.LastError == -Errno.ENXIO : data >= offsetBytes + lengthBytes;
     }
+
+    /// <summary>The first offset from a given one that may hold data; the maximum if there is none.</summary>
+    /// <param name="file">The file; its position moves.</param>
+    /// <param name="offsetBytes">Where to begin.</param>
+    public static long NextData(this FileHandle file, long offsetBytes)
+    {
+        long data = Libc.Seek(file.Fd, offsetBytes, Libc.SeekData);
+        return data >= 0 ? data : Libc.LastError == -Errno.ENXIO ? long.MaxValue : offsetBytes;
+    }
+
+    /// <summary>
+    /// The first offset from a given one that is in a hole; the maximum if that is unknown.
+    /// </summary>
+    /// <param name="file">The file; its position moves.</param>
+    /// <param name="offsetBytes">Where to begin.</param>
+    public static long NextHole(this FileHandle file, long offsetBytes) =>
+        Libc.Seek(file.Fd, offsetBytes, Libc.SeekHole) is >= 0 and var hole ? hole : long.MaxValue;
 }

@@ -1,5 +1,6 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 using Xunit;
@@ -86,7 +87,7 @@ public sealed class ClaimRulesTests
     public void TheFirstSequenceLeavesAGapBehindEverythingSeen()
     {
         var entry = new OutOfOrderEntry(new Sequence(40), Mutation.Write, 0, 4096);
-        Assert.Equal(41 + ClaimRules.EpochGap, ClaimRules.FirstSequence(
+        Assert.Equal(41 + EpochHistory.Gap, ClaimRules.FirstSequence(
             [ClaimMaker.Of(1, 10), null, ClaimMaker.Of(1, 12).WithOutOfOrder(entry)]));
     }
 

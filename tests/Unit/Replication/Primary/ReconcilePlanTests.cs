@@ -106,7 +106,7 @@ public sealed class ReconcilePlanTests
     }
 
     private static ReconcilePlan PlanOf(params ReplicaClaim[] claims) => new(
-        claims, Lineage.Of(claims, new HistoryPoint(9, 1000 + ClaimRules.EpochGap)), local: 0, Size);
+        claims, Lineage.Of(claims, new HistoryPoint(9, 1000 + EpochHistory.Gap)), local: 0, Size);
 
     private static List<int> UncertainOf(params ReplicaClaim[] claims)
     {

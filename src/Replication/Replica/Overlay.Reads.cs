@@ -1,0 +1,75 @@
+using Ublk.Replication.Snapshots;
+using Ublk.Uring;
+
+namespace Ublk.Replication.Replica;
+
+/// <content>
+/// Reading a cut. The image is read first. A grain that is not saved when that has ended has not changed, so
+/// readers and changes never wait for each other.
+/// </content>
+internal sealed partial class Overlay
+{
+    /// <summary>Reads the volume as it was at the cut.</summary>
+    /// <param name="offsetBytes">Start of a grain.</param>
+    /// <param name="buffer">Whole grains, up to 1 MiB. Only the last may reach beyond the volume.</param>
+    /// <param name="ended">Gets false if the cut is dropped; may be called at once.</param>
+    public void Read(long offsetBytes, IoBuffer buffer, Action<bool> ended)
+    {
+        if (!IsOpen)
+        {
+            ended(false);
+            return;
+        }
+
+        int length = (int)Math.Min(buffer.LengthBytes, Table.SizeBytes - offsetBytes);
+        ReadImage(offsetBytes, buffer.Slice(0, length), () => ReadSaved(offsetBytes, buffer, ended));
+    }
+
+    /// <summary>
+    /// The grains of written regions in which the image may no longer be as it was at the cut.
+    /// </summary>
+    public List<ByteRange> Changed()
+    {
+        List<ByteRange> changed = [];
+        foreach (ByteRange range in Table.Written())
+        {
+            int grain = (int)(range.OffsetBytes / Grain), end = EndGrainOf(range.EndBytes);
+            for (; _saved.ContainsAny(grain, end - grain); grain++)
+            {
+                grain = _saved.NextIn(grain);
+                ByteRange.Append(changed, new ByteRange((long)grain * Grain, LengthOf(grain)));
+            }
+        }
+
+        return changed;
+    }
+
+    private void ReadSaved(long offsetBytes, IoBuffer buffer, Action<bool> ended)
+    {
+        int parts = 1; // Held until all parts are issued.
+        for (int at = 0; at < buffer.LengthBytes && IsOpen; at += Grain)
+        {
+            int grain = (int)((offsetBytes + at) / Grain);
+            if (_places.TryGetValue(grain, out int place))
+            {
+                parts++;
+                _cut.Effects.ReadSide(
+                    (long)place * Grain, buffer.Slice(at, Grain), Track("read the side file", 0, OnPart));
+            }
+            else if (_saved.Contains(grain))
+            {
+                buffer.Span.Slice(at, Grain).Clear();
+            }
+        }
+
+        OnPart();
+
+        void OnPart()
+        {
+            if (--parts == 0)
+            {
+                ended(IsOpen);
+            }
+        }
+    }
+}

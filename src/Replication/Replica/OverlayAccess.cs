@@ -1,0 +1,149 @@
+using Ublk.Replication.Snapshots;
+using Ublk.Uring;
+
+namespace Ublk.Replication.Replica;
+
+/// <summary>
+/// Holds each change of an image back until every overlay has the old bytes. The stream, a resync, a
+/// reconcile and the marks of lost blocks all pass through here. Without overlays it only passes them on.
+/// </summary>
+/// <param name="context">The replica.</param>
+/// <param name="inner">The image, with or without checksums.</param>
+internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) : ImageAccess
+{
+    private readonly List<Overlay> _overlays = [];
+    private readonly List<Change> _waiting = [];
+    private readonly Dictionary<ulong, Action<int>> _reads = [];
+    private ulong _lastRead;
+
+    private enum Verb : byte
+    {
+        Write,
+        Punch,
+        Zero,
+        Expect,
+    }
+
+    /// <summary>The image below the overlays.</summary>
+    public ImageAccess Inner => inner;
+
+    /// <summary>The clock.</summary>
+    public long Now => context.Now;
+
+    public override bool HasChecksums => inner.HasChecksums;
+
+    public override bool HasFailed => inner.HasFailed;
+
+    /// <summary>Keeps the image's present bytes for a cut. No change may be in flight.</summary>
+    /// <param name="cut">The cut.</param>
+    /// <param name="table">The versions at that moment.</param>
+    public Overlay Add(Cut cut, ChangeTable table)
+    {
+        _overlays.Add(new Overlay(cut, table, this));
+        return _overlays[^1];
+    }
+
+    /// <summary>Forgets an overlay that has ended.</summary>
+    /// <param name="overlay">The overlay.</param>
+    public void Remove(Overlay overlay) => _overlays.Remove(overlay);
+
+    /// <summary>Drops the overlays whose side files keep changes waiting.</summary>
+    public void OnTick()
+    {
+        for (int at = _overlays.Count - 1; at >= 0; at--)
+        {
+            _overlays[at].DropIfStalled();
+        }
+    }
+
+    /// <summary>Reads the image for an overlay.</summary>
+    /// <param name="offsetBytes">Start.</param>
+    /// <param name="buffer">Where the bytes go.</param>
+    /// <param name="ended">Gets the number of bytes, or −errno.</param>
+    public void Read(long offsetBytes, in IoBuffer buffer, Action<int> ended)
+    {
+        // The checksums' own name for a read takes the upper bits.
+        _lastRead = (_lastRead + 1) & uint.MaxValue;
+        _reads.Add(_lastRead, ended);
+        inner.Read(ReplicaContext.Name(ReplicaIo.Overlay, _lastRead), offsetBytes, buffer);
+    }
+
+    /// <summary>A read for an overlay has ended.</summary>
+    /// <param name="read">The value of its name.</param>
+    /// <param name="result">Bytes, or −errno.</param>
+    public void OnRead(ulong read, int result)
+    {
+        _ = _reads.Remove(read, out Action<int>? ended);
+        ended!(result);
+    }
+
+    /// <summary>Issues the changes that no overlay needs to hold back any more, oldest first.</summary>
+    public void GoOn() => _waiting.RemoveAll(change => TryIssue(change));
+
+    public override void Write(ulong io, long offsetBytes, in IoBuffer bytes)
+    {
+        if (_overlays.Count > 0)
+        {
+            Begin(new Change(Verb.Write, io, offsetBytes, bytes.LengthBytes, bytes));
+        }
+        else
+        {
+            inner.Write(io, offsetBytes, bytes);
+        }
+    }
+
+    public override void Zero(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace) =>
+        Begin(new Change(keepsSpace ? Verb.Zero : Verb.Punch, io, offsetBytes, lengthBytes));
+
+    public override void Expect(ulong io, long offsetBytes, uint checksum) =>
+        Begin(new Change(Verb.Expect, io, offsetBytes, 1, Checksum: checksum));
+
+    public override void Read(ulong io, long offsetBytes, in IoBuffer buffer) =>
+        inner.Read(io, offsetBytes, buffer);
+
+    public override void Sync(ulong io) => inner.Sync(io);
+
+    public override bool IsBad(long offsetBytes, out uint kept) => inner.IsBad(offsetBytes, out kept);
+
+    public override void Complete(ulong io, int result) => inner.Complete(io, result);
+
+    private void Begin(in Change change)
+    {
+        if (!TryIssue(change))
+        {
+            _waiting.Add(change);
+        }
+    }
+
+    private bool TryIssue(in Change change)
+    {
+        bool isSaved = true;
+        foreach (Overlay overlay in _overlays)
+        {
+            isSaved &= overlay.TrySave(change.OffsetBytes, change.LengthBytes);
+        }
+
+        if (!isSaved)
+        {
+            return false;
+        }
+
+        switch (change.Verb)
+        {
+            case Verb.Write:
+                inner.Write(change.Io, change.OffsetBytes, change.Bytes);
+                break;
+            case Verb.Expect:
+                inner.Expect(change.Io, change.OffsetBytes, change.Checksum);
+                break;
+            default:
+                inner.Zero(change.Io, change.OffsetBytes, change.LengthBytes, change.Verb == Verb.Zero);
+                break;
+        }
+
+        return true;
+    }
+
+    private readonly record struct Change(
+        Verb Verb, ulong Io, long OffsetBytes, long LengthBytes, IoBuffer Bytes = default, uint Checksum = 0);
+}

@@ -1,0 +1,34 @@
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Replication.Replica;
+
+/// <content>Cuts, from which snapshots and backups are read.</content>
+public sealed partial class ReplicaMachine
+{
+    private readonly OverlayAccess _image;
+    private readonly ReplicaCuts _cuts;
+
+    /// <summary>Begins a cut at a position, or at the first possible one after it.</summary>
+    /// <param name="cut">The new cut; its stage tells the result, possibly within this call.</param>
+    /// <param name="after">The position.</param>
+    /// <param name="now">The clock.</param>
+    internal void Begin(Cut cut, StreamPoint after, long now)
+    {
+        _context.Now = now;
+        _cuts.Begin(cut, after);
+        Settle();
+    }
+
+    /// <summary>Gives a cut up, unless that has happened.</summary>
+    /// <param name="cut">The cut.</param>
+    /// <param name="why">The cause, for its readers.</param>
+    internal void Drop(Cut cut, string why) => _cuts.Drop(cut, why);
+
+    private void StepCuts()
+    {
+        if (_cuts.IsDraining)
+        {
+            _cuts.Step(isInStream: !_isDead && IsStarted && _sessions.Writer >= 0 && _resync.Count == 0);
+        }
+    }
+}

@@ -1,0 +1,5 @@
+namespace Ublk.Replication.Snapshots;
+
+/// <summary>A snapshot cannot be taken or read. The volume is not affected.</summary>
+/// <param name="message">The cause, for an operator.</param>
+public sealed class SnapshotException(string message) : IOException(message);
