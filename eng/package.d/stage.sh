@@ -46,11 +46,11 @@ stage_manual() {
 stage_documents() {
     stage_files "$1" "$root/README.md" "$root/deploy/package/copyright"
     stage_files "$1/examples" "$root/deploy/qublk/qublk.json"
-    cp -R "$root/deploy/libvirt" "$1/examples"
+    cp -R "$root/deploy/libvirt" "$root/deploy/backup" "$1/examples"
     cp -R "$root/docs" "$1/docs"
     # The documents link to these files by their places in the checkout.
     mkdir "$1/deploy"
-    ln -s ../../../qublk/{prometheus,grafana} ../examples/libvirt "$1/deploy"
+    ln -s ../../../qublk/{prometheus,grafana} ../examples/{libvirt,backup} "$1/deploy"
     package_changelog qublk "$version" "$(program_commit)" | package_gzip "$1/changelog.gz"
     stage_notices | package_gzip "$1/dotnet-notices.txt.gz"
 }

@@ -70,8 +70,9 @@ public sealed partial class BlockImage : IDisposable
     /// <param name="path">Regular file or block device.</param>
     /// <param name="readOnly">Whether writing is refused.</param>
     /// <param name="direct">Whether to bypass the page cache.</param>
+    /// <param name="isShared">Whether others may lock it too, if they also share it.</param>
     /// <exception cref="BlockImageException">Gives the cause and remedy.</exception>
-    public static BlockImage Open(string path, bool readOnly, DirectMode direct)
+    public static BlockImage Open(string path, bool readOnly, DirectMode direct, bool isShared = false)
     {
         FileStatus status = StatusOf(path);
         int type = status.Mode & FileStatus.TypeMask;
@@ -92,7 +93,7 @@ public sealed partial class BlockImage : IDisposable
         };
         try
         {
-            image.Lock();
+            image.Lock(isShared);
             image.RefreshSize();
             image.ReadProperties(status);
             return image;
@@ -282,9 +283,9 @@ public sealed partial class BlockImage : IDisposable
         }
     }
 
-    private void Lock()
+    private void Lock(bool isShared)
     {
-        int result = File.TryLock(isExclusive: true);
+        int result = File.TryLock(isExclusive: !isShared);
         if (result == -Errno.EAGAIN)
         {
             throw new BlockImageException(BlockImageError.Busy,

@@ -50,6 +50,9 @@ public sealed class NbdExport
     /// <summary>Whether no client may write.</summary>
     public bool IsReadOnly { get; }
 
+    /// <summary>What has changed since some moment; null if the export does not say.</summary>
+    public NbdBitmap? Bitmap { get; init; }
+
     internal ReadOnlySpan<byte> NameBytes => _name;
 
     internal ReadOnlySpan<byte> DescriptionBytes => _description;

@@ -9,6 +9,9 @@ internal sealed partial class NbdNegotiation
     /// <summary>Our number for base:allocation. In a list it means nothing and is 0.</summary>
     internal const uint AllocationContextId = 1;
 
+    /// <summary>Our number for an export's bitmap.</summary>
+    internal const uint BitmapContextId = 2;
+
     private const string NoSuchExport = "the client requested an export that does not exist";
 
     private void Answer(NbdOption option, ReadOnlySpan<byte> data, IBufferWriter<byte> output)
@@ -198,7 +201,7 @@ internal sealed partial class NbdNegotiation
     private void AnswerMetaContext(NbdOption option, ReadOnlySpan<byte> data, IBufferWriter<byte> output)
     {
         bool isSet = option == NbdOption.SetMetaContext;
-        _contextExport = isSet ? null : _contextExport; // Cleared even if the option fails.
+        _contexts = isSet ? default : _contexts; // Cleared even if the option fails.
         if (_style == NbdReplyStyle.Simple)
         {
             NbdOptionReplies.End(
@@ -207,7 +210,7 @@ internal sealed partial class NbdNegotiation
         }
 
         if (!TryTakeText(ref data, out ReadOnlySpan<byte> name) ||
-            !TryFindContext(isSet, data, out bool isWanted))
+            !TryFindContexts(isSet, data, Find(name)?.Bitmap, out bool hasAllocation, out bool hasBitmap))
         {
             NbdOptionReplies.End(output, option, NbdOptionReply.Invalid, "inconsistent lengths"u8);
             return;
@@ -219,20 +222,26 @@ internal sealed partial class NbdNegotiation
             return;
         }
 
-        if (isWanted)
+        _contexts = isSet ? (export, hasAllocation, hasBitmap) : _contexts;
+        if (hasAllocation)
         {
-            _contextExport = isSet ? export : _contextExport;
             NbdOptionReplies.MetaContext(
                 output, option, isSet ? AllocationContextId : 0, NbdProtocol.AllocationContext);
+        }
+
+        if (hasBitmap)
+        {
+            NbdOptionReplies.MetaContext(output, option, isSet ? BitmapContextId : 0, export.Bitmap!.Context);
         }
 
         NbdOptionReplies.End(output, option, NbdOptionReply.Ack);
     }
 
     // Queries for other contexts are ignored. A list request without queries asks for every context.
-    private static bool TryFindContext(bool isSet, ReadOnlySpan<byte> data, out bool isWanted)
+    private static bool TryFindContexts(
+        bool isSet, ReadOnlySpan<byte> data, NbdBitmap? bitmap, out bool hasAllocation, out bool hasBitmap)
     {
-        isWanted = false;
+        hasAllocation = hasBitmap = false;
         if (data.Length < sizeof(uint))
         {
             return false;
@@ -240,7 +249,8 @@ internal sealed partial class NbdNegotiation
 
         uint count = BinaryPrimitives.ReadUInt32BigEndian(data);
         data = data[sizeof(uint)..];
-        isWanted = count == 0 && !isSet;
+        hasAllocation = count == 0 && !isSet;
+        hasBitmap = hasAllocation && bitmap is not null;
         for (; count > 0; count--)
         {
             if (!TryTakeText(ref data, out ReadOnlySpan<byte> query))
@@ -248,7 +258,8 @@ internal sealed partial class NbdNegotiation
                 return false;
             }
 
-            isWanted |= query.SequenceEqual(NbdProtocol.AllocationContext) ||
+            hasBitmap |= bitmap?.IsAsked(query, isList: !isSet) == true;
+            hasAllocation |= query.SequenceEqual(NbdProtocol.AllocationContext) ||
                 (!isSet && query.SequenceEqual(NbdProtocol.BaseContexts));
         }
 

@@ -39,8 +39,10 @@ internal enum NbdNegotiationStage : byte
 /// Whether the client asked for the block size, and so promised to keep to it. Other clients may address
 /// single bytes ("Size constraints").
 /// </param>
+/// <param name="HasBitmap">Whether BLOCK_STATUS tells of the export's bitmap.</param>
 internal readonly record struct NbdAgreement(
-    NbdExport Export, NbdReplyStyle Style, bool HasContext, bool HasBlockSize = false);
+    NbdExport Export, NbdReplyStyle Style, bool HasContext, bool HasBlockSize = false,
+    bool HasBitmap = false);
 
 /// <summary>The policy and limits of a negotiation.</summary>
 internal sealed record NbdNegotiationOptions
@@ -78,7 +80,7 @@ internal sealed partial class NbdNegotiation
     private readonly IReadOnlyList<NbdExport> _exports;
     private NbdHandshakeFlags _clientFlags;
     private NbdReplyStyle _style;
-    private NbdExport? _contextExport;
+    private (NbdExport? Export, bool HasAllocation, bool HasBitmap) _contexts;
     private NbdOption _skippedOption;
     private long _skipBytes;
     private int _optionCount;
@@ -117,7 +119,7 @@ internal sealed partial class NbdNegotiation
     {
         _isSecured = true;
         _style = NbdReplyStyle.Simple;
-        _contextExport = null;
+        _contexts = default;
         Stage = NbdNegotiationStage.Options;
     }
 
@@ -237,7 +239,8 @@ internal sealed partial class NbdNegotiation
 
     private void Agree(NbdExport export, bool hasBlockSize)
     {
-        Agreement = new NbdAgreement(export, _style, _contextExport == export, hasBlockSize);
+        (_, bool hasAllocation, bool hasBitmap) = _contexts.Export == export ? _contexts : default;
+        Agreement = new NbdAgreement(export, _style, hasAllocation, hasBlockSize, hasBitmap);
         Stage = NbdNegotiationStage.Agreed;
     }
 

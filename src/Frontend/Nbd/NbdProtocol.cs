@@ -46,7 +46,7 @@ internal static class NbdProtocol
     /// <summary>Longest read or write that is served, whatever was advertised; nbdkit's limit.</summary>
     public const int MaxRequestBytes = 64 << 20;
 
-    /// <summary>The only metadata context: which ranges of an export hold nothing.</summary>
+    /// <summary>The metadata context of every export: which ranges hold nothing.</summary>
     public static ReadOnlySpan<byte> AllocationContext => "base:allocation"u8;
 
     /// <summary>The query that asks for every context of its namespace.</summary>
@@ -185,6 +185,9 @@ internal enum NbdExtentFlags : uint
     None = 0,
     Hole = 1 << 0,
     Zero = 1 << 1,
+
+    /// <summary>In the context of a bitmap.</summary>
+    Dirty = Hole,
 }
 
 /// <summary>How requests are answered; negotiated once for a connection.</summary>

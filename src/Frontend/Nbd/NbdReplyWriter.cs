@@ -8,8 +8,9 @@ namespace Ublk.Frontend.Nbd;
 internal readonly record struct NbdExtent(long LengthBytes, NbdExtentFlags Flags);
 
 /// <summary>
-/// Writes replies, each as one message that completes its request. Methods return the number of bytes
-/// written; the buffer must be large enough (<see cref="MaxHeadBytes"/>, <see cref="ExtentsBytes"/>).
+/// Writes replies, each as one message that completes its request; only extents have one for each context.
+/// Methods return the number of bytes written; the buffer must be large enough (<see cref="MaxHeadBytes"/>,
+/// <see cref="ExtentsBytes"/>).
 /// </summary>
 internal static class NbdReplyWriter
 {
@@ -79,13 +80,13 @@ internal static class NbdReplyWriter
     /// <summary>The extents of a range in one metadata context; not in simple replies.</summary>
     public static int Extents(
         Span<byte> room, NbdReplyStyle style, in NbdRequest request, uint context,
-        ReadOnlySpan<NbdExtent> extents)
+        ReadOnlySpan<NbdExtent> extents, bool isLast = true)
     {
         bool isExtended = style == NbdReplyStyle.Extended;
         int total = ExtentsBytes(style, extents.Length);
         int headBytes = isExtended ? ExtendedBytes : StructuredBytes;
         NbdChunk chunk = isExtended ? NbdChunk.BlockStatusExtended : NbdChunk.BlockStatus;
-        int at = Head(room, style, request, chunk, (ulong)(total - headBytes));
+        int at = Head(room, style, request, chunk, (ulong)(total - headBytes), isLast);
         BinaryPrimitives.WriteUInt32BigEndian(room[at..], context);
         at += sizeof(uint);
         if (isExtended)
@@ -125,12 +126,13 @@ internal static class NbdReplyWriter
     }
 
     private static int Head(
-        Span<byte> room, NbdReplyStyle style, in NbdRequest request, NbdChunk chunk, ulong payloadBytes)
+        Span<byte> room, NbdReplyStyle style, in NbdRequest request, NbdChunk chunk, ulong payloadBytes,
+        bool isLast = true)
     {
         bool isExtended = style == NbdReplyStyle.Extended;
         BinaryPrimitives.WriteUInt32BigEndian(
             room, isExtended ? NbdProtocol.ExtendedReplyMagic : NbdProtocol.StructuredReplyMagic);
-        BinaryPrimitives.WriteUInt16BigEndian(room[4..], DoneFlag);
+        BinaryPrimitives.WriteUInt16BigEndian(room[4..], isLast ? DoneFlag : (ushort)0);
         BinaryPrimitives.WriteUInt16BigEndian(room[6..], (ushort)chunk);
         BinaryPrimitives.WriteUInt64BigEndian(room[8..], request.Cookie);
         if (!isExtended)

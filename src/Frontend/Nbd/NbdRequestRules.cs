@@ -11,7 +11,7 @@ namespace Ublk.Frontend.Nbd;
 /// <param name="MaxPayloadBytes">Longest read or write.</param>
 /// <param name="IsReadOnly">Writes are refused.</param>
 /// <param name="CanTrim">TRIM is supported.</param>
-/// <param name="HasContext">The context base:allocation was negotiated for this export.</param>
+/// <param name="HasContext">A metadata context was negotiated for this export.</param>
 internal readonly record struct NbdRequestRules(
     NbdReplyStyle Style, int BlockBytes, int MaxPayloadBytes, bool IsReadOnly, bool CanTrim, bool HasContext)
 {

@@ -129,12 +129,9 @@ internal sealed partial class NbdTransmission
         ReturnMemory(memory, isOfRead: true);
     }
 
-    private void AnswerExtents(in NbdRequest request, ReadOnlySpan<NbdExtent> extents)
+    private void AddExtents(in NbdRequest request, uint context, ReadOnlySpan<NbdExtent> extents, bool isLast)
     {
-        AnsweredCount++;
         Span<byte> room = _output.GetSpan(NbdReplyWriter.ExtentsBytes(_rules.Style, extents.Length));
-        _output.Advance(NbdReplyWriter.Extents(
-            room, _rules.Style, request, NbdNegotiation.AllocationContextId, extents));
-        Flush();
+        _output.Advance(NbdReplyWriter.Extents(room, _rules.Style, request, context, extents, isLast));
     }
 }

@@ -245,25 +245,43 @@ internal sealed partial class NbdTransmission
         _operations.Return(slot);
         Span<NbdExtent> extents = stackalloc NbdExtent[MaxExtents];
         int most = request.Has(NbdCommandFlags.RequestOne) ? 1 : MaxExtents;
-        int count = FindExtents(
-            (long)request.OffsetBytes, (long)request.LengthBytes, extents[..most]);
-        AnswerExtents(request, extents[..count]);
+        if (_tellsAllocation)
+        {
+            int count = FindExtents(request, bitmap: null, extents[..most]);
+            AddExtents(request, NbdNegotiation.AllocationContextId, extents[..count], _bitmap is null);
+        }
+
+        if (_bitmap is not null)
+        {
+            int count = FindExtents(request, _bitmap, extents[..most]);
+            AddExtents(request, NbdNegotiation.BitmapContextId, extents[..count], isLast: true);
+        }
+
+        AnsweredCount++;
+        Flush();
     }
 
-    private int FindExtents(long offsetBytes, long lengthBytes, Span<NbdExtent> extents)
+    private NbdExtent AllocationAt(long offsetBytes, long lengthBytes)
     {
-        var source = _export.Target as IBlockExtents;
+        long before = offsetBytes & (_blockBytes - 1);
+        BlockExtent found = (_export.Target as IBlockExtents)?.ExtentAt(offsetBytes - before) ??
+            new BlockExtent(before + lengthBytes, IsHole: false);
+        return new NbdExtent(
+            found.LengthBytes - before,
+            found.IsHole ? NbdExtentFlags.Hole | NbdExtentFlags.Zero : NbdExtentFlags.None);
+    }
+
+    private int FindExtents(in NbdRequest request, NbdBitmap? bitmap, Span<NbdExtent> extents)
+    {
+        (long offsetBytes, long lengthBytes) = ((long)request.OffsetBytes, (long)request.LengthBytes);
         int count = 0;
 
         // Neighbours of one kind are merged, so the extents alone do not bound the work.
         for (int looks = 0; lengthBytes > 0 && looks < 4 * MaxExtents; looks++)
         {
-            long before = offsetBytes & (_blockBytes - 1);
-            BlockExtent found = source?.ExtentAt(offsetBytes - before) ??
-                new BlockExtent(before + lengthBytes, IsHole: false);
-            long length = Math.Min(found.LengthBytes - before, lengthBytes);
-            NbdExtentFlags flags =
-                found.IsHole ? NbdExtentFlags.Hole | NbdExtentFlags.Zero : NbdExtentFlags.None;
+            (long length, NbdExtentFlags flags) =
+                bitmap?.ExtentAt(offsetBytes) ?? AllocationAt(offsetBytes, lengthBytes);
+            length = Math.Min(length, lengthBytes);
             if (count > 0 && extents[count - 1].Flags == flags)
             {
                 extents[count - 1] = new NbdExtent(extents[count - 1].LengthBytes + length, flags);

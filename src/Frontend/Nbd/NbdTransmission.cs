@@ -50,6 +50,8 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     private readonly NbdTransmissionOptions _options;
     private readonly NbdExport _export;
     private readonly NbdRequestRules _rules;
+    private readonly bool _tellsAllocation;
+    private readonly NbdBitmap? _bitmap;
     private readonly PayloadPool _pool;
     private readonly NbdZeros _zeros;
     private readonly int _blockBytes;
@@ -92,7 +94,9 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         _longPayload = _input as IPayloadInput;
         _rules = new NbdRequestRules(
             agreement.Style, agreement.HasBlockSize ? _blockBytes : 1, NbdProtocol.MaxRequestBytes,
-            _export.IsReadOnly, _export.CanTrim, agreement.HasContext);
+            _export.IsReadOnly, _export.CanTrim, agreement.HasContext || agreement.HasBitmap);
+        _tellsAllocation = agreement.HasContext;
+        _bitmap = agreement.HasBitmap ? _export.Bitmap : null;
         _tickets = new NbdTicket?[options.MaxRequests];
         _operations = new SlotTable<Operation>(options.MaxRequests, "requests of an NBD client");
 

@@ -50,6 +50,7 @@ internal sealed class DaemonParts(
             operations, drills, new MonitorDesk(operations.Cluster, load, around),
             new AccessDesk(operations.Cluster, settings.Remote, around), audit)
         {
+            Fills = new FillDesk(operations, time),
             Schedules = new ScheduleDesk(operations.Cluster, time),
         };
         RemoteServer? remote = settings.Remote is not { } listen ? null : await RemoteServer.StartAsync(

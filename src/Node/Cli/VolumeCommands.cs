@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Node.Cli.Apply;
+using Ublk.Node.Cli.Filling;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
@@ -35,17 +36,21 @@ internal sealed class VolumeCommands(CompletionNames names)
         var name = new Argument<string>("NAME") { Description = "Name of the new volume" };
         var options = new VolumeCreateOptions(names);
         var command = new Command("create",
-            "Create a volume that reads as zeros; its block size and checksum setting cannot " +
-            "be changed later")
+            "Create a volume that reads as zeros, or as a snapshot, an image or a backup; its block size " +
+            "and checksum setting cannot be changed later")
         {
             name, Repetition.IfNotExists,
         };
-        options.AddTo(command);
+        var sources = new SourceOptions(names);
+        options.AddTo(command, sources.Sources);
+        sources.AddTo(command);
         return command.Changes(async session =>
         {
             using var wait = new CommandWait(session);
             VolumeSpec wanted = options.Read(session, session.Value(name));
-            (VolumeView view, bool isNew) = await CreateAsync(session, wait, wanted).ConfigureAwait(false);
+            (VolumeView view, bool isNew) = await (sources.Read(session) is { } source
+                ? new FillRun(session, wait, wanted, source).CreateAsync()
+                : CreateAsync(session, wait, wanted)).ConfigureAwait(false);
             return session.Answer(
                 isNew, await session.SettleAsync(wait, view).ConfigureAwait(false),
                 AdminJson.Default.VolumeView, (volume, output) => output.Say(AdminTables.Summary(volume) +
@@ -79,6 +84,7 @@ internal sealed class VolumeCommands(CompletionNames names)
             }
         }
 
+        FillRun.RequireFilled(found);
         Repetition.RequireSame(
             $"volume {wanted.Name}", wanted.DifferencesOf(found), "to change it, see 'qublk apply --help'");
         return (found, false);

@@ -14,9 +14,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<long> _size = new("--size")
     {
-        Description = "Size: bytes, or with K, M, G, T",
+        Description = "Size: bytes, or with K, M, G, T; required for an empty volume (default: the source's)",
         HelpName = "SIZE",
-        Required = true,
         CustomParser = ArgumentParsers.Size,
     };
 
@@ -35,7 +34,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<int> _blockSize = new("--block-size")
     {
-        Description = "Logical block size in bytes",
+        Description = "Logical block size in bytes; a volume with a source gets that of its snapshot or " +
+            "backup, and 512 from an image",
         HelpName = "512|4096",
         DefaultValueFactory = _ => new VolumeRequest { Name = "", SizeBytes = 0 }.BlockBytes,
     };
@@ -78,8 +78,17 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     /// <summary>Adds the options to a command.</summary>
     /// <param name="command">The command.</param>
-    public void AddTo(Command command)
+    /// <param name="sources">The options that make --size optional.</param>
+    public void AddTo(Command command, IReadOnlyList<Option> sources)
     {
+        command.Validators.Add(result =>
+        {
+            if (sources.Append(_size).All(option => result.GetResult(option) is null))
+            {
+                result.AddError($"Option '{_size.Name}' is required, or one of " +
+                    string.Join(", ", sources.Select(option => option.Name)));
+            }
+        });
         _nodes.CompletionSources.Add(_ => names.Nodes);
         Option[] all =
             [_size, _replicas, _quorum, _blockSize, _checksums, _ack, _loss, _failover, _domains, _nodes];
@@ -95,7 +104,7 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
     public VolumeSpec Read(AdminSession session, string name) => new()
     {
         Name = name,
-        SizeBytes = session.Value(_size),
+        SizeBytes = Given(session, _size),
         Replicas = session.Value(_replicas) is not 0 and int replicas ? replicas : null,
         WriteQuorum = session.Value(_quorum) is not 0 and int quorum ? quorum : null,
         BlockBytes = Given(session, _blockSize),

@@ -296,12 +296,12 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     /// <summary>
     /// Ends a volume's temporary attachment. Until jobs are recorded, it must be the caller's own: a job of
-    /// an older release would not attach the volume again.
+    /// an older release would not attach the volume again. That of a filling is ended by its desk.
     /// </summary>
     public async Task ReleaseAsync(string volume, bool isOwn, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (state.Volume(volume)?.Attachment is { IsTemporary: true } attachment &&
+        if (state.Volume(volume) is { Filling: null, Attachment: { IsTemporary: true } attachment } &&
             (isOwn || state.Level >= ClusterRules.JobsLevel))
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken).ConfigureAwait(false);

@@ -74,6 +74,7 @@ internal sealed partial class ClusterOperations
                 Acknowledges = request.Acknowledges,
                 OnQuorumLoss = request.OnQuorumLoss,
                 Failover = request.Failover,
+                Filling = request.Filling,
             },
             CancellationToken.None).ConfigureAwait(false);
         VolumeRecord volume = VolumeIn(Metadata.State, request.Name);
@@ -98,11 +99,18 @@ internal sealed partial class ClusterOperations
     }
 
     /// <inheritdoc/>
-    public async Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken)
+    public async Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken) =>
+        await DeleteVolumeAsync(
+            await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false),
+            cancellationToken).ConfigureAwait(false);
+
+    /// <summary>Deletes this volume, and never a later one that has its name.</summary>
+    public async Task DeleteVolumeAsync(VolumeRecord record, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        string volume = record.Name;
         if (record.Standing != VolumeStanding.Deleting)
         {
+            await FillDesk.ReleaseAsync(_cluster, record, cancellationToken).ConfigureAwait(false);
             await _cluster.UpdateVolumeAsync(
                 record,
                 now => now.Standing == VolumeStanding.Deleting ? null
@@ -138,7 +146,7 @@ internal sealed partial class ClusterOperations
         string volume, AttachRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
-        AttachmentRecord? now = VolumeIn(state, volume).Attachment;
+        AttachmentRecord? now = FillDesk.Filled(VolumeIn(state, volume)).Attachment;
         NodeRecord node = request.Node is { } name ? NodeIn(state, name)
             : state.Node(Node.Identity.Node)!;
         bool isRepeated = now is { IsTemporary: false } && now.Node == node.Id;
@@ -189,7 +197,7 @@ internal sealed partial class ClusterOperations
         string volume, MoveRequest request, CancellationToken cancellationToken)
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
-        VolumeRecord record = VolumeIn(snapshot.State, volume);
+        VolumeRecord record = FillDesk.Filled(VolumeIn(snapshot.State, volume));
         NodeRecord to = NodeIn(snapshot.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
             $"volume {volume} is not attached; use: qublk volume attach {volume} --node {to.Name}");

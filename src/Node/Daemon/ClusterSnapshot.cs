@@ -190,6 +190,7 @@ internal sealed class ClusterSnapshot
             OnQuorumLoss = volume.OnQuorumLoss,
             Failover = volume.Failover,
             Standing = volume.Standing,
+            Filling = volume.Filling,
             WriteQuorum = (configuration.Next ?? configuration.Group).WriteQuorum,
             Configuration = configuration.Number,
             IsChanging = volume.IsChanging,

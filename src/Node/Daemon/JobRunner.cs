@@ -122,7 +122,7 @@ internal sealed class JobRunner(ClusterAccess cluster, JobBoard board, JobSteps 
     private async Task AdoptAbandonedAsync(CancellationToken ending)
     {
         VolumeRecord[] volumes = !cluster.Metadata.IsLeader ? [] : [.. cluster.Metadata.State.Volumes.Where(
-            volume => volume.Standing == VolumeStanding.Ready &&
+            volume => volume is { Standing: VolumeStanding.Ready, Filling: null } &&
                 (volume.Attachment?.IsTemporary ?? volume.IsChanging))];
         _unfinished = volumes.Select(volume => (volume.Id, volume.Configuration.Number))
             .ToDictionary(key => key, key => _unfinished.GetValueOrDefault(key, time.GetTimestamp()));

@@ -11,6 +11,9 @@ internal sealed record ForeignFormat(string Description, Func<string, string, st
     private const int HeadBytes = 4096;
     private const int VhdFooterBytes = 512;
 
+    /// <summary>QEMU's name for it; null for an archive or a compressed file.</summary>
+    public string? Driver { get; private init; }
+
     /// <summary>The format whose signature an image has; null for none. Its name does not count.</summary>
     public static ForeignFormat? Of(BlockImage image)
     {
@@ -20,6 +23,10 @@ internal sealed record ForeignFormat(string Description, Func<string, string, st
             image.Peek(Math.Max(0, image.SizeBytes - VhdFooterBytes), VhdFooterBytes));
         return DiskOf(head, tail) ?? PackingOf(head);
     }
+
+    /// <summary>Whether a file is a vmdk descriptor, whose data is in the files that it names.</summary>
+    public static bool IsVmdkDescriptor(BlockImage image) =>
+        IsVmdkDescriptor(Encoding.Latin1.GetString(image.Peek(0, HeadBytes)));
 
     /// <summary>How to get a raw image from a file of this format, without overwriting any file.</summary>
     public string RemedyFor(string image)
@@ -74,7 +81,10 @@ internal sealed record ForeignFormat(string Description, Func<string, string, st
 
     private static ForeignFormat Disk(string name, string? driver = null) => new(
         $"a {name} image",
-        (from, to) => $"convert it: qemu-img convert -f {driver ?? name} -O raw {from} {to}");
+        (from, to) => $"convert it: qemu-img convert -f {driver ?? name} -O raw {from} {to}")
+    {
+        Driver = driver ?? name,
+    };
 
     private static ForeignFormat Compressed(string program) =>
         new($"compressed with {program}", (from, to) => $"unpack it: {program} -dc < {from} > {to}");

@@ -65,6 +65,7 @@ internal static class RawImages
     /// <summary>Whether an image has a metadata file, intact or not.</summary>
     public static bool IsReplica(string image) => File.Exists(ReplicaFormat.MetadataPath(image));
 
-    private static ForeignFormat? FormatOf(BlockImage image) =>
+    /// <summary>The format of an image that is not known to be raw; null for none.</summary>
+    public static ForeignFormat? FormatOf(BlockImage image) =>
         IsReplica(image.Path) || image.IsMarkedRaw() ? null : ForeignFormat.Of(image);
 }

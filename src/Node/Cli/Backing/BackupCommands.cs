@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Node.Cli.Snapshotting;
 
 namespace Ublk.Node.Cli.Backing;
 
@@ -10,5 +11,6 @@ internal static class BackupCommands
     public static Command Build(CompletionNames names) =>
         new("backup", "Backups of volumes in a directory or in S3; they can be restored without a cluster")
         {
+            DiffCommand.Build(names),
         };
 }

@@ -16,6 +16,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
             List(),
             Show(),
             Delete(),
+            SnapshotExportCommand.Build(names),
         }.AsksDaemon();
 
     private Command Create()

@@ -1,0 +1,183 @@
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Text;
+using Spectre.Console;
+using Ublk.Node.Cli.Apply;
+using Ublk.Node.Cli.Snapshotting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Replication.Snapshots;
+using Ublk.Wire.Blocks;
+
+namespace Ublk.Node.Cli.Filling;
+
+/// <summary>One run of 'volume create' with a source. It leaves a whole volume or, if it can, none.</summary>
+/// <param name="session">The run of the verb.</param>
+/// <param name="wait">Its wait.</param>
+/// <param name="wanted">What the options say.</param>
+/// <param name="source">The source.</param>
+internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec wanted, FillSource source)
+{
+    private static readonly TimeSpan s_abandonLimit = TimeSpan.FromSeconds(60);
+
+    private string Name => wanted.Name;
+
+    /// <summary>Refuses a volume that lacks its contents.</summary>
+    public static void RequireFilled(VolumeView volume)
+    {
+        if (volume.Filling is { } from)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume.Name} exists, and is not yet filled from {from}; choose another name, or " +
+                $"give it up: qublk volume delete {volume.Name}");
+        }
+    }
+
+    /// <summary>Creates and fills the volume. What an earlier run of the same command has left goes.</summary>
+    public async Task<(VolumeView Volume, bool IsNew)> CreateAsync()
+    {
+        // What is wrong with the options needs no daemon.
+        _ = RequestRules.Checked((wanted with
+        {
+            SizeBytes = wanted.SizeBytes ?? ImagePieces.PageBytes,
+            BlockBytes = wanted.BlockBytes ?? ImageFiles.SectorBytes,
+        }).ToRequest());
+        using Socket claim = await ClaimAsync().ConfigureAwait(false);
+        VolumeView? found = await session.NewestAsync(Name).ConfigureAwait(false);
+        if (found is not null && found.Filling != source.Name)
+        {
+            return (Existing(found), false);
+        }
+
+        IFrozenImage image = await source.OpenAsync().ConfigureAwait(false);
+        await using var owned = image.ConfigureAwait(false);
+        VolumeRequest request = RequestFor(image);
+        if (found is not null)
+        {
+            Remark($"an earlier run has left volume {Name} unfinished; starting anew");
+            await session.Cluster.AbandonFillAsync(Name, found.Id, session.Ended).ConfigureAwait(false);
+        }
+
+        // Not cancelled: only its answer tells which volume is this run's to delete.
+        session.Ended.ThrowIfCancellationRequested();
+        VolumeView volume =
+            await session.Cluster.CreateVolumeAsync(request, CancellationToken.None).ConfigureAwait(false);
+        try
+        {
+            return (await FillAsync(image, volume.Id).ConfigureAwait(false), true);
+        }
+        catch (Exception failure) when (failure is OperationCanceledException || ExitCodes.Of(failure) is { })
+        {
+            string left = await AbandonAsync(volume.Id).ConfigureAwait(false);
+            throw session.Ended.IsCancellationRequested
+                ? new CommandException(ExitCode.Interrupted, $"stopped; {left}")
+                : new CommandException(ExitCodes.Of(failure) ?? ExitCode.Failure, $"{failure.Message}; {left}");
+        }
+    }
+
+    // Tells a run that is alive on this host from one that was killed: the kernel frees an abstract socket's
+    // name with its process. A run on another host is taken for dead, and fails when its volume is deleted.
+    private async Task<Socket> ClaimAsync()
+    {
+        ClusterView cluster = await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false);
+        byte[] key = SHA256.HashData(Encoding.UTF8.GetBytes($"{cluster.Cluster} {Name}"));
+        var place = new UnixDomainSocketEndPoint($"\0qublk-fill-{Convert.ToHexStringLower(key)}");
+        TimeSpan patience = session.Value(Repetition.IfNotExists) ? TimeSpan.MaxValue : TimeSpan.Zero;
+        return await wait.BrieflyAsync(() => Task.FromResult(TryBind(place)), one => one is null, patience)
+            .ConfigureAwait(false) ?? throw new CommandException(ExitCode.Busy,
+                $"another command on this host is creating volume {Name}; {Repetition.IfNotExists.Name} " +
+                "waits for it");
+    }
+
+    private static Socket? TryBind(UnixDomainSocketEndPoint place)
+    {
+        var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            socket.Bind(place);
+            return socket;
+        }
+        catch (SocketException taken) when (taken.SocketErrorCode == SocketError.AddressAlreadyInUse)
+        {
+            socket.Dispose();
+            return null;
+        }
+    }
+
+    private VolumeView Existing(VolumeView found)
+    {
+        RequireFilled(found);
+        if (!session.Value(Repetition.IfNotExists) || found.Standing != Metadata.VolumeStanding.Ready)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {Name} exists already, and only a new volume can be filled; choose another name");
+        }
+
+        Repetition.RequireSame(
+            $"volume {Name}", wanted.DifferencesOf(found), "to change it, see 'qublk apply --help'");
+        return found;
+    }
+
+    private VolumeRequest RequestFor(IFrozenImage image)
+    {
+        int block = wanted.BlockBytes ?? image.BlockBytes;
+        long needed = ImagePieces.RoundUp(image.SizeBytes, block);
+        if (wanted.SizeBytes < needed)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{source.Name} needs {ByteSize.Exact(needed)}, but --size is " +
+                $"{ByteSize.Exact(wanted.SizeBytes.Value)}; leave it out, or give more");
+        }
+
+        if (block != image.BlockBytes)
+        {
+            Remark($"the volume gets blocks of {block} bytes; a partition table or filesystem that was made " +
+                $"for {image.BlockBytes} may not work on it");
+        }
+
+        VolumeSpec spec = wanted with { SizeBytes = wanted.SizeBytes ?? needed, BlockBytes = block };
+        return RequestRules.Checked(spec.ToRequest() with { Filling = source.Name });
+    }
+
+    private async Task<VolumeView> FillAsync(IFrozenImage image, string id)
+    {
+        FillView fill = await session.Cluster.BeginFillAsync(Name, new FillRequest(id), session.Ended)
+            .ConfigureAwait(false);
+        Task CopyAsync(Action<double> show) =>
+            FillCopy.RunAsync(image, session.Cluster, Name, fill, show, session.Ended);
+        Remark($"filling volume {Name} from {source.Name}" +
+            $"{(image is QemuImage qemu ? $", read as {qemu.Driver}" : "")}; Ctrl-C deletes the volume");
+        await (session.Output.Progress(session.Around.Time) is not { } progress ? CopyAsync(_ => { })
+            : progress.AutoClear(true).StartAsync(context =>
+            {
+                ProgressTask bar = context.AddTask(Name, maxValue: 1);
+                return CopyAsync(part => bar.Value = part);
+            })).ConfigureAwait(false);
+        return await session.Cluster.EndFillAsync(Name, id, session.Ended).ConfigureAwait(false);
+    }
+
+    // Returns what has become of the volume.
+    private async Task<string> AbandonAsync(string id)
+    {
+        using var limit = new CancellationTokenSource(s_abandonLimit, session.Around.Time);
+        try
+        {
+            await session.Cluster.AbandonFillAsync(Name, id, limit.Token).ConfigureAwait(false);
+            return $"the unfinished volume {Name} is deleted";
+        }
+        catch (Exception failure) when (failure is OperationCanceledException or CommandException)
+        {
+            return $"volume {Name} could not be deleted" +
+                $"{(failure is CommandException ? $" ({failure.Message.Split("; ")[0]})" : "")}: repeat this " +
+                $"command, or see 'qublk volume explain {Name}'";
+        }
+    }
+
+    private void Remark(string text)
+    {
+        if (!session.Output.IsJson)
+        {
+            session.Output.Remark($"qublk: {text}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using Ublk.Node.Cli.Snapshotting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Node.Cli.Filling;
+
+/// <summary>What a new volume is filled from.</summary>
+/// <param name="Name">Names it in the metadata and in messages; a repeated command gives the same.</param>
+/// <param name="OpenAsync">Opens it.</param>
+internal sealed record FillSource(string Name, Func<Task<IFrozenImage>> OpenAsync);
+
+/// <summary>The options that give a new volume its contents.</summary>
+/// <param name="names">Names that can be completed.</param>
+internal sealed class SourceOptions(CompletionNames names)
+{
+    private readonly Option<string?> _snapshot = new("--from")
+    {
+        Description = "Fill it with a copy of a snapshot", HelpName = "VOLUME@NAME",
+    };
+
+    private readonly Option<string?> _image = new("--from-image")
+    {
+        Description = "Fill it from a file or block device of this host: raw, or through qemu-img",
+        HelpName = "FILE",
+    };
+
+    private readonly Option<string?> _format = new("--format")
+    {
+        Description = "Format of that image, whatever it looks like (default: by its signature, else raw)",
+    };
+
+    private readonly Option<bool> _follow = new(ImageFiles.FollowOption)
+    {
+        Description = "Also read the files that the image names: backing files, data files, vmdk extents. " +
+            "An image from a stranger can name any file of this host",
+    };
+
+    /// <summary>The options that name a source.</summary>
+    public IReadOnlyList<Option> Sources => [_snapshot, _image];
+
+    /// <summary>Adds the options to a command.</summary>
+    public void AddTo(Command command)
+    {
+        _snapshot.CompletionSources.Add(_ => names.Snapshots);
+        _format.AcceptOnlyFromAmong([ImageFiles.Raw, .. QemuImage.Drivers]);
+        foreach (Option option in Sources.Concat(Details().Select(detail => detail.Option)))
+        {
+            command.Options.Add(option);
+        }
+
+        command.Validators.Add(Check);
+    }
+
+    /// <summary>The source that the user has named; null for an empty volume.</summary>
+    public FillSource? Read(AdminSession session)
+    {
+        TimeProvider time = session.Around.Time;
+        if (session.Value(_snapshot) is { } snapshot)
+        {
+            (string volume, string name) = SnapshotRules.Snapshot(snapshot);
+            return Source($"snapshot {snapshot}", async () => await SnapshotReading.OpenAsync(
+                session.Cluster, new ReadingRequest { Volume = volume, Snapshot = name }, time, session.Ended)
+                .ConfigureAwait(false));
+        }
+
+        if (session.Value(_image) is { } file)
+        {
+            string path = Path.GetFullPath(file);
+            return Source($"image {path}", () => ImageFiles.OpenAsync(
+                path, session.Value(_format), session.Value(_follow), time, session.Ended));
+        }
+
+        return null;
+    }
+
+    private static FillSource Source(string name, Func<Task<IFrozenImage>> open) =>
+        new(ScheduleRules.Fitted(name), open);
+
+    private (Option Option, Option Source)[] Details() => [(_format, _image), (_follow, _image)];
+
+    private void Check(CommandResult result)
+    {
+        bool IsGiven(Option option) => result.GetResult(option) is { Implicit: false };
+        if (Sources.Where(IsGiven).ToArray() is [var first, var second, ..])
+        {
+            result.AddError($"{first.Name} and {second.Name} exclude each other");
+        }
+
+        foreach ((Option option, Option source) in Details())
+        {
+            if (IsGiven(option) && !IsGiven(source))
+            {
+                result.AddError($"{option.Name} requires {source.Name}");
+            }
+        }
+    }
+}
