@@ -1,3 +1,4 @@
+using Ublk.Node.Backups.S3;
 using Ublk.Node.Common;
 
 namespace Ublk.Node.Backups;
@@ -12,6 +13,11 @@ internal static class ObjectStores
     /// <exception cref="CommandException">The address is not one.</exception>
     public static IObjectStore Open(string address, string? credentialsFile, TimeProvider time)
     {
+        if (S3Address.IsMeant(address))
+        {
+            return S3Store.Open(address, credentialsFile, time);
+        }
+
         // A mistyped URL or a HOST:PATH must not become a directory on this host.
         int colon = address.IndexOf(':', StringComparison.Ordinal);
         if (string.IsNullOrWhiteSpace(address) || (colon >= 0 && !address.AsSpan(0, colon).Contains('/')))

@@ -2,7 +2,6 @@ using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Ublk.Node.Common;
-using Ublk.Node.Monitoring.Notify;
 
 namespace Ublk.Node.Monitoring.Otlp;
 
@@ -27,23 +26,11 @@ internal static class OtlpHttp
 
     private static SslClientAuthenticationOptions TlsOf(OtlpTarget target) => new()
     {
-        CertificateChainPolicy = Load(
-            "CERTIFICATE", () => target.Authorities is { } path ? PolicyOf(path) : HostAuthorities.Policy()),
+        CertificateChainPolicy = Load("CERTIFICATE", () => HostAuthorities.Policy(target.Authorities)),
         ClientCertificateContext = target.Certificate is not { } own ? null : Load(
             "CLIENT_CERTIFICATE and _CLIENT_KEY", () => SslStreamCertificateContext.Create(
                 X509Certificate2.CreateFromPemFile(own, target.Key), Certificates(own), offline: true)),
     };
-
-    private static X509ChainPolicy PolicyOf(string path)
-    {
-        var policy = new X509ChainPolicy
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-            DisableCertificateDownloads = true,
-        };
-        policy.CustomTrustStore.AddRange(Certificates(path));
-        return policy;
-    }
 
     private static X509Certificate2Collection Certificates(string path)
     {

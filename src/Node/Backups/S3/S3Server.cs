@@ -1,0 +1,176 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Amazon;
+using Amazon.Runtime;
+using Amazon.Runtime.Signing;
+using Polly;
+using Polly.Retry;
+using Ublk.Node.Common;
+
+namespace Ublk.Node.Backups.S3;
+
+/// <summary>Sends signed requests to the endpoint of a credentials file, and repeats them. Thread-safe.</summary>
+internal sealed class S3Server : IDisposable
+{
+    // The pauses double from a quarter of a second: two minutes in all, enough for a server's restart.
+    private const int Retries = 10;
+
+    // An endpoint that has never answered is more likely mistyped than busy.
+    private const int RetriesOfUnknown = 2;
+    private const int SlowestBytesPerSecond = 8 << 10;
+    private const int MaxBodyBytes = 1 << 30;
+
+    private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan s_answerLimit = TimeSpan.FromMinutes(1);
+
+    private readonly S3Credentials _credentials;
+    private readonly TimeProvider _time;
+    private readonly HttpMessageInvoker _http;
+    private readonly ResiliencePipeline _retrying;
+    private volatile bool _hasAnswered;
+
+    /// <summary>Sends nothing yet.</summary>
+    /// <exception cref="CommandException">The certificate authorities cannot be read.</exception>
+    public S3Server(S3Credentials credentials, TimeProvider time)
+    {
+        _credentials = credentials;
+        _time = time;
+        X509ChainPolicy? authorities = credentials.Endpoint.Scheme == Uri.UriSchemeHttps ? Authorities() : null;
+        _http = new HttpMessageInvoker(new SocketsHttpHandler
+        {
+            // Only the endpoint that the operator named gets the data.
+            AllowAutoRedirect = false,
+            UseCookies = false,
+            UseProxy = !credentials.Endpoint.IsLoopback,
+            ConnectTimeout = s_connectLimit,
+            PooledConnectionLifetime = TimeSpan.FromMinutes(10), // Follows a name to its new address.
+            ActivityHeadersPropagator = null,
+            SslOptions = { CertificateChainPolicy = authorities },
+        });
+        _retrying = new ResiliencePipelineBuilder { TimeProvider = time }.AddRetry(new RetryStrategyOptions
+        {
+            ShouldHandle = attempt => ValueTask.FromResult(
+                attempt.Outcome.Exception is S3Exception { IsPassing: true } &&
+                (_hasAnswered || attempt.AttemptNumber < RetriesOfUnknown)),
+            BackoffType = DelayBackoffType.Exponential, UseJitter = true, MaxRetryAttempts = Retries,
+            Delay = TimeSpan.FromMilliseconds(250), MaxDelay = TimeSpan.FromSeconds(30),
+        }).Build();
+    }
+
+    /// <summary>Returns a good reply, or one that says that there is no such object.</summary>
+    /// <param name="method">GET, PUT or DELETE: each may be repeated.</param>
+    /// <param name="target">Path and query, escaped.</param>
+    /// <param name="body">What a PUT stores.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="S3Exception">Its message continues a sentence that begins with the server.</exception>
+    public async Task<S3Reply> SendAsync(
+        HttpMethod method, string target, ReadOnlyMemory<byte> body, CancellationToken cancellationToken)
+    {
+        int attempts = 0;
+        return await _retrying.ExecuteAsync(
+            async token =>
+            {
+                using HttpRequestMessage request = Signed(method, target, body);
+
+                // A server that refuses an upload may hang up without reading it. Asked first, it says why.
+                request.Headers.ExpectContinue = attempts++ > 0 && !body.IsEmpty;
+                S3Reply reply = await ExchangeAsync(request, body.Length, token);
+                return reply.IsGood || reply.IsNoSuchKey ? reply : throw reply.Refusal(_credentials);
+            },
+            cancellationToken);
+    }
+
+    /// <inheritdoc/>
+    public void Dispose() => _http.Dispose();
+
+    private static TimeSpan LimitFor(long bytes) =>
+        s_answerLimit + TimeSpan.FromSeconds(Math.Min(bytes, MaxBodyBytes) / SlowestBytesPerSecond);
+
+    private HttpRequestMessage Signed(HttpMethod method, string target, ReadOnlyMemory<byte> body)
+    {
+        var uri = new Uri(_credentials.Endpoint, target);
+        var unsigned = new AWSSigningRequest { HttpMethod = method, RequestUri = uri };
+        unsigned.Headers["X-Amz-Content-SHA256"] = Convert.ToHexStringLower(SHA256.HashData(body.Span));
+        var request = new HttpRequestMessage(method, uri);
+        if (method == HttpMethod.Put)
+        {
+            // The one checksum that every store knows. Buckets with Object Lock require it.
+#pragma warning disable CA5351 // It guards against accidents only.
+            byte[] md5 = MD5.HashData(body.Span);
+#pragma warning restore CA5351
+            request.Content = new ReadOnlyMemoryContent(body) { Headers = { ContentMD5 = md5 } };
+            unsigned.Headers["Content-MD5"] = Convert.ToBase64String(md5);
+        }
+
+        // Never leave out the keys, the region or the time: for each of them the SDK would search ~/.aws and
+        // the environment, and for the first two also ask a cloud's metadata address.
+        AWSSigningResult signature = AWSSigV4Signer.Sign(unsigned, new AWSSigV4Parameters
+        {
+            Credentials = _credentials.SessionToken is { } session
+                ? new SessionAWSCredentials(_credentials.AccessKeyId, _credentials.SecretAccessKey, session)
+                : new BasicAWSCredentials(_credentials.AccessKeyId, _credentials.SecretAccessKey),
+            Region = RegionEndpoint.GetBySystemName(_credentials.Region),
+            SignedAt = _time.GetUtcNow().UtcDateTime,
+            Service = "s3",
+        });
+        foreach ((string name, string value) in signature.Headers)
+        {
+            _ = request.Headers.TryAddWithoutValidation(name, value);
+        }
+
+        return request;
+    }
+
+    private async Task<S3Reply> ExchangeAsync(
+        HttpRequestMessage request, int bodyBytes, CancellationToken cancellationToken)
+    {
+        using var limit = new CancellationTokenSource(LimitFor(bodyBytes), _time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        try
+        {
+            using HttpResponseMessage response = await _http.SendAsync(request, either.Token);
+            _hasAnswered = true;
+            limit.CancelAfter(LimitFor(response.Content.Headers.ContentLength ?? 4 << 20));
+            await response.Content.LoadIntoBufferAsync(MaxBodyBytes, either.Token);
+            return new S3Reply(
+                response.StatusCode, await response.Content.ReadAsByteArrayAsync(either.Token),
+                response.Headers.NonValidated.Contains("ETag"),
+                response.Headers.TryGetValues("x-amz-bucket-region", out var region) ? region.First() : null);
+        }
+        catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw Unanswered(e);
+        }
+    }
+
+    private S3Exception Unanswered(Exception failure)
+    {
+        string cause = failure.GetBaseException().Message.TrimEnd('.'), file = _credentials.FilePath;
+        return failure switch
+        {
+            OperationCanceledException => new("does not answer in time") { IsPassing = true },
+            HttpRequestException { HttpRequestError: HttpRequestError.ConfigurationLimitExceeded } =>
+                new("answers with more bytes than any object of a repository has"),
+            _ when _hasAnswered => new($"does not answer: {cause}") { IsPassing = true },
+            HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } => new(
+                $"fails the handshake of TLS: {cause}; check the endpoint in {file}, and for an authority " +
+                "of your own add 'ca_bundle = FILE'") { IsPassing = true },
+            _ => new($"does not answer: {cause}; check the endpoint in {file}") { IsPassing = true },
+        };
+    }
+
+    private X509ChainPolicy Authorities()
+    {
+        try
+        {
+            return HostAuthorities.Policy(_credentials.Authorities);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"cannot read the certificate authorities: {e.Message.TrimEnd('.')}; name a PEM file as " +
+                $"ca_bundle in {_credentials.FilePath}");
+        }
+    }
+}
