@@ -41,6 +41,7 @@ internal sealed class DaemonParts(
         var operations = new ClusterOperations(host, events, time);
         var ending = new CancellationTokenSource();
         var drills = new DrillDesk(new DrillServices(operations, settings, around), ending.Token);
+        var snapshots = new SnapshotDesk(operations.Cluster, time);
         var load = new LoadDesk(host, operations.Cluster, around);
 
         // Before the node, so that a port in use stops the daemon before it has taken any volume.
@@ -51,6 +52,7 @@ internal sealed class DaemonParts(
             new AccessDesk(operations.Cluster, settings.Remote, around), audit)
         {
             Fills = new FillDesk(operations, time),
+            Snapshots = snapshots,
             Schedules = new ScheduleDesk(operations.Cluster, time),
         };
         RemoteServer? remote = settings.Remote is not { } listen ? null : await RemoteServer.StartAsync(

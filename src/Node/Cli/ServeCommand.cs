@@ -49,6 +49,8 @@ internal static class ServeCommand
             "'never' (default: 10m)"),
         Setting("orphans", "How long the files of a replica that was rebuilt elsewhere are kept, or " +
             "'never' (default: 7d)"),
+        Setting("snapshot-room", "How much of the data directory's filesystem snapshots may take: a " +
+            "percentage or a size (default: 20%)"),
         Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
             "its certificate after two thirds of it (default: 90d)"),
         Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),

@@ -19,7 +19,7 @@ internal static class EventKinds
         "replica-damaged", "scrub-repaired", "rebuild", "rebuild-waits", "disk-nearly-full",
         "certificate-not-renewed", "authority-not-renewed", "control-failed", "job-failed", "hook-failed",
         "detach-not-recorded", "volume-left", "drill-inconclusive", "audit-dropped", "notify-failed",
-        "notify-skipped",
+        "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
     ];
 
     private static readonly string[] s_notes =
@@ -30,7 +30,8 @@ internal static class EventKinds
         "attached", "detached", "resumed", "configured", "hook", "scrubbed", "scrub-difference", "job-began",
         "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
-        "drill-verdict", "notify-test", "remote-call", "remote-refused",
+        "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
+        "snapshot-deleted", "snapshot-abandoned",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.
@@ -53,7 +54,7 @@ internal static class EventKinds
     private static readonly string[] s_nodePrefixes =
     [
         "node-", "daemon-", "key-", "orphan-", "metadata-", "disk-", "certificate-", "authority-", "audit-",
-        "notify-", "remote-",
+        "notify-", "remote-", "snapshot-unreadable",
     ];
 
     /// <summary>Every kind that this release emits.</summary>

@@ -30,12 +30,7 @@ internal interface IClusterOperations : IUpgradeOperations
     Task<NodeView> CordonAsync(string node, bool isCordoned, CancellationToken cancellationToken);
 
     /// <summary>Moves all attachments and replicas off a node.</summary>
-    Task<JobView> DrainAsync(string node, DrainRequest request, CancellationToken cancellationToken) =>
-        DrainAsync(node, cancellationToken);
-
-    /// <summary>Drains a node that has no snapshots.</summary>
-    Task<JobView> DrainAsync(string node, CancellationToken cancellationToken) =>
-        DrainAsync(node, new DrainRequest(), cancellationToken);
+    Task<JobView> DrainAsync(string node, DrainRequest request, CancellationToken cancellationToken);
 
     /// <summary>What <see cref="BalanceAsync"/> would do.</summary>
     Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken);

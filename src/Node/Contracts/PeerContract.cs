@@ -344,6 +344,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(ReplicaOrder))]
 [JsonSerializable(typeof(ReplicaName))]
 [JsonSerializable(typeof(RoomOrder))]
+[JsonSerializable(typeof(BytesOrder))]
 [JsonSerializable(typeof(AttachOrder))]
 [JsonSerializable(typeof(DetachOrder))]
 [JsonSerializable(typeof(ScrubOrder))]

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Node.Common;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Contracts;
 
@@ -22,11 +23,45 @@ internal sealed record Nothing
     public static Nothing Value { get; } = new();
 }
 
+/// <summary>A request whose answer is raw bytes.</summary>
+/// <param name="Source">Names what is read.</param>
+/// <param name="OffsetBytes">Start.</param>
+/// <param name="LengthBytes">Length.</param>
+internal sealed record BytesOrder(string Source, long OffsetBytes, int LengthBytes)
+{
+    public const int MaxBytes = 1 << 20;
+}
+
+/// <summary>Fills a buffer from a source. The buffer is not used once the task has ended.</summary>
+internal delegate Task BytesReader(
+    string source, long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken);
+
+/// <summary>Puts a question to any node of the cluster, this one included.</summary>
+internal interface IQuestions
+{
+    /// <summary>Asks a node.</summary>
+    /// <exception cref="CommandException">
+    /// The node refused; with <see cref="ExitCode.TimedOut"/> if it did not answer, and with
+    /// <see cref="ExitCode.NotFound"/> if its release does not know the question.
+    /// </exception>
+    Task<TAnswer> AskAsync<TOrder, TAnswer>(
+        NodeRecord node, Question<TOrder, TAnswer> question, TOrder order,
+        CancellationToken cancellationToken);
+}
+
 /// <summary>The handlers of questions, by path. Thread-safe.</summary>
 internal sealed class QuestionRoutes
 {
     private readonly ConcurrentDictionary<string, Func<byte[], CancellationToken, Task<byte[]>>> _routes =
         new(StringComparer.Ordinal);
+
+    private readonly ConcurrentDictionary<string, BytesReader> _readers = new(StringComparer.Ordinal);
+
+    /// <summary>Sets the handler of a <see cref="BytesOrder"/>.</summary>
+    public void MapBytes(string path, BytesReader read) => _readers[path] = read;
+
+    /// <summary>The handler of a <see cref="BytesOrder"/>; null if the path is not for one.</summary>
+    public BytesReader? ReaderOf(string path) => _readers.GetValueOrDefault(path);
 
     /// <summary>Sets the handler of a question.</summary>
     public void Map<TOrder, TAnswer>(

@@ -13,6 +13,7 @@ namespace Ublk.Node.Daemon;
 internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 {
     private const int MaxUpdateAttempts = 20;
+    private const int MaxAttachAttempts = 3;
 
     private readonly NodeQuestions _questions = new(time);
 
@@ -305,6 +306,33 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
             (isOwn || state.Level >= ClusterRules.JobsLevel))
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Attaches a volume for an operator. A job or a snapshot that has attached it for itself, even just
+    /// now, continues with the new writer.
+    /// </summary>
+    public async Task AttachAsync(NodeRecord node, AttachOrder order, CancellationToken cancellationToken)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            bool wasTemporary = Metadata.State.Volume(order.Volume)?.Attachment is { IsTemporary: true };
+            try
+            {
+                await ReleaseAsync(order.Volume, isOwn: false, cancellationToken).ConfigureAwait(false);
+                _ = await Node.Agents.Of(node).AttachAsync(order, cancellationToken).ConfigureAwait(false);
+                return;
+            }
+            catch (CommandException busy) when (busy.Code == ExitCode.Busy && attempt < MaxAttachAttempts)
+            {
+                VolumeRecord now = await ReadVolumeAsync(order.Volume, cancellationToken)
+                    .ConfigureAwait(false);
+                if (!(now.Attachment?.IsTemporary ?? wasTemporary))
+                {
+                    throw;
+                }
+            }
         }
     }
 

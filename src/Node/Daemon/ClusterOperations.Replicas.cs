@@ -42,6 +42,7 @@ internal sealed partial class ClusterOperations
             Leaving = ReplicaIn(record, replica), WriteQuorum = request.WriteQuorum,
         };
         RefuseQuorum(record.Configuration.Group.Replicas.Count(one => one != replica), request);
+        await GuardSnapshotsAsync(record, replica, request, cancellationToken).ConfigureAwait(false);
         return await BeginAsync(record, $"removal of replica {replica}", step, cancellationToken)
             .ConfigureAwait(false);
     }
@@ -52,6 +53,7 @@ internal sealed partial class ClusterOperations
     {
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken).ConfigureAwait(false);
         JobStep step = NewReplica(record, ReplicaIn(record, replica), request);
+        await GuardSnapshotsAsync(record, replica, request, cancellationToken).ConfigureAwait(false);
         return await BeginAsync(record, $"replacement of replica {replica}", step, cancellationToken)
             .ConfigureAwait(false);
     }
@@ -60,8 +62,16 @@ internal sealed partial class ClusterOperations
     public async Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken)
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
-        return [.. Balance.Plan(snapshot.State, snapshot.Rooms).Select(move => new ReplicaMoveView(
-            move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes))];
+        Shelves shelves = await Shelves.AskAsync(
+            _cluster, snapshot.State, null, node => snapshot.ReportOf(node.Id) is not null, cancellationToken)
+            .ConfigureAwait(false);
+
+        // An even fill is not worth a snapshot.
+        return [.. Balance.Plan(snapshot.State, snapshot.Rooms)
+            .Where(move => !shelves.All.Any(
+                one => one.Record.Volume == move.Volume && one.Record.Replica.Replica == move.Replica))
+            .Select(move => new ReplicaMoveView(
+                move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes))];
 
         string NameOf(uint node) => snapshot.State.Node(node)!.Name;
     }
@@ -91,8 +101,16 @@ internal sealed partial class ClusterOperations
     }
 
     /// <inheritdoc/>
-    public async Task<JobView> DrainAsync(string node, CancellationToken cancellationToken)
+    public async Task<JobView> DrainAsync(
+        string node, DrainRequest request, CancellationToken cancellationToken)
     {
+        if (!request.DropSnapshots)
+        {
+            ClusterState now = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
+            await Shelves.GuardAsync(_cluster, NodeIn(now, node).Id, replica: null, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         await StandAsync(node, NodeStanding.Draining, cancellationToken).ConfigureAwait(false);
         ClusterState state = Metadata.State;
         uint id = NodeIn(state, node).Id;
@@ -138,6 +156,12 @@ internal sealed partial class ClusterOperations
     /// <param name="volume">Name of the volume.</param>
     public Task FinishAsync(string volume) =>
         CompleteAsync(JobRecord.Finish(VolumeIn(Metadata.State, volume)), _ => false);
+
+    private Task GuardSnapshotsAsync(
+        VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken) =>
+        request.DropSnapshots ? Task.CompletedTask : Shelves.GuardAsync(
+            _cluster, ReplicaIn(volume, replica).Node, new ReplicaName(volume.Id, replica),
+            cancellationToken);
 
     // Waits for a running job that does the same work, or else for a new one.
     private async Task CompleteAsync(JobRecord wanted, Func<JobRecord, bool> doesTheSame)

@@ -166,9 +166,8 @@ internal sealed partial class ClusterOperations
             secure = new SecureNbd(request.Nbd!, certificate, request.TlsKey!, request.TlsCa!);
         }
 
-        // A job that has attached the volume for itself continues with the new writer.
-        await _cluster.ReleaseAsync(volume, isOwn: false, cancellationToken).ConfigureAwait(false);
-        _ = await Node.Agents.Of(node).AttachAsync(
+        await _cluster.AttachAsync(
+            node,
             new AttachOrder
             {
                 Volume = volume, IsDevice = request.Ublk, TakesOver = request.TakesOver,

@@ -8,6 +8,7 @@ using Ublk.Node.Control;
 using Ublk.Node.Drills;
 using Ublk.Node.Identity;
 using Ublk.Node.Logging;
+using Ublk.Node.Snapshots;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
 
@@ -47,6 +48,9 @@ internal sealed record NodeSettings
 
     /// <summary>How long an orphan is kept; null for ever.</summary>
     public TimeSpan? OrphanLife { get; init; }
+
+    /// <summary>How much of the disk snapshots may take.</summary>
+    public SnapshotRoom SnapshotRoom { get; init; } = SnapshotRoom.Default;
 
     /// <summary>Bytes for writes in flight, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
@@ -141,6 +145,7 @@ internal sealed record NodeSettings
                 "addresses with commas between them"),
             OrphanLife = Parse<TimeSpan?>(
                 configuration, "orphans", TimeSpan.FromDays(7), TryOrphanLife, "1s to 365d, or never"),
+            SnapshotRoom = SnapshotRoomOf(configuration),
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
@@ -168,6 +173,10 @@ internal sealed record NodeSettings
             Telemetry = Parse(configuration, "telemetry", Telemetry.Off, TryEnum, "off or otlp"),
         };
     }
+
+    private static SnapshotRoom SnapshotRoomOf(IConfigurationRoot configuration) => Parse(
+        configuration, Spelled(configuration, "snapshot-room"), SnapshotRoom.Default, SnapshotRoom.TryParse,
+        "0% to 100%, or a size of at least 1M");
 
     private static ControlOptions ControlOf(IConfigurationRoot configuration)
     {
@@ -207,7 +216,7 @@ internal sealed record NodeSettings
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
-            "web", "notify", "notify-severity", "telemetry", "polling", "remote",
+            "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room",
         ];
 
     private delegate bool Parser<T>(string text, out T value);

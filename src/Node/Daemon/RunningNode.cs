@@ -8,6 +8,7 @@ using Ublk.Node.Control;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
+using Ublk.Node.Snapshots;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Pacing;
 using Ublk.Wire.Ids;
@@ -33,7 +34,7 @@ internal sealed class RunningNode : IAsyncDisposable
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
         VolumeServices host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
         CertificateKeeper certificates, PeerServer server, VoterKeeper voters,
-        SynchronizedController control, IReadOnlyList<string> seeds)
+        SynchronizedController control, IReadOnlyList<string> seeds, SnapshotShelf shelf)
     {
         Directory = directory;
         Metadata = metadata;
@@ -51,6 +52,7 @@ internal sealed class RunningNode : IAsyncDisposable
         volumes.Resume(_ending.Token);
         _following = Task.WhenAll(
             volumes.FollowAsync(_ending.Token), host.Replicas.FollowAsync(host.Metadata, _ending.Token),
+            shelf.RunAsync(_ending.Token),
             new AddressExchange(Identity.Node, Addresses, peers, host.Time)
                 .RunAsync(metadata, seeds, _ending.Token));
     }
@@ -72,6 +74,9 @@ internal sealed class RunningNode : IAsyncDisposable
 
     /// <summary>Puts questions to the cluster's nodes.</summary>
     public required PeerQuestions Questions { get; init; }
+
+    /// <summary>The filesystems that are frozen for a snapshot.</summary>
+    public required VolumeFreezes Freezes { get; init; }
 
     /// <summary>What the volumes of this node share.</summary>
     public VolumeServices Services => _host;
@@ -204,6 +209,11 @@ internal sealed class RunningNode : IAsyncDisposable
         (TimeProvider time, ILogger log) = (host.Time, host.Log);
         var volumes = new NodeVolumes(host);
         BenchSurveyor.Map(surroundings.Questions, host.Replicas);
+        var freezes = new VolumeFreezes(host.Hook, host.Run, time);
+        freezes.Resume();
+        WriterSide.Map(surroundings.Questions, volumes, freezes);
+        var shelf = new SnapshotShelf(host, directory.ReplicasPath, settings.SnapshotRoom);
+        shelf.Open(surroundings.Questions);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         var agent = new LocalAgent(directory, metadata, host.Replicas, volumes, credentials, control);
         var agents = new NodeAgents(agent, identity.Node, peers);
@@ -230,8 +240,9 @@ internal sealed class RunningNode : IAsyncDisposable
             new CertificateKeeper(
                 identity, credentials, certifier, new AuthorityKeeper(metadata, levels, time),
                 host.Events, log, time),
-            server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers)
+            server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers, shelf)
         {
+            Freezes = freezes,
             Agent = agent,
             Questions = new PeerQuestions(surroundings.Questions, identity.Node, peers),
         };
@@ -243,6 +254,7 @@ internal sealed class RunningNode : IAsyncDisposable
     /// </summary>
     public async ValueTask DisposeAsync()
     {
+        await Freezes.ThawAllAsync().ConfigureAwait(false);
         await _ending.CancelAsync().ConfigureAwait(false);
         await _volumes.LeaveAsync().ConfigureAwait(false);
         await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -34,6 +34,7 @@ internal static class ShownSettings
         ["silence"] = $"{settings.Control.SilenceMs / 1000.0}s",
         ["rebuild"] = settings.Control.RebuildMs > 0 ? $"{settings.Control.RebuildMs / 1000}s" : "never",
         ["orphans"] = settings.OrphanLife is { } life ? $"{life.TotalSeconds}s" : "never",
+        ["snapshot-room"] = $"{settings.SnapshotRoom}",
         ["certificates"] = $"{settings.CertificateLife.TotalSeconds}s",
         ["drills"] = ValueWords.Of(settings.Drills),
         ["web"] = settings.Web?.ToString() ?? "off",

@@ -103,7 +103,35 @@ internal sealed class PeerHttp : IDisposable
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>The answer's body.</returns>
     /// <exception cref="PeerHttpException">The node does not answer, or returns an error.</exception>
-    public async Task<byte[]> AskAsync(string path, byte[]? body, CancellationToken cancellationToken)
+    public Task<byte[]> AskAsync(string path, byte[]? body, CancellationToken cancellationToken) => SendAsync(
+        path, body, HttpCompletionOption.ResponseContentRead,
+        content => content.ReadAsByteArrayAsync(cancellationToken), cancellationToken);
+
+    /// <summary>Sends a request whose reply fills a buffer, and returns the buffer's length.</summary>
+    /// <exception cref="PeerHttpException">The node does not answer, or returns an error.</exception>
+    public Task<int> ReadAsync(
+        string path, byte[] body, Memory<byte> buffer, CancellationToken cancellationToken) => SendAsync(
+        path, body, HttpCompletionOption.ResponseHeadersRead,
+        async content =>
+        {
+            try
+            {
+                Stream bytes = content.Headers.ContentLength == buffer.Length
+                    ? await content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false)
+                    : throw new IOException($"its reply does not have {buffer.Length} bytes");
+                await bytes.ReadExactlyAsync(buffer, cancellationToken).ConfigureAwait(false);
+                return buffer.Length;
+            }
+            catch (IOException broken)
+            {
+                throw new PeerHttpException(_address, null, mayBeDone: true, broken.Message, broken);
+            }
+        },
+        cancellationToken);
+
+    private async Task<T> SendAsync<T>(
+        string path, byte[]? body, HttpCompletionOption completion, Func<HttpContent, Task<T>> read,
+        CancellationToken cancellationToken)
     {
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, path);
         using Activity? span = PeerSpans.Ask(request, path, _address);
@@ -115,11 +143,12 @@ internal sealed class PeerHttp : IDisposable
                 request.Content.Headers.ContentType = new MediaTypeHeaderValue("application/json");
             }
 
-            using HttpResponseMessage response = await _http.SendAsync(request, cancellationToken)
+            using HttpResponseMessage response = await _http.SendAsync(request, completion, cancellationToken)
                 .ConfigureAwait(false);
-            byte[] bytes = await response.Content.ReadAsByteArrayAsync(cancellationToken)
-                .ConfigureAwait(false);
-            return response.IsSuccessStatusCode ? bytes : throw Refused(response.StatusCode, bytes);
+            return response.IsSuccessStatusCode ? await read(response.Content).ConfigureAwait(false)
+                : throw Refused(
+                    response.StatusCode,
+                    await response.Content.ReadAsByteArrayAsync(cancellationToken).ConfigureAwait(false));
         }
         catch (Exception failure) when (failure is PeerHttpException or OperationCanceledException)
         {

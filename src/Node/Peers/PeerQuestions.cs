@@ -9,13 +9,22 @@ namespace Ublk.Node.Peers;
 /// <param name="own">This node's handlers.</param>
 /// <param name="ownNumber">Its number.</param>
 /// <param name="peers">The clients for other nodes.</param>
-internal sealed class PeerQuestions(QuestionRoutes own, uint ownNumber, PeerClients peers)
+internal sealed class PeerQuestions(QuestionRoutes own, uint ownNumber, PeerClients peers) : IQuestions
 {
-    /// <summary>Asks a node.</summary>
-    /// <exception cref="CommandException">
-    /// The node refused; with <see cref="ExitCode.TimedOut"/> if it did not answer, and with
-    /// <see cref="ExitCode.NotFound"/> if its release does not know the question.
-    /// </exception>
+    private static readonly TimeSpan s_readLimit = TimeSpan.FromSeconds(60);
+
+    /// <summary>
+    /// Fills a buffer from a node. Nothing of its size is allocated, because a garbage collection would stop
+    /// the loops of both nodes.
+    /// </summary>
+    public Task ReadAsync(
+        NodeRecord node, string path, string source, long offsetBytes, Memory<byte> buffer,
+        CancellationToken cancellationToken) => node.Id == ownNumber
+        ? own.ReaderOf(path)!(source, offsetBytes, buffer, cancellationToken)
+        : new RemoteAgent(peers.To(node.Address), node.Name).ReadAsync(
+            path, new BytesOrder(source, offsetBytes, buffer.Length), buffer, s_readLimit, cancellationToken);
+
+    /// <inheritdoc/>
     public async Task<TAnswer> AskAsync<TOrder, TAnswer>(
         NodeRecord node, Question<TOrder, TAnswer> question, TOrder order,
         CancellationToken cancellationToken)

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
@@ -226,8 +227,28 @@ internal sealed class PeerServer : IAsyncDisposable
                 context, PeerJson.Default.DetachOrder, order => agent.DetachAsync(order, aborted)),
             PeerRoutes.Scrub => ToldAsync(
                 context, PeerJson.Default.ScrubOrder, order => agent.ScrubAsync(order, aborted)),
+            _ when _services.Questions.ReaderOf(path) is { } read => ReadAsync(read, context),
             _ => QuestionedAsync(path, context),
         };
+    }
+
+    private static async Task ReadAsync(BytesReader read, HttpContext context)
+    {
+        (string source, long offset, int length) = QuestionRoutes.Read(
+            await BodyOfAsync(context).ConfigureAwait(false), PeerJson.Default.BytesOrder);
+        byte[] buffer = length is > 0 and <= BytesOrder.MaxBytes ? ArrayPool<byte>.Shared.Rent(length)
+            : throw new CommandException(ExitCode.Usage, $"{length} bytes cannot be read at once");
+        try
+        {
+            Memory<byte> bytes = buffer.AsMemory(0, length);
+            await read(source, offset, bytes, context.RequestAborted).ConfigureAwait(false);
+            context.Response.ContentLength = length;
+            await context.Response.Body.WriteAsync(bytes, context.RequestAborted).ConfigureAwait(false);
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(buffer);
+        }
     }
 
     private async Task QuestionedAsync(string path, HttpContext context)

@@ -13,7 +13,7 @@ internal static class PeerSpans
     private static readonly string[] s_repeated =
     [
         PeerRoutes.Heartbeat, PeerRoutes.Report, PeerRoutes.View, PeerRoutes.Barrier, PeerRoutes.Addresses,
-        "v1/drill/look", "v1/drill/clock", "v1/load/",
+        "v1/drill/look", "v1/drill/clock", "v1/load/", "v1/readings/",
     ];
 
     /// <summary>Begins the sender's span, and names it in the request.</summary>

@@ -56,14 +56,28 @@ internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
             cancellationToken);
 
     /// <summary>Sends a request, and reads its answer.</summary>
-    public async Task<T> AskAsync<T>(
-        string path, byte[]? body, JsonTypeInfo<T> type, TimeSpan limit, CancellationToken cancellationToken)
+    public Task<T> AskAsync<T>(
+        string path, byte[]? body, JsonTypeInfo<T> type, TimeSpan limit,
+        CancellationToken cancellationToken) =>
+        WithinAsync(limit, late => way.AskAsync(path, body, type, late), cancellationToken);
+
+    /// <summary>Sends a request whose answer fills a buffer.</summary>
+    public Task ReadAsync(
+        string path, BytesOrder order, Memory<byte> buffer, TimeSpan limit,
+        CancellationToken cancellationToken) => WithinAsync(
+        limit,
+        late => way.ReadAsync(
+            path, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.BytesOrder), buffer, late),
+        cancellationToken);
+
+    private async Task<T> WithinAsync<T>(
+        TimeSpan limit, Func<CancellationToken, Task<T>> ask, CancellationToken cancellationToken)
     {
         using var late = new CancellationTokenSource(limit, TimeProvider.System);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, late.Token);
         try
         {
-            return await way.AskAsync(path, body, type, both.Token).ConfigureAwait(false);
+            return await ask(both.Token).ConfigureAwait(false);
         }
         catch (PeerHttpException failure)
         {

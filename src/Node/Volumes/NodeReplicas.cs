@@ -43,6 +43,9 @@ internal sealed class NodeReplicas
             directory, node.Value, name => FindServed(name) is null ? null : ImageOf(name), time);
     }
 
+    /// <summary>Removes what lies beside a replica, after it is closed and before its files go.</summary>
+    public Func<ReplicaName, Task> OnRemoving { get; set; } = _ => Task.CompletedTask;
+
     /// <summary>Serves the replicas that the metadata assigns to this node and that exist on disk.</summary>
     /// <param name="state">The cluster metadata.</param>
     public async Task ServeAsync(ClusterState state)
@@ -119,6 +122,7 @@ internal sealed class NodeReplicas
             seat.Dispose();
         }
 
+        await OnRemoving(name).ConfigureAwait(false);
         await Task.Run(() => ReplicaFormat.Remove(ImageOf(name))).ConfigureAwait(false);
     });
 

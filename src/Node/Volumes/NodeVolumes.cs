@@ -222,6 +222,11 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     public Task LeaveAsync() =>
         _changes.RunAsync(() => Task.WhenAll(All.Select(one => one.LeaveAsync())));
 
+    /// <summary>An attachment, by its volume's name and ID.</summary>
+    /// <exception cref="CommandException">The volume is not attached here.</exception>
+    public ServedVolume Required(string volume, string id) => Find(volume) is { } found && found.Id == id
+        ? found : throw new CommandException(ExitCode.Busy, $"volume {volume} has left its host; try again");
+
     private ServedVolume? Find(string volume)
     {
         lock (_lock)

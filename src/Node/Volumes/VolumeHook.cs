@@ -25,6 +25,9 @@ internal sealed class VolumeHook(
     // Runs of the hook never overlap, so a stop cannot overtake a start, or the reverse.
     private readonly SerialQueue _turns = new();
 
+    /// <summary>Whether the operator has set a program.</summary>
+    public bool IsSet => program is not null;
+
     /// <summary>Runs the start hook for a usable volume. The hook must tolerate repeated starts.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="device">Path of its device; null for none.</param>
@@ -33,7 +36,7 @@ internal sealed class VolumeHook(
         program is null || (device is null && nbd is null) ? Task.CompletedTask : _turns.RunAsync(async () =>
         {
             run.KeepStarted(volume);
-            await RunAsync("start", volume, device, nbd).ConfigureAwait(false);
+            _ = await CallAsync("start", volume, device, nbd, Limit).ConfigureAwait(false);
         });
 
     /// <summary>Runs the stop hook for a volume that is lost or about to be detached.</summary>
@@ -42,38 +45,49 @@ internal sealed class VolumeHook(
     {
         if (run.IsStarted(volume))
         {
-            await RunAsync("stop", volume, null, null).ConfigureAwait(false);
+            _ = await CallAsync("stop", volume, null, null, Limit).ConfigureAwait(false);
             run.ForgetStarted(volume);
         }
     });
 
-    private async Task RunAsync(string step, string volume, string? device, string? nbd)
+    /// <summary>Runs the hook now, also beside a start or a stop.</summary>
+    /// <returns>What went wrong; null for nothing.</returns>
+    public async Task<string?> CallAsync(
+        string step, string volume, string? device, string? nbd, TimeSpan limit)
     {
+        if (program is null)
+        {
+            return null;
+        }
+
         long start = time.GetTimestamp();
         string what = $"{program} {step} {volume}";
         try
         {
             (int? code, string said) = await RunAsync(
-                new ProcessStartInfo(program!, [step, volume])
+                new ProcessStartInfo(program, [step, volume])
                 {
                     Environment = { ["QUBLK_DEVICE"] = device ?? "", ["QUBLK_NBD"] = nbd ?? "" },
                     UseShellExecute = false,
                     RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
-                }.WithoutSecrets()).ConfigureAwait(false);
-            string end = code is null ? $"was killed after {Limit.TotalSeconds} s" : code == 0
+                }.WithoutSecrets(),
+                limit).ConfigureAwait(false);
+            string end = code is null ? $"was killed after {limit.TotalSeconds} s" : code == 0
                 ? $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s"
                 : $"has failed with exit code {code}";
             log.Tell(events, volume, code == 0 ? "hook" : "hook-failed", $"{what} {end}{said}");
+            return code == 0 ? null : $"{what} {end}{said}";
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null ||
             failure is System.ComponentModel.Win32Exception)
         {
             log.Tell(events, volume, "hook-failed", $"{what} cannot be run: {failure.Message}");
+            return $"{what} cannot be run: {failure.Message}";
         }
     }
 
     // Returns the exit code (null on timeout) and the last lines of output.
-    private async Task<(int? Code, string Said)> RunAsync(ProcessStartInfo how)
+    private async Task<(int? Code, string Said)> RunAsync(ProcessStartInfo how, TimeSpan limit)
     {
         var said = new Queue<string>();
         void Hear(object sender, DataReceivedEventArgs line)
@@ -95,7 +109,7 @@ internal sealed class VolumeHook(
         process.StandardInput.Close();
         process.BeginOutputReadLine();
         process.BeginErrorReadLine();
-        using var late = new CancellationTokenSource(Limit, time);
+        using var late = new CancellationTokenSource(limit, time);
         bool isLate = false;
         try
         {

@@ -160,6 +160,26 @@ internal sealed class VolumeRunDirectory(string root)
     /// <param name="volume">Its name.</param>
     public void ForgetStarted(string volume) => File.Delete(StartedPath(volume));
 
+    /// <summary>Records that a volume's filesystem may be frozen, and what the hook was told.</summary>
+    public void KeepFrozen(string volume, string? device, string? nbd)
+    {
+        Create();
+        WholeFile.Write(FrozenPath(volume), $"{device}\n{nbd}");
+    }
+
+    /// <summary>Records that a volume's thaw hook was run.</summary>
+    public void ForgetFrozen(string volume) => File.Delete(FrozenPath(volume));
+
+    /// <summary>The volumes whose freeze hook was run, and whose thaw hook was not.</summary>
+    public IReadOnlyList<(string Volume, string? Device, string? Nbd)> Frozen() => !Directory.Exists(_path)
+        ? []
+        : [
+            .. from file in Directory.EnumerateFiles(_path, "*.frozen")
+               let lines = File.ReadAllLines(file)
+               select (Path.GetFileNameWithoutExtension(file), lines.ElementAtOrDefault(0),
+                   lines.ElementAtOrDefault(1)),
+        ];
+
     /// <summary>Volumes with a record of a server, a device, a start hook or a standby.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
@@ -167,6 +187,8 @@ internal sealed class VolumeRunDirectory(string root)
         : [];
 
     private string DevicePath(string volume) => Path.Combine(_path, $"{volume}.device");
+
+    private string FrozenPath(string volume) => Path.Combine(_path, $"{volume}.frozen");
 
     private string ServerPath(string volume) => Path.Combine(_path, $"{volume}.server");
 

@@ -63,8 +63,8 @@ internal sealed partial class FakeOperations : IClusterOperations
     public Task<NodeView> CordonAsync(string node, bool isCordoned, CancellationToken cancellationToken) =>
         DoAsync($"cordon {node} {isCordoned}", Cluster.Nodes[0], cancellationToken);
 
-    public Task<JobView> DrainAsync(string node, CancellationToken cancellationToken) =>
-        DoAsync($"drain {node}", NextJob(), cancellationToken);
+    public Task<JobView> DrainAsync(string node, DrainRequest request, CancellationToken cancellationToken) =>
+        DoAsync($"drain {node}{(request.DropSnapshots ? " dropping snapshots" : "")}", NextJob(), cancellationToken);
 
     public Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken) =>
         DoAsync<IReadOnlyList<ReplicaMoveView>>(

@@ -1,0 +1,102 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Node.Snapshots;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>A snapshot, and the node that has it.</summary>
+internal sealed record FoundSnapshot(NodeRecord Node, ShelvedSnapshot Shelved)
+{
+    public SnapshotRecord Record => Shelved.Record;
+
+    public SnapshotView View => new()
+    {
+        Volume = Record.Volume, Name = Record.Name, Node = Node.Name, TakenAt = Record.TakenAt,
+        SizeBytes = Record.SizeBytes, Mark = Record.Mark, Method = Record.Method,
+        Consistency = Record.Consistency, OwnBytes = Shelved.OwnBytes, IsScheduled = Record.IsScheduled,
+        Group = Record.Group,
+    };
+}
+
+/// <summary>The snapshots on some nodes. The metadata does not know them.</summary>
+/// <param name="Cluster">The metadata, and the reports of those nodes.</param>
+/// <param name="Reports">By the number of a node that has answered.</param>
+/// <param name="Unanswered">The names of the nodes that may have more.</param>
+internal sealed record Shelves(
+    ClusterSnapshot Cluster, IReadOnlyDictionary<uint, ShelfReport> Reports, IReadOnlyList<string> Unanswered)
+{
+    private const int MostNamed = 10;
+
+    /// <summary>The snapshots of the volumes that exist: by volume, then oldest first.</summary>
+    public IReadOnlyList<FoundSnapshot> All => field ??=
+    [
+        .. from report in Reports
+           from shelved in report.Value.Snapshots
+           join volume in Cluster.State.Volumes on shelved.Record.Replica.Volume equals volume.Id
+           orderby volume.Name, shelved.Record.TakenAt
+           select new FoundSnapshot(Cluster.State.Node(report.Key)!, shelved),
+    ];
+
+    /// <summary>Whether a node's program is from before snapshots.</summary>
+    public static bool IsOld(NodeReport? report) =>
+        report is not null && (report.Level ?? 0) < ClusterRules.BackupsLevel;
+
+    /// <summary>Asks some nodes.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="state">Its metadata.</param>
+    /// <param name="volume">The ID of a volume; null for all.</param>
+    /// <param name="isAsked">Chooses the nodes.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public static async Task<Shelves> AskAsync(
+        ClusterAccess cluster, ClusterState state, string? volume, Func<NodeRecord, bool> isAsked,
+        CancellationToken cancellationToken)
+    {
+        ClusterSnapshot look = await cluster.SnapshotAsync(
+            state, cluster.Metadata.Leader, isAsked, Patience.Long, cancellationToken).ConfigureAwait(false);
+        (NodeRecord Node, ShelfReport? Report)[] answers = await Task.WhenAll(state.Nodes
+            .Where(node => node.IsMember && isAsked(node) && !IsOld(look.ReportOf(node.Id)))
+            .Select(async node =>
+            {
+                try
+                {
+                    return (node, look.ReportOf(node.Id) is null ? null : await cluster.Node.Questions
+                        .AskAsync(node, SnapshotQuestions.List, new ListOrder(volume), cancellationToken)
+                        .ConfigureAwait(false));
+                }
+                catch (CommandException)
+                {
+                    return (node, (ShelfReport?)null);
+                }
+            })).ConfigureAwait(false);
+        return new Shelves(
+            look,
+            answers.Where(one => one.Report is not null).ToDictionary(one => one.Node.Id, one => one.Report!),
+            [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)]);
+    }
+
+    /// <summary>
+    /// Refuses to remove replicas that have snapshots. A node that does not answer stops nothing: its
+    /// replicas must be replaceable, and their files stay as orphans.
+    /// </summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="node">The node of the replicas.</param>
+    /// <param name="replica">The replica; null for all on that node.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public static async Task GuardAsync(
+        ClusterAccess cluster, uint node, ReplicaName? replica, CancellationToken cancellationToken)
+    {
+        Shelves shelves = await AskAsync(
+            cluster, cluster.Metadata.State, replica?.Volume, one => one.Id == node, cancellationToken)
+            .ConfigureAwait(false);
+        FoundSnapshot[] lost = [.. shelves.All.Where(one => replica is null || one.Record.Replica == replica)];
+        if (lost.Length > 0)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"nothing was changed: snapshots on node {lost[0].Node.Name} would be lost: " +
+                string.Join(", ", lost.Take(MostNamed).Select(one => one.Record)) +
+                (lost.Length > MostNamed ? $" and {lost.Length - MostNamed} more" : "") +
+                "; back up those that you need, and repeat the command with --drop-snapshots");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+using System.Globalization;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Node.Snapshots;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <summary>
+/// Runs requests about snapshots on the node that receives them. It keeps nothing: a reading's ID names the
+/// node that has the bytes, so any node can pass its requests on.
+/// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="time">Clock.</param>
+internal sealed class SnapshotDesk(ClusterAccess cluster, TimeProvider time) : ISnapshotOperations
+{
+    /// <inheritdoc/>
+    public Task<IReadOnlyList<SnapshotView>> CreateSnapshotAsync(
+        SnapshotRequest request, CancellationToken cancellationToken) =>
+        CreateAsync(request, isScheduled: false, cancellationToken);
+
+    /// <summary>Takes a snapshot that expires, and that gives way when its node's room is used up.</summary>
+    public Task<IReadOnlyList<SnapshotView>> CreateScheduledAsync(
+        SnapshotRequest request, CancellationToken cancellationToken) =>
+        CreateAsync(request, isScheduled: true, cancellationToken);
+
+    /// <inheritdoc/>
+    public async Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken)
+    {
+        Shelves shelves = await ShelvesAsync(volume, cancellationToken).ConfigureAwait(false);
+        return new SnapshotsView([.. shelves.All.Select(one => one.View)], shelves.Unanswered);
+    }
+
+    /// <inheritdoc/>
+    public async Task<SnapshotView> SnapshotAsync(
+        string volume, string name, CancellationToken cancellationToken) =>
+        (await FindAsync(volume, name, cancellationToken).ConfigureAwait(false)).View;
+
+    /// <inheritdoc/>
+    public Task DeleteSnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
+        DeleteAsync(volume, name, sparesRead: false, cancellationToken);
+
+    /// <summary>Deletes a snapshot, unless somebody reads it.</summary>
+    public Task ExpireAsync(string volume, string name, CancellationToken cancellationToken) =>
+        DeleteAsync(volume, name, sparesRead: true, cancellationToken);
+
+    /// <inheritdoc/>
+    public async Task<ReadingView> OpenReadingAsync(ReadingRequest request, CancellationToken cancellationToken)
+    {
+        if (request.Snapshot is { } name)
+        {
+            FoundSnapshot found = await FindAsync(request.Volume, name, cancellationToken)
+                .ConfigureAwait(false);
+            HoldFacts hold = await cluster.Node.Questions.AskAsync(
+                found.Node, SnapshotQuestions.Open, found.Shelved.Id, cancellationToken).ConfigureAwait(false);
+            return ViewOf(request, found.Node, hold, found.Record.TakenAt, found.Record.Consistency);
+        }
+
+        var temporary = new SnapshotRequest
+        {
+            Volumes = [request.Volume], Freeze = request.Freeze, Local = request.Local, Node = request.Node,
+        };
+        GroupCut cut = await new CutPlanner(cluster, temporary, isKept: false, time)
+            .CutAsync(cancellationToken).ConfigureAwait(false);
+        return ViewOf(request, cut.Members[0].Taker, cut.Cuts[0], cut.TakenAt, cut.Members[0].Consistency);
+    }
+
+    /// <inheritdoc/>
+    public Task RenewReadingAsync(string reading, CancellationToken cancellationToken)
+    {
+        (NodeRecord node, string hold) = Parse(reading);
+        return cluster.Node.Questions.AskAsync(node, SnapshotQuestions.Renew, hold, cancellationToken);
+    }
+
+    /// <inheritdoc/>
+    public Task CloseReadingAsync(string reading, CancellationToken cancellationToken)
+    {
+        (NodeRecord node, string hold) = Parse(reading);
+        return cluster.Node.Questions.AskAsync(node, SnapshotQuestions.Close, hold, cancellationToken);
+    }
+
+    /// <inheritdoc/>
+    public Task ReadAsync(
+        string reading, long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        (NodeRecord node, string hold) = Parse(reading);
+        return cluster.Node.Questions.ReadAsync(
+            node, SnapshotQuestions.Read, hold, offsetBytes, buffer, cancellationToken);
+    }
+
+    /// <inheritdoc/>
+    public Task<RangePage> RangesAsync(string reading, RangeRequest request, CancellationToken cancellationToken)
+    {
+        (NodeRecord node, string hold) = Parse(reading);
+        return cluster.Node.Questions.AskAsync(
+            node, SnapshotQuestions.Ranges, new RangesOrder(hold, request), cancellationToken);
+    }
+
+    private static ReadingView ViewOf(
+        ReadingRequest request, NodeRecord node, HoldFacts hold, DateTimeOffset takenAt,
+        SnapshotConsistency consistency) => new()
+    {
+        Id = $"{node.Id}-{hold.Id}", Volume = request.Volume, Snapshot = request.Snapshot, Node = node.Name,
+        TakenAt = takenAt, SizeBytes = hold.SizeBytes, BlockBytes = hold.BlockBytes, Mark = hold.Mark,
+        Consistency = consistency, LeaseSeconds = (int)SnapshotQuestions.Lease.TotalSeconds,
+    };
+
+    private (NodeRecord Node, string Hold) Parse(string reading) =>
+        reading.Split('-') is [var number, var hold] && ClusterRules.IsId(hold) &&
+        uint.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out uint id) &&
+        cluster.Metadata.State.Node(id) is { } node
+            ? (node, hold) : throw new CommandException(ExitCode.NotFound, $"there is no reading {reading}");
+
+    private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
+        SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken)
+    {
+        GroupCut cut = await new CutPlanner(cluster, request, isKept: true, time).CutAsync(cancellationToken)
+            .ConfigureAwait(false);
+        ShelvedSnapshot[] kept = await cut.KeepAsync(isScheduled, cancellationToken).ConfigureAwait(false);
+        return [.. cut.Members.Zip(kept, (member, shelved) => new FoundSnapshot(member.Taker, shelved).View)];
+    }
+
+    private async Task DeleteAsync(
+        string volume, string name, bool sparesRead, CancellationToken cancellationToken)
+    {
+        FoundSnapshot found = await FindAsync(volume, name, cancellationToken).ConfigureAwait(false);
+        _ = await cluster.Node.Questions.AskAsync(
+            found.Node, SnapshotQuestions.Delete, new DeleteOrder(found.Shelved.Id, sparesRead),
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    // All nodes are asked: one that was away may have snapshots beside an orphan.
+    private async Task<Shelves> ShelvesAsync(string? volume, CancellationToken cancellationToken)
+    {
+        (ClusterState state, _) = await cluster.NewestAsync(cancellationToken).ConfigureAwait(false);
+        return await Shelves.AskAsync(
+            cluster, state, volume is null ? null : VolumeIn(state, volume).Id, _ => true, cancellationToken)
+            .ConfigureAwait(false);
+    }
+
+    // A name may have been given again while the node of its first snapshot was away. It means the newer.
+    private async Task<FoundSnapshot> FindAsync(string volume, string name, CancellationToken cancellationToken)
+    {
+        Shelves shelves = await ShelvesAsync(volume, cancellationToken).ConfigureAwait(false);
+        return shelves.All.LastOrDefault(one => one.Record.Name == name) ?? throw (shelves.Unanswered is []
+            ? new CommandException(ExitCode.NotFound,
+                $"there is no snapshot {volume}@{name}; see 'qublk snapshot list {volume}'")
+            : new CommandException(ExitCode.TimedOut,
+                $"snapshot {volume}@{name} is on no node that answers; it may be on " +
+                string.Join(" or ", shelves.Unanswered)));
+    }
+}

@@ -1,0 +1,135 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Volumes;
+
+namespace Ublk.Node.Snapshots;
+
+/// <content>Watches the leases and the disk. A node without snapshots and holds does nothing.</content>
+internal sealed partial class SnapshotShelf
+{
+    // Counting a clone's extents may take one part in so many of the time.
+    private const int CountingShare = 100;
+
+    private static readonly TimeSpan s_countPause = TimeSpan.FromSeconds(5);
+
+    private TaskCompletionSource _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
+    public async Task RunAsync(CancellationToken ending)
+    {
+        // Two loops, so that counting never delays the rescue of a full disk.
+        await Task.WhenAll(RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Task holds;
+        lock (_lock)
+        {
+            holds = Task.WhenAll([.. _holds.Values.Select(hold => End(hold, "its daemon is stopping"))]);
+        }
+
+        await holds.ConfigureAwait(false);
+    }
+
+    // Under the lock.
+    private void Wake() => _woken.TrySetResult();
+
+    private async Task RepeatAsync(Func<Task<TimeSpan>> round, CancellationToken ending)
+    {
+        while (true)
+        {
+            Task needed;
+            lock (_lock)
+            {
+                bool isIdle = _kept.Count == 0 && _holds.Count == 0;
+                _woken = isIdle && _woken.Task.IsCompleted
+                    ? new(TaskCreationOptions.RunContinuationsAsynchronously) : _woken;
+                needed = isIdle ? _woken.Task : Task.CompletedTask;
+            }
+
+            await needed.WaitAsync(ending).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            TimeSpan pause = TimeSpan.FromSeconds(1);
+            try
+            {
+                pause = await round().ConfigureAwait(false);
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                VolumeLog.Warned(host.Log, "-", $"the room of snapshots is not kept: {failure.Message}");
+            }
+
+            await Task.Delay(pause, host.Time, ending).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<TimeSpan> WatchAsync()
+    {
+        EndLost();
+        RoomLedger ledger = Ledger();
+        if (ledger.Victim is not { } victim)
+        {
+            return ledger.Pause;
+        }
+
+        string why = ledger.IsDiskFull
+            ? $"less than {Sizes.Format(ledger.ReserveBytes)} of the disk was left for the volumes' writes"
+            : $"snapshots took more than their {Sizes.Format(ledger.LimitBytes)} ('serve --snapshot-room')";
+        if (victim.Use != RoomUse.Cut)
+        {
+            await DropAsync(victim.Id, "snapshot-dropped", $"was dropped: {why}").ConfigureAwait(false);
+            return TimeSpan.Zero;
+        }
+
+        Hold? hold;
+        lock (_lock)
+        {
+            hold = _holds.GetValueOrDefault(victim.Id);
+        }
+
+        if (hold is not null)
+        {
+            await EndAsync(victim.Id, why).ConfigureAwait(false);
+            TellOfCut(hold.Volume, "snapshot-dropped", $"was dropped: {why}");
+        }
+
+        return TimeSpan.Zero;
+    }
+
+    // A clone owns more with each write to the image.
+    private TimeSpan Count()
+    {
+        long start = host.Time.GetTimestamp();
+        foreach (Kept kept in AllKept().Where(
+            one => one.OwnBytes is null || one.Record.Method == SnapshotMethod.Reflink))
+        {
+            long bytes = OwnBytesOf(kept.Files);
+            lock (_lock)
+            {
+                kept.OwnBytes = bytes;
+            }
+        }
+
+        return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
+    }
+
+    private RoomLedger Ledger()
+    {
+        var disk = new DriveInfo(folder);
+        (long diskBytes, long freeBytes) = (disk.TotalSize, disk.AvailableFreeSpace);
+        lock (_lock)
+        {
+            return new RoomLedger(room, diskBytes, freeBytes,
+            [
+                .. _kept.Values.Select(kept => new RoomUser(
+                    kept.Files.Id, UseOf(kept), kept.Record.TakenAt, kept.OwnBytes ?? 0)),
+                .. Lasting.Where(hold => hold.Cut is not null).Select(hold => new RoomUser(
+                    hold.Facts.Id, RoomUse.Cut, hold.Since, hold.Cut!.Problem is null ? hold.Cut.SavedBytes : 0)
+                {
+                    SavingBytes = hold.SavingBytes,
+                }),
+            ]);
+        }
+    }
+
+    private RoomUse UseOf(Kept kept) => ReadersOf(kept.Files.Id).Any()
+        ? kept.Record.IsScheduled ? RoomUse.ScheduledAndRead : RoomUse.ManualAndRead
+        : kept.Record.IsScheduled ? RoomUse.Scheduled : RoomUse.Manual;
+}

@@ -1,0 +1,225 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Snapshots;
+
+/// <summary>The snapshots that this node keeps, its cuts and its readings. Any thread.</summary>
+/// <param name="host">This node.</param>
+/// <param name="folder">The directory of its replicas.</param>
+/// <param name="room">How much of that disk they may take.</param>
+internal sealed partial class SnapshotShelf(VolumeServices host, string folder, SnapshotRoom room)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Kept> _kept = new(StringComparer.Ordinal);
+
+    // Orders the writing of a record and the end of its hold.
+    private readonly SerialQueue _records = new();
+
+    private string NodeName => host.Metadata.State.Node(host.Node.Value)?.Name ?? $"{host.Node}";
+
+    /// <summary>Reads the records, and begins to answer questions. Blocks.</summary>
+    public void Open(QuestionRoutes routes)
+    {
+        foreach (string snapshots in Directory.GetDirectories(folder, $"*.img{SnapshotFiles.Suffix}"))
+        {
+            Load(snapshots);
+        }
+
+        host.Replicas.OnRemoving = RemoveAllAsync;
+        routes.Map(SnapshotQuestions.List, (order, ended) => Task.Run(() => ReportOf(order.Volume), ended));
+        routes.Map(SnapshotQuestions.Cut, (order, _) => CutAsync(order));
+        routes.Map(SnapshotQuestions.Save, SaveAsync);
+        routes.Map(SnapshotQuestions.Keep, (order, _) => _records.RunAsync(() => Task.Run(() => Keep(order))));
+        routes.MapOrder(SnapshotQuestions.Discard, DiscardAsync);
+        routes.MapOrder(SnapshotQuestions.Delete, DeleteAsync);
+        routes.Map(SnapshotQuestions.Open, (id, ended) => Task.Run(() => OpenAsync(id), ended));
+        routes.MapOrder(SnapshotQuestions.Renew, id => Task.FromResult(Renewed(id)));
+        routes.MapOrder(SnapshotQuestions.Close, id => EndAsync(id, "it was closed"));
+        routes.Map(SnapshotQuestions.Ranges, RangesAsync);
+        routes.MapBytes(SnapshotQuestions.Read, ReadAsync);
+    }
+
+    private static long OwnBytesOf(SnapshotFiles files)
+    {
+        try
+        {
+            return FileExtents.OwnBytes(files.Image) + new FileInfo(files.Versions).Length;
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            return 0; // It is being deleted; or its next reader learns what is wrong.
+        }
+    }
+
+    private void Load(string snapshots)
+    {
+        // An older release removes a replica without its snapshots. If only the image is lost, they stay.
+        string image = snapshots[..^SnapshotFiles.Suffix.Length];
+        if (!File.Exists(image) && !host.Metadata.State.Volumes.Any(volume => volume.Replicas.Any(
+            replica => host.Replicas.ImageOf(new ReplicaName(volume.Id, replica.Id)) == image)))
+        {
+            _ = TidyAsync(() => SnapshotFiles.DeleteAll(snapshots));
+            return;
+        }
+
+        foreach (SnapshotFiles files in SnapshotFiles.In(snapshots))
+        {
+            try
+            {
+                if (files.Read() is { } record)
+                {
+                    _kept[files.Id] = new Kept(files, record);
+                }
+                else
+                {
+                    _ = TidyAsync(files.Delete);
+                }
+            }
+            catch (IOException failure)
+            {
+                host.Tell(NodeName, "snapshot-unreadable",
+                    $"{failure.Message}; the snapshot is not shown, and its files stay until you delete them");
+            }
+        }
+    }
+
+    // What cannot be deleted now has no record, and is deleted at the next start.
+    private Task TidyAsync(Action delete) => Task.Run(() =>
+    {
+        try
+        {
+            delete();
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            VolumeLog.Warned(host.Log, "-", $"files of a snapshot were not deleted: {failure.Message}");
+        }
+    });
+
+    private ShelfReport ReportOf(string? volume)
+    {
+        long available = Ledger().AvailableBytes;
+        lock (_lock)
+        {
+            return new ShelfReport(
+                [
+                    .. _kept.Values.Where(one => volume is null || one.Record.Replica.Volume == volume)
+                        .Select(one => new ShelvedSnapshot(one.Files.Id, one.Record, one.OwnBytes ?? 0)),
+                ],
+                available);
+        }
+    }
+
+    private ShelvedSnapshot Keep(KeepOrder order)
+    {
+        Hold hold = Renewed(order.Id);
+        if (hold is not { Name: { } name, Saving: { IsCompletedSuccessfully: true } saved })
+        {
+            throw new CommandException(ExitCode.Busy, $"the cut of volume {hold.Volume} is not saved");
+        }
+
+        var record = new SnapshotRecord
+        {
+            Format = SnapshotRecord.CurrentFormat, Volume = hold.Volume, Replica = hold.Replica, Name = name,
+            TakenAt = order.TakenAt, SizeBytes = hold.Facts.SizeBytes, Mark = hold.Facts.Mark,
+            Method = saved.Result == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
+            Consistency = order.Consistency, IsScheduled = order.IsScheduled, Group = order.Group,
+        };
+        long ownBytes = OwnBytesOf(hold.Files);
+        hold.Files.Write(record);
+        lock (_lock)
+        {
+            _kept[order.Id] = new Kept(hold.Files, record) { OwnBytes = ownBytes };
+            _ = _holds.Remove(order.Id);
+            Wake();
+        }
+
+        host.Tell(hold.Volume, "snapshot-created", $"snapshot {record} is kept on node {NodeName}");
+        return new ShelvedSnapshot(order.Id, record, ownBytes);
+    }
+
+    private async Task DiscardAsync(string id)
+    {
+        await EndAsync(id, "its coordinator gave it up").ConfigureAwait(false);
+        await DropAsync(id, "snapshot-deleted", "was deleted, because its command failed")
+            .ConfigureAwait(false);
+    }
+
+    private Task DeleteAsync(DeleteOrder order)
+    {
+        lock (_lock)
+        {
+            SnapshotRecord record = Required(order.Id).Record;
+            return order.SparesRead && ReadersOf(order.Id).Any()
+                ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
+                : DropAsync(order.Id, "snapshot-deleted", "was deleted");
+        }
+    }
+
+    // Its readings end before its image shrinks.
+    private async Task DropAsync(string id, string kind, string what)
+    {
+        Kept? kept;
+        Task readers;
+        lock (_lock)
+        {
+            if (!_kept.Remove(id, out kept))
+            {
+                return;
+            }
+
+            readers = Task.WhenAll([.. ReadersOf(id).Select(hold => End(hold, $"its snapshot {what}"))]);
+        }
+
+        await readers.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        kept.Files.Delete();
+        host.Tell(kept.Record.Volume, kind, $"snapshot {kept.Record} on node {NodeName} {what}");
+    }
+
+    private async Task RemoveAllAsync(ReplicaName replica)
+    {
+        Task holds;
+        lock (_lock)
+        {
+            holds = Task.WhenAll([.. _holds.Values.Where(hold => hold.Replica == replica)
+                .Select(hold => End(hold, "its replica was removed"))]);
+        }
+
+        await holds.ConfigureAwait(false);
+        foreach (Kept kept in AllKept().Where(one => one.Record.Replica == replica))
+        {
+            await DropAsync(kept.Files.Id, "snapshot-deleted", "was deleted with its replica")
+                .ConfigureAwait(false);
+        }
+
+        await Task.Run(() => SnapshotFiles.DeleteAll(FolderOf(replica))).ConfigureAwait(false);
+    }
+
+    private string FolderOf(ReplicaName replica) => host.Replicas.ImageOf(replica) + SnapshotFiles.Suffix;
+
+    private Kept[] AllKept()
+    {
+        lock (_lock)
+        {
+            return [.. _kept.Values];
+        }
+    }
+
+    private Kept Required(string id)
+    {
+        lock (_lock)
+        {
+            return _kept.GetValueOrDefault(id) ??
+                throw new CommandException(ExitCode.NotFound, "the snapshot was deleted meanwhile");
+        }
+    }
+
+    private sealed record Kept(SnapshotFiles Files, SnapshotRecord Record)
+    {
+        // As last counted; null before that.
+        public long? OwnBytes { get; set; }
+    }
+}

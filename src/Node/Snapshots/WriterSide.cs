@@ -1,0 +1,30 @@
+using Ublk.Node.Contracts;
+using Ublk.Node.Volumes;
+
+namespace Ublk.Node.Snapshots;
+
+/// <summary>Answers a coordinator's questions about the volumes that are attached to this node.</summary>
+internal static class WriterSide
+{
+    public static void Map(QuestionRoutes routes, NodeVolumes volumes, VolumeFreezes freezes)
+    {
+        ServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
+
+        routes.Map(
+            SnapshotQuestions.Position, (order, _) => Served(order.Volume).Writer.PositionAsync(order.Holds));
+        routes.Map(
+            SnapshotQuestions.Release, (order, _) => Served(order.Volume).Writer.ReleaseAsync(order.Point));
+        routes.Map(SnapshotQuestions.Confirm, async (order, ended) =>
+        {
+            await Served(order.Volume).Writer.ConfirmAsync(order.Point, ended).ConfigureAwait(false);
+            return Nothing.Value;
+        });
+        routes.MapOrder(SnapshotQuestions.Freeze, async order =>
+        {
+            AttachmentReport report = await Served(order.Volume).ReportAsync().ConfigureAwait(false);
+            await freezes.FreezeAsync(order.Volume.Name, order.Id, report.Device, report.Nbd)
+                .ConfigureAwait(false);
+        });
+        routes.Map(SnapshotQuestions.Thaw, (order, _) => freezes.ThawAsync(order.Volume.Name, order.Id));
+    }
+}
