@@ -17,6 +17,25 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         _isMounted = true;
     }
 
+    /// <summary>Mounts XFS with reflinks instead, on a loop device that goes with the mount.</summary>
+    /// <param name="mebibytes">Its size, at least 300.</param>
+    public async Task MountXfsAsync(int mebibytes)
+    {
+        _ = Directory.CreateDirectory(mount);
+        string image = mount + ".xfs";
+        await RunAsync("truncate", "-s", $"{mebibytes}M", image);
+        await RunAsync("mkfs.xfs", "-q", "-m", "reflink=1", image);
+        await RunAsync("mount", "-o", "loop", image, mount);
+        _isMounted = true;
+        await RunAsync("chmod", "700", mount);
+    }
+
+    /// <summary>Uses up the free space at once, but for some.</summary>
+    /// <param name="bytes">What stays free.</param>
+    public Task LeaveAsync(long bytes) => RunAsync(
+        "fallocate", "--offset", $"{(File.Exists(Filler) ? new FileInfo(Filler).Length : 0)}",
+        "--length", $"{new DriveInfo(mount).AvailableFreeSpace - bytes}", Filler);
+
     /// <summary>Uses up all free space.</summary>
     public void Fill()
     {

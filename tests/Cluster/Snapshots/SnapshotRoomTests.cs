@@ -1,0 +1,90 @@
+using Ublk.Node.Cli;
+using Ublk.Node.Cli.Snapshotting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.Shelved;
+
+namespace Ublk.Tests.Cluster.Snapshots;
+
+/// <summary>
+/// Snapshots on small disks. The volume has one replica and fails its writes without it, so a write that
+/// finds no room fails the test.
+/// </summary>
+public sealed class SnapshotRoomTests
+{
+    private static readonly SnapshotRequest s_one = Of("db", "one") with { Local = true };
+
+    [Fact]
+    public async Task AReflinkTakesNoRoomAndGivesWayToTheWritesThatUnshareIt()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.PrepareAsync(1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            await node.KillAsync();
+            await cluster.Disks[0].MountXfsAsync(400);
+            await node.StartAsync();
+            await cluster.JoinAsync(1);
+            await node.ServeAsync(Volume(96));
+            byte[] written = await node.FillAsync("db", 96, seed: 1);
+            SnapshotView taken = (await node.TakeAsync(s_one))[0];
+            Assert.Equal(SnapshotMethod.Reflink, taken.Method);
+            Assert.InRange(taken.OwnBytes, 0, Mebibyte);
+            _ = await node.FillAsync("db", 8, seed: 2);
+            AreSame(written, await node.BytesAsync("db@one"));
+
+            await node.ServeAsync(ChainLoad.Volume("busy"));
+            await using (var load = new ChainLoad((node, "busy")))
+            {
+                _ = await load.TakeAndCheckAsync(node, Of("busy", "one") with { Local = true });
+            }
+
+            // The shared blocks need more than is free.
+            await cluster.Disks[0].LeaveAsync(64 * Mebibyte);
+            Assert.Contains("db@one", await node.NamesAsync());
+            _ = await node.FillAsync("db", 96, seed: 3);
+            await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one on node alpha was dropped");
+            Assert.DoesNotContain("db@one", await node.NamesAsync());
+        });
+    }
+
+    [Fact]
+    public async Task CopiesAndCutsStayWithinTheirRoomAndLeaveAFullDisk()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 1, diskMebibytes: 160, set: node => node.Settings["snapshot_room"] = "24M");
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            using AdminClient client = node.Client();
+            await node.ServeAsync(Volume(24));
+            _ = await node.FillAsync("db", 16, seed: 1);
+            Assert.Equal(SnapshotMethod.Copy, (await node.TakeAsync(s_one))[0].Method);
+            await node.TakeAsync(s_one with { Name = "two" })
+                .IsRefusedAsync(ExitCode.Failure, "no room for snapshot db@two", "--snapshot-room");
+            Assert.Equal(3, node.SnapshotFiles().Length);
+
+            await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "db", Local = true });
+            _ = await node.FillAsync("db", 16, seed: 2);
+            _ = await Assert.ThrowsAsync<IOException>(cut.BytesAsync);
+            await node.UntilLoggedAsync("snapshot-dropped: a cut of volume db");
+            Assert.Equal(["db@one"], await node.NamesAsync());
+
+            // Another program takes the last byte. The snapshot's room is then the volume's.
+            await cluster.Disks[0].LeaveAsync(0);
+            await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one");
+            _ = await node.FillAsync("db", 24, seed: 3);
+            Assert.Empty(node.SnapshotFiles());
+            await node.TakeAsync(s_one).IsRefusedAsync(ExitCode.Busy, "has no room");
+        });
+    }
+
+    private static VolumeRequest Volume(int mebibytes) => new()
+    {
+        Name = "db", SizeBytes = mebibytes * Mebibyte, OnQuorumLoss = QuorumLossPolicy.Error,
+    };
+}

@@ -1,0 +1,161 @@
+using Ublk.Node.Cli;
+using Ublk.Node.Cli.Snapshotting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Replication.Snapshots;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.Shelved;
+
+namespace Ublk.Tests.Cluster.Snapshots;
+
+/// <summary>Snapshots in a cluster where nothing fails.</summary>
+public sealed class SnapshotTests
+{
+    [Fact]
+    public async Task ASnapshotIsOneMomentOfItsVolumes()
+    {
+        using var hook = new ScriptedHook();
+        await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
+        {
+            if (node.Name == "alpha")
+            {
+                node.Settings["hook"] = hook.Program;
+            }
+        });
+        await cluster.GuardAsync(async () =>
+        {
+            await UnderLoadAsync(cluster, hook);
+            await InAGroupAsync(cluster);
+            await DetachedAsync(cluster);
+            await GuardedAsync(cluster);
+        });
+    }
+
+    [Fact]
+    public async Task AnOlderNodeTakesNoSnapshotAndHidesNone()
+    {
+        string[] released = await ReleasedProgram.CommandAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 2, set: node => node.Program = node.Name == "beta" ? released : node.Program);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            using AdminClient client = alpha.Client();
+            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
+            byte[] written = await alpha.FillAsync("db", 2, seed: 1);
+            await alpha.TakeAsync(Of("db")).IsRefusedAsync(
+                ExitCode.Busy, "on beta is served by a release without snapshots", "--local");
+            Assert.Equal("alpha", (await alpha.TakeAsync(Of("db", "one") with { Local = true }))[0].Node);
+            Assert.Empty((await client.SnapshotsAsync(null, default)).Unanswered);
+            _ = await client.MoveAsync("db", new MoveRequest("beta"), default);
+            await alpha.TakeAsync(Of("db")).IsRefusedAsync(
+                ExitCode.Busy, "its host beta runs a release without snapshots");
+            AreSame(written, await alpha.BytesAsync("db@one"));
+        });
+    }
+
+    private static async Task UnderLoadAsync(TestCluster cluster, ScriptedHook hook)
+    {
+        TestNode alpha = cluster.Alpha;
+        using AdminClient client = alpha.Client();
+        await alpha.ServeAsync(ChainLoad.Volume("db"));
+        await using var load = new ChainLoad((alpha, "db"));
+        SnapshotView first = (await load.TakeAndCheckAsync(alpha, Of("db", "one")))[0];
+        Assert.NotEqual("alpha", first.Node);
+        Assert.Equal((SnapshotConsistency.Crash, ""), (first.Consistency, hook.Calls));
+        await alpha.TakeAsync(Of("db", "one")).IsRefusedAsync(ExitCode.Busy, "db@one exists already");
+
+        SnapshotView frozen = (await load.TakeAndCheckAsync(cluster.Beta, Of("db") with { Freeze = true }))[0];
+        Assert.Equal((first.Node, SnapshotConsistency.Frozen), (frozen.Node, frozen.Consistency));
+        Assert.Equal("freeze db, thaw db", hook.Calls);
+        hook.Forget();
+        hook.At("freeze", "echo not mounted; exit 3");
+        await alpha.TakeAsync(Of("db") with { Freeze = true })
+            .IsRefusedAsync(ExitCode.Failure, "was not frozen", "exit code 3: not mounted");
+        Assert.Equal("freeze db, thaw db", hook.Calls);
+
+        long[] before = load.Counts;
+        await using SnapshotReading cut = await client.OpenAsync(new ReadingRequest { Volume = "db" });
+        long[] after = load.Counts;
+        await load.GoOnAsync();
+        load.Check([await cut.BytesAsync()], before, after);
+        await client.ReadAsync(cut.View.Id, ChainLoad.VolumeBytes, new byte[4096], default)
+            .IsRefusedAsync(ExitCode.Usage, "within");
+
+        await using SnapshotReading kept = await client.OpenAsync(SnapshotRules.Source($"db@{frozen.Name}"));
+        await client.DeleteSnapshotAsync("db", frozen.Name, default);
+        Assert.Contains("was deleted", (await Assert.ThrowsAsync<IOException>(kept.BytesAsync)).Message);
+        Assert.Equal(["db@one"], await alpha.NamesAsync());
+        Assert.Equal(3, cluster.Nodes.Sum(node => node.SnapshotFiles().Length));
+    }
+
+    // One volume needs all its replicas for each write, and the other has another host.
+    private static async Task InAGroupAsync(TestCluster cluster)
+    {
+        await cluster.Alpha.ServeAsync(ChainLoad.Volume("data") with { WriteQuorum = 3 });
+        await cluster.Beta.ServeAsync(ChainLoad.Volume("log") with { HasChecksums = true });
+        await using var load = new ChainLoad((cluster.Alpha, "data"), (cluster.Beta, "log"));
+        for (int round = 0; round < 3; round++)
+        {
+            IReadOnlyList<SnapshotView> taken = await load.TakeAndCheckAsync(cluster.Gamma, Of("data,log"));
+            Assert.All(taken, one => Assert.Equal(["data", "log"], one.Group));
+        }
+
+        // One volume's refusal leaves no snapshot of the other.
+        await cluster.Gamma.TakeAsync(Of("data,log", "cold") with { Freeze = true })
+            .IsRefusedAsync(ExitCode.Failure, "log has no hook");
+        Assert.DoesNotContain("data@cold", await cluster.Gamma.NamesAsync());
+    }
+
+    private static async Task DetachedAsync(TestCluster cluster)
+    {
+        TestNode alpha = cluster.Alpha;
+        using AdminClient client = alpha.Client();
+        var volume = new VolumeRequest { Name = "cold", SizeBytes = 4 * Mebibyte, Nodes = ["alpha"] };
+        await alpha.ServeAsync(volume);
+        byte[] written = await alpha.FillAsync("cold", 4, seed: 1);
+        await alpha.TakeAsync(Of("cold")).IsRefusedAsync(ExitCode.Busy, "--local");
+        SnapshotView first = (await alpha.TakeAsync(Of("cold", "one") with { Local = true }))[0];
+        (await alpha.FillAsync("cold", 1, seed: 2)).CopyTo(written, 0);
+        _ = await client.DetachAsync("cold", new DetachRequest(), default);
+
+        await using (SnapshotReading cut = await client.OpenAsync(new ReadingRequest { Volume = "cold" }))
+        {
+            Assert.Null((await client.VolumeAsync("cold", default)).Attachment);
+            Task<IReadOnlyList<SnapshotView>> racing =
+                cluster.Beta.TakeAsync(Of("cold", "two") with { Local = true });
+            _ = await client.AttachAsync("cold", new AttachRequest { Nbd = "" }, default);
+            _ = await racing;
+            _ = await alpha.FillAsync("cold", 4, seed: 3);
+            AreSame(written, await cut.BytesAsync());
+            AreSame(written, await alpha.BytesAsync("cold@two"));
+            Assert.Equal(
+                [new ByteRange(0, Mebibyte)], await cut.ChangedAsync(SnapshotRules.Mark(first.Mark), default));
+        }
+
+        _ = await client.DetachAsync("cold", new DetachRequest(), default);
+        await client.DeleteVolumeAsync("cold", default);
+        _ = await client.CreateVolumeAsync(volume, default);
+        Assert.Empty((await client.SnapshotsAsync("cold", default)).Snapshots);
+        Assert.Empty(Directory.GetFileSystemEntries(Path.Combine(alpha.Data, "replicas"), $"{first.Mark[..32]}*"));
+    }
+
+    private static async Task GuardedAsync(TestCluster cluster)
+    {
+        TestNode alpha = cluster.Alpha;
+        using AdminClient client = alpha.Client();
+        string node = (await client.SnapshotAsync("db", "one", default)).Node;
+        uint replica = (await client.VolumeAsync("db", default)).Replicas.Single(one => one.Node == node).Id;
+        string[] words = ["db@one", "--drop-snapshots"];
+        await client.RemoveReplicaAsync("db", replica, new ReplicaRequest(), default)
+            .IsRefusedAsync(ExitCode.Busy, words);
+        await client.ReplaceReplicaAsync("db", replica, new ReplicaRequest(), default)
+            .IsRefusedAsync(ExitCode.Busy, words);
+        await client.DrainAsync(node, new DrainRequest(), default).IsRefusedAsync(ExitCode.Busy, words);
+        Assert.All(
+            (await client.StatusAsync(default)).Nodes,
+            one => Assert.Equal(Node.Metadata.NodeStanding.Active, one.Standing));
+        await alpha.DoAsync("volume", "remove-replica", "db", $"{replica}", "--drop-snapshots", "--yes");
+        Assert.DoesNotContain("db@one", await alpha.NamesAsync());
+    }
+}
