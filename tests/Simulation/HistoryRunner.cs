@@ -24,6 +24,7 @@ internal sealed class HistoryRunner
     private ulong _next;
     private long _done;
     private long _secondLosses;
+    private long _snapshots;
     private ulong _fingerprint;
     private int _failed;
     private (ulong Seed, Exception Why)? _failure;
@@ -89,6 +90,7 @@ internal sealed class HistoryRunner
             _done++;
             _fingerprint += history.Fingerprint;
             _secondLosses += history.HasSecondLoss ? 1 : 0;
+            _snapshots += history.Snapshots;
             if (why is not null)
             {
                 _failed++;
@@ -122,14 +124,19 @@ internal sealed class HistoryRunner
         {
             Console.Error.WriteLine($"the history of seed {failure.Seed}: {failure.Why}");
             Console.Error.WriteLine($"its world: {SimulationOptions.Draw(_kind, failure.Seed)}");
-            string kind = _kind == HistoryKind.SecondLoss ? " --second-loss" : "";
+            string kind = _kind switch
+            {
+                HistoryKind.SecondLoss => " --second-loss",
+                HistoryKind.Snapshots => " --snapshots",
+                _ => "",
+            };
             Console.Error.WriteLine($"replay it: eng/sim{kind} --first {failure.Seed} --seeds 1");
         }
 
         double perMinute = _done / Math.Max(time.TotalMinutes, 1e-9);
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
-            $"{_failed} failed, in " +
+            $"{_snapshots} snapshots, {_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");
         return _failure is null ? 0 : 1;
     }

@@ -53,7 +53,8 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         ulong seeds = ulong.Parse(args[0], CultureInfo.InvariantCulture);
         Mistake[] mistakes = args.Length > 1
             ? [.. args[1..].Select(Enum.Parse<Mistake>)]
-            : [.. Enum.GetValues<Mistake>().Skip(1).Except(s_unseen)];
+            : [.. Enum.GetValues<Mistake>().Skip(1).Except(s_unseen).Where(
+                mistake => mistake >= Mistake.CutWithoutPause == (kind == HistoryKind.Snapshots))];
         using var search = new MistakeSearch(kind);
         int missed = 0;
         foreach (Mistake mistake in mistakes)

@@ -10,12 +10,15 @@ internal enum HistoryKind
     Mixed,
     /// <summary>A short one: a replica is copied to, another one is lost, a few faults follow.</summary>
     SecondLoss,
+    /// <summary>A mixed one without decay, in which replicas are cut and read all the time.</summary>
+    Snapshots,
 }
 
 /// <summary>A history that has kept all guarantees.</summary>
 /// <param name="Fingerprint">Equal for two runs of one seed.</param>
 /// <param name="HasSecondLoss">Whether an in-sync replica was lost during the resync of another.</param>
-internal readonly record struct SimulatedHistory(ulong Fingerprint, bool HasSecondLoss)
+/// <param name="Snapshots">How many snapshots were taken and judged.</param>
+internal readonly record struct SimulatedHistory(ulong Fingerprint, bool HasSecondLoss, int Snapshots)
 {
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="kind">Which of its histories.</param>

@@ -201,8 +201,13 @@ internal sealed record SimulationOptions
     /// <summary>The world of a seed.</summary>
     /// <param name="kind">For which of its histories.</param>
     /// <param name="seed">The seed.</param>
-    public static SimulationOptions Draw(HistoryKind kind, ulong seed) =>
-        kind == HistoryKind.Mixed ? Draw(seed) : Draw(seed).ForSecondLoss();
+    public static SimulationOptions Draw(HistoryKind kind, ulong seed) => kind switch
+    {
+        HistoryKind.SecondLoss => Draw(seed).ForSecondLoss(),
+        HistoryKind.Snapshots =>
+            Draw(seed).WithOnly(Enum.GetValues<FaultKind>()[..(int)FaultKind.Rot]) with { Kind = kind },
+        _ => Draw(seed),
+    };
 
     /// <summary>The world of a seed's mixed history.</summary>
     /// <param name="seed">The seed.</param>

@@ -242,6 +242,13 @@ internal sealed class ReplicaResync
         ulong known = _context.Live.Version(region);
         bool isForeign = known > HighestAccepted() || known + 1 < _context.State.EpochStart.FirstSequence;
         ulong version = isForeign ? done.Issued.Value : Math.Max(known, done.Issued.Value);
+
+        // No operation has lowered an abandoned version, so any of them may have touched the region.
+        if (known > HighestAccepted() && known != RegionVersions.Unknown)
+        {
+            version = Math.Max(version, HighestAccepted());
+        }
+
         _context.Live.SetVersion(region, version);
         _context.Log.AddToBatch(new RegionVersionRunEntry((uint)region, 1, version));
         _context.Log.AddToBatch(new MissingRemoveEntry((uint)region, 1));

@@ -9,25 +9,33 @@ public abstract partial class VolumeTarget
 {
     // The tick that ends a hold comes within another 50 ms.
     private const long HoldNs = 150_000_000;
+
+    // A writer that has just begun to serve gets its first lease within this time.
+    private const long LeaseLimitNs = 2_000_000_000;
     private const long ConfirmLimitNs = 10_000_000_000;
-    private const long ConfirmPollNs = 10_000_000;
+    private const long PollNs = 10_000_000;
 
     /// <summary>A position that holds everything acknowledged so far.</summary>
     /// <param name="holds">
     /// Whether new writes wait until <see cref="ReleaseAsync"/>, but for 200 ms at most.
     /// </param>
     /// <exception cref="SnapshotException">The volume is not served.</exception>
-    public Task<StreamPoint> PositionAsync(bool holds) => Loop.InvokeAsync(() =>
+    public async Task<StreamPoint> PositionAsync(bool holds)
     {
-        StreamPoint position = Position() ??
-            throw new SnapshotException("the volume's writer has no quorum now, or is starting or stopping");
-        if (holds)
+        StreamPoint? position = null;
+        await PollAsync(LeaseLimitNs, () =>
         {
-            Hold(Now + HoldNs);
-        }
+            position = Position();
+            if (holds && position is not null)
+            {
+                Hold(Now + HoldNs);
+            }
 
-        return position;
-    });
+            return position is not null;
+        }).ConfigureAwait(false);
+        return position ??
+            throw new SnapshotException("the volume's writer has no quorum now, or is starting or stopping");
+    }
 
     /// <summary>Ends a hold, and tells whether the volume has not been written since it began.</summary>
     /// <param name="held">The position at which it began.</param>
@@ -44,11 +52,19 @@ public abstract partial class VolumeTarget
     /// <exception cref="SnapshotException">Its epoch has ended, or the replicas take too long.</exception>
     public async Task ConfirmAsync(StreamPoint cut, CancellationToken cancellationToken)
     {
-        var answer = new TaskCompletionSource<string?>(TaskCreationOptions.RunContinuationsAsynchronously);
-        await Loop.InvokeAsync(() => Confirm(cut, Now + ConfirmLimitNs, answer)).ConfigureAwait(false);
-        if (await answer.Task.WaitAsync(cancellationToken).ConfigureAwait(false) is { } problem)
+        bool isDurable = false, isOver = true;
+        await PollAsync(ConfirmLimitNs, () =>
         {
-            throw new SnapshotException(problem);
+            VolumeMachine? volume = Epoch.Value == cut.Epoch ? Volume : null;
+            isDurable = volume?.IsDurable(cut.Sequence) == true;
+            isOver = _isClosing || volume is not { Stage: VolumeStage.Serving or VolumeStage.Releasing };
+            return isDurable || isOver;
+        }).WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (!isDurable)
+        {
+            throw new SnapshotException(isOver
+                ? "the volume's writer changed before the snapshot was durable"
+                : "too few replicas made the writes before the snapshot durable in time");
         }
     }
 
@@ -65,24 +81,24 @@ public abstract partial class VolumeTarget
         }
     }
 
-    private void Confirm(StreamPoint cut, long limit, TaskCompletionSource<string?> answer)
+    // Asks on the loop until the answer is yes, the time is up or the volume closes. Polling keeps snapshots
+    // off the path of requests.
+    private async Task PollAsync(long limitNs, Func<bool> isDone)
     {
-        VolumeMachine? volume = Epoch.Value == cut.Epoch ? Volume : null;
-        if (volume?.IsDurable(cut.Sequence) == true)
+        var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Loop.InvokeAsync(() => Ask(Now + limitNs)).ConfigureAwait(false);
+        await done.Task.ConfigureAwait(false);
+
+        void Ask(long until)
         {
-            answer.SetResult(null);
-        }
-        else if (_isClosing || volume is not { Stage: VolumeStage.Serving or VolumeStage.Releasing })
-        {
-            answer.SetResult("the volume's writer changed before the snapshot was durable");
-        }
-        else if (Now >= limit)
-        {
-            answer.SetResult("too few replicas made the writes before the snapshot durable in time");
-        }
-        else
-        {
-            Loop.ScheduleAt(new LoopTimer(() => Confirm(cut, limit, answer)), Now + ConfirmPollNs);
+            if (isDone() || _isClosing || Now >= until)
+            {
+                done.SetResult();
+            }
+            else
+            {
+                Loop.ScheduleAt(new LoopTimer(() => Ask(until)), Now + PollNs);
+            }
         }
     }
 }

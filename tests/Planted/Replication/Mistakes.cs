@@ -311,6 +311,32 @@ internal enum Mistake
     RepairedFromAnybody,
     /// <summary>A repair is written over what the host has written since. Breaks section 7.</summary>
     RepairOverNewer,
+    /// <summary>Writes after a cut reach the image before it is reached. Breaks section 11.</summary>
+    CutWithoutPause,
+    /// <summary>A cut lies before writes that may be in the image already. Breaks section 11.</summary>
+    CutBelowImage,
+    /// <summary>A replica that misses regions is cut. Breaks section 11.</summary>
+    CutOfStaleReplica,
+    /// <summary>A cut is a snapshot when its writes are only acknowledged. Breaks section 11.</summary>
+    SnapshotNotDurable,
+    /// <summary>A writer without a lease names the position of a snapshot. Breaks section 11.</summary>
+    PositionWithoutLease,
+    /// <summary>A change does not wait until its old bytes are saved. Breaks section 11.</summary>
+    OverlayAfterWrite,
+    /// <summary>A discard passes the overlay. Breaks section 11.</summary>
+    DiscardNotSaved,
+    /// <summary>A reader trusts the image if nothing was saved when it began. Breaks section 11.</summary>
+    ReaderSeesWrite,
+    /// <summary>A mark is known by its epoch alone. Breaks section 11.</summary>
+    MarkWithoutFirst,
+    /// <summary>A cut takes the versions that are recorded, not the live ones. Breaks section 11.</summary>
+    VersionsOfTheRing,
+    /// <summary>A held writer gives out sequences. Breaks section 11.</summary>
+    HoldIgnored,
+    /// <summary>
+    /// A copy replaces a version of an abandoned history by that of its source. Breaks section 11.
+    /// </summary>
+    GhostHidesWrite,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

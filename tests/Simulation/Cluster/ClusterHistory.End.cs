@@ -10,6 +10,11 @@ internal sealed partial class ClusterHistory
     private void Finish()
     {
         Converge();
+        if (_options.Kind == HistoryKind.Snapshots)
+        {
+            EndSnapshots();
+        }
+
         Decay();
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
         Judge();

@@ -111,6 +111,11 @@ internal sealed partial class ClusterHistory
     /// <param name="count">How many.</param>
     public void Write(int block, int count = 1) => _client.Submit(BlockOperation.Write, block, count);
 
+    /// <summary>The host discards blocks; the answer is not waited for.</summary>
+    /// <param name="block">The first block.</param>
+    /// <param name="count">How many.</param>
+    public void Discard(int block, int count) => _client.Submit(BlockOperation.Discard, block, count);
+
     /// <summary>From now on, every write says that a flush follows it.</summary>
     public void AnnounceFlushes() => _client.AnnouncesFlushes = true;
 

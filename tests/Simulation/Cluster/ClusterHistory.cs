@@ -86,7 +86,8 @@ internal sealed partial class ClusterHistory
         {
             var history = new ClusterHistory(world);
             history.Run();
-            return new SimulatedHistory(pools.Clock.Fingerprint, history._secondLosses > 0);
+            return new SimulatedHistory(
+                pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count);
         }
         catch (Exception failure)
         {
@@ -107,6 +108,11 @@ internal sealed partial class ClusterHistory
             Control();
             RunSecondLoss();
             return;
+        }
+
+        if (_options.Kind == HistoryKind.Snapshots)
+        {
+            PlanSnapshot();
         }
 
         PlanFault();
@@ -206,6 +212,7 @@ internal sealed partial class ClusterHistory
             Epoch = new Epoch(epoch),
             Writer = new Writer(new NodeId((uint)index + 1), _nonce),
             Former = former,
+            Origin = _options.Kind == HistoryKind.Snapshots ? _random.NextBits() >> 12 : 0,
             Configuration = record.Configuration,
             Members = record.Members,
             GivenUp = record.GivenUp,
@@ -277,6 +284,7 @@ internal sealed partial class ClusterHistory
                     break;
                 }
 
+                primary.Stream?.Begin(primary.Options.Epoch.Value, primary.Machine.SizeBytes, _hosts);
                 _writer = primary;
                 _inSync = default;
                 _isSettled = false;

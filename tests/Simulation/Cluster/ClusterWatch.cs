@@ -18,7 +18,9 @@ internal sealed class ClusterWatch(
     ClusterWorld world, List<ReplicaHost> replicas, List<VolumeRecord> records, List<PrimaryHost> primaries)
 {
     private readonly Dictionary<ulong, Writer> _served = [];
-    private ulong _highest;
+
+    /// <summary>The highest epoch that was served.</summary>
+    public ulong HighestServed { get; private set; }
 
     /// <summary>
     /// Whether everything up to a sequence of an epoch was ever durable on W replicas of any configuration.
@@ -46,7 +48,7 @@ internal sealed class ClusterWatch(
             throw new HistoryException($"epoch {epoch} is served, but its start is not durable on W");
         }
 
-        _highest = Math.Max(_highest, epoch);
+        HighestServed = Math.Max(HighestServed, epoch);
         primaries.ForEach(Happens);
         Compare(epoch);
     }
@@ -121,7 +123,7 @@ internal sealed class ClusterWatch(
     /// <param name="primary">The writer.</param>
     public void Happens(PrimaryHost primary)
     {
-        bool mayRead = primary.Options.Epoch.Value < _highest && primary.Node.IsRunning &&
+        bool mayRead = primary.Options.Epoch.Value < HighestServed && primary.Node.IsRunning &&
             primary.Machine.Volume is { Stage: VolumeStage.Serving or VolumeStage.Releasing } volume &&
             primary.Node.Clock.Now < volume.Replicas.LeaseUntil;
         long longest = primary.LastHeartbeat + primary.Options.LeaseMs * World.LatencyModel.Millisecond;
@@ -134,7 +136,7 @@ internal sealed class ClusterWatch(
         if (mayRead)
         {
             throw new HistoryException(
-                $"epoch {_highest} is served while the writer of {primary.Options.Epoch} has its lease");
+                $"epoch {HighestServed} is served while the writer of {primary.Options.Epoch} has its lease");
         }
     }
 

@@ -1,7 +1,9 @@
+using System.Runtime.CompilerServices;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
+using Ublk.Tests.Simulation.Snapshots;
 using Ublk.Tests.Simulation.World;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -40,6 +42,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         _local = local;
         _process = node.Process;
         Options = options;
+        Stream = world.Options.Kind == HistoryKind.Snapshots ? new StreamLog(options.BlockBytes) : null;
         Machine = new VolumePrimary(options, this);
         for (int place = 0; place < options.Members.Count; place++)
         {
@@ -55,6 +58,12 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
 
     /// <summary>The machine.</summary>
     public VolumePrimary Machine { get; }
+
+    /// <summary>What it has sent; null in histories without snapshots.</summary>
+    public StreamLog? Stream { get; }
+
+    /// <summary>The end of its last hold, by its clock.</summary>
+    public long HeldUntil { get; private set; }
 
     /// <summary>Its host.</summary>
     public SimulatedNode Node => _node;
@@ -117,6 +126,9 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         Machine.BeginScrub(new ScrubOptions(), Now);
         _world.OnPrimaryEvent(this);
     }
+
+    /// <summary>Gives out no sequence before a time.</summary>
+    public void Hold(long until) => Machine.Volume!.Hold(HeldUntil = until, Now);
 
     /// <summary>Gives the volume back.</summary>
     public void Release() => Machine.Release(Now);
@@ -190,6 +202,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         DigestsAsked += typeof(T) == typeof(DigestsRequest) ? 1 : 0;
         LastHeartbeat = typeof(T) == typeof(Heartbeat) ? Now : LastHeartbeat;
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
+        Log(message, []);
         OpenTo(replica)?.Send(message);
     }
 
@@ -197,6 +210,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     {
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
         PushedBytes += typeof(T) == typeof(CopyChunk) ? payload.LengthBytes : 0;
+        Log(message, payload.LengthBytes > 0 ? payload.Span : []);
         OpenTo(replica)?.Send(message, payload);
     }
 
@@ -333,6 +347,14 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         if (session?.Peer is not null)
         {
             session.Close();
+        }
+    }
+
+    private void Log<T>(in T message, ReadOnlySpan<byte> payload) where T : struct, allows ref struct
+    {
+        if (typeof(T) == typeof(Write))
+        {
+            Stream?.Add(Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)), payload);
         }
     }
 

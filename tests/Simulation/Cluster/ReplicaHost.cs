@@ -345,7 +345,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             // A failed write or sync loses this replica's unsynced data. So does a failed read that a write
             // needs.
             ReplicaIo kind = ReplicaContext.KindOf(io);
-            if (result < 0 && kind is not (ReplicaIo.Read or ReplicaIo.Configuration))
+            if (result < 0 && kind is not (ReplicaIo.Read or ReplicaIo.Overlay or ReplicaIo.Configuration))
             {
                 _world.Note($"replica {Place}: io {io:x} fails with {result}");
                 _world.Lost(Place);

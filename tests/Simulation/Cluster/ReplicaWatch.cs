@@ -78,9 +78,10 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
 
         bool isCopy = ReplicaContext.KindOf(io) == ReplicaIo.Copy;
         ulong started = state.EpochStart.Epoch, promised = _machine.Promise.Epoch;
-        // With checksums, a write accepted before a promise may reach the image after it, but not after the
-        // claim.
-        bool isLate = _machine.HasChecksums && _highestClaim < promised && started < promised;
+        // With checksums or an overlay, a write accepted before a promise may reach the image after it, but
+        // not after the claim.
+        bool mayWait = _machine.HasChecksums || world.Options.Kind == HistoryKind.Snapshots;
+        bool isLate = mayWait && _highestClaim < promised && started < promised;
         Expect(isLate || (isCopy ? started < promised : started == promised),
             "something is applied below a promise, or before the epoch's start", (started, promised));
         bool isPiece = ReplicaContext.KindOf(io) == ReplicaIo.Piece;

@@ -47,6 +47,16 @@ public sealed class ClusterHistoryTests : IDisposable
     }
 
     [Fact]
+    public void HistoriesWithSnapshotsTakeThemWhileFaultsHappen()
+    {
+        // At the end each replica takes one; only what is above that was taken before.
+        int hits = Enumerable.Range(1, 30).Count(seed =>
+            SimulatedHistory.Run(HistoryKind.Snapshots, (ulong)seed, _pools).Snapshots >
+            SimulationOptions.Draw((ulong)seed).Replicas + 1);
+        Assert.InRange(hits, 10, 30);
+    }
+
+    [Fact]
     public void OneSeedIsOneHistory()
     {
         using var others = new WorldPools();

@@ -40,6 +40,17 @@ public sealed class MistakeTests : IDisposable
         Assert.True(seed > 0, $"{mistake} was not seen in {Seeds} histories");
     }
 
+    [Theory]
+    [InlineData(nameof(Mistake.CutOfStaleReplica))]
+    [InlineData(nameof(Mistake.SnapshotNotDurable))]
+    [InlineData(nameof(Mistake.OverlayAfterWrite))]
+    [InlineData(nameof(Mistake.VersionsOfTheRing))]
+    public void AMistakeOfSnapshotsIsSeen(string mistake)
+    {
+        using var search = new MistakeSearch(HistoryKind.Snapshots);
+        Assert.NotEqual(0ul, search.Find(Enum.Parse<Mistake>(mistake), Seeds).Seed);
+    }
+
     [Fact]
     public void NoMistakeIsMadeUnlessOneIsAskedFor() => Assert.Equal(Mistake.None, Mistakes.Made);
 }

@@ -163,6 +163,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", WhatCannotBeReadNowIsNotLost) { World = s_checked },
         new("section 3", WhatWasHotIsNotKnown) { World = s_checked },
         new("section 3", ChecksumsAreSyncedBeforeTheyCount) { World = s_checked },
+        .. SnapshotSchedules(),
     ];
 
     private readonly WorldPools _pools = new();
@@ -207,6 +208,17 @@ public sealed partial class ScheduleTests : IDisposable
     }
 
     [Theory]
+    [InlineData(nameof(ACutIsWhereItWasAskedFor), nameof(Mistake.CutWithoutPause))]
+    [InlineData(nameof(ACutCoversWhatAKilledReplicaBegan), nameof(Mistake.CutBelowImage))]
+    [InlineData(nameof(WhatIsNotDurableIsNoSnapshot), nameof(Mistake.SnapshotNotDurable))]
+    [InlineData(nameof(AWriterWithoutALeaseNamesNoPosition), nameof(Mistake.PositionWithoutLease))]
+    [InlineData(nameof(AResyncGoesThroughTheOverlay), nameof(Mistake.OverlayAfterWrite))]
+    [InlineData(nameof(ADiscardIsSavedFirst), nameof(Mistake.DiscardNotSaved))]
+    [InlineData(nameof(AReaderMeetsAWrite), nameof(Mistake.ReaderSeesWrite))]
+    [InlineData(nameof(AMarkSurvivesAWriterChange), nameof(Mistake.MarkWithoutFirst))]
+    [InlineData(nameof(AMarkSurvivesAWriterChange), nameof(Mistake.VersionsOfTheRing))]
+    [InlineData(nameof(AGroupIsHeldTogether), nameof(Mistake.HoldIgnored))]
+    [InlineData(nameof(AGhostVersionHidesNoWrite), nameof(Mistake.GhostHidesWrite))]
     [InlineData(nameof(ClaimsCountPerRegion), nameof(Mistake.ClaimPerReplica))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.VoidForgotten))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.NotVoided))]

@@ -81,6 +81,9 @@ internal sealed class PeerVolume : IDisposable
 
     public int OpenCount { get; private set; }
 
+    /// <summary>A copy of the stamp that each block was last acknowledged with.</summary>
+    public ulong[] Stamps => [.. _stamps];
+
     public long Completed { get; private set; }
 
     /// <summary>Memory for incoming writes of nodes that start from now on.</summary>
@@ -216,7 +219,7 @@ internal sealed class PeerVolume : IDisposable
         for (int first = 0; first < _stamps.Length; first += 64)
         {
             int begin = first;
-            Until(() => TryRead(begin, 64));
+            Until(() => TryRead(begin, Math.Min(64, _stamps.Length - begin)));
         }
 
         Settle();
