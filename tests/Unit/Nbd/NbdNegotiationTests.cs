@@ -200,6 +200,39 @@ public sealed class NbdNegotiationTests
         Assert.Equal(isFound && option == NbdOption.SetMetaContext, negotiation.Agreement.HasContext);
     }
 
+    [Theory]
+    [InlineData(NbdOption.ListMetaContext, "", "0 base:allocation,0 qemu:dirty-bitmap:m1")]
+    [InlineData(NbdOption.ListMetaContext, "qemu:", "0 qemu:dirty-bitmap:m1")]
+    [InlineData(NbdOption.ListMetaContext, "qemu:dirty-bitmap: qemu:", "0 qemu:dirty-bitmap:m1")]
+    [InlineData(NbdOption.ListMetaContext, "qemu qemu:dirty-bitmap:m", "")]
+    [InlineData(NbdOption.SetMetaContext, "qemu: qemu:dirty-bitmap: qemu:dirty-bitmap:m2", "")]
+    [InlineData(NbdOption.SetMetaContext, "qemu:dirty-bitmap:m1", "2 qemu:dirty-bitmap:m1")]
+    [InlineData(
+        NbdOption.SetMetaContext, "qemu:dirty-bitmap:m1 base:allocation",
+        "1 base:allocation,2 qemu:dirty-bitmap:m1")]
+    internal void ABitmapIsFoundByItsWholeNameOrListed(NbdOption option, string queries, string expected)
+    {
+        NbdNegotiation negotiation = Negotiation();
+        List<NbdOptionAnswer> answers = Ask(negotiation, Join(
+            Option(NbdOption.StructuredReply),
+            Contexts(option, "second", queries.Split(' ', StringSplitOptions.RemoveEmptyEntries)),
+            Info(NbdOption.Go, "second")));
+        Assert.Equal(expected, string.Join(',', answers.Where(one => one.Reply == NbdOptionReply.MetaContext)
+            .Select(one => $"{one.Data[3]} {Encoding.UTF8.GetString(one.Data.AsSpan(4))}")));
+        Assert.Equal(expected.Contains("1 base"), negotiation.Agreement.HasContext);
+        Assert.Equal(expected.Contains("2 qemu"), negotiation.Agreement.HasBitmap);
+    }
+
+    [Fact]
+    public void ABitmapCountsForItsExportOnly()
+    {
+        NbdNegotiation negotiation = Negotiation();
+        Ask(negotiation, Join(Option(NbdOption.StructuredReply),
+            Contexts(NbdOption.SetMetaContext, "second", "qemu:dirty-bitmap:m1"), Info(NbdOption.Go, "disk")));
+        Assert.Equal("disk", negotiation.Agreement.Export.Name);
+        Assert.False(negotiation.Agreement.HasBitmap);
+    }
+
     [Fact]
     public void AContextCountsForItsExportOnly()
     {
@@ -276,7 +309,10 @@ public sealed class NbdNegotiationTests
         return new NbdNegotiation(options ?? new(),
         [
             new NbdExport("disk", "a disk", new ModelTarget(Size, limits), 8),
-            new NbdExport("second", "", new ModelTarget(Size), 8, isReadOnly: true),
+            new NbdExport("second", "", new ModelTarget(Size), 8, isReadOnly: true)
+            {
+                Bitmap = new NbdBitmap("m1", at => (Size - at, true)),
+            },
         ]);
     }
 
