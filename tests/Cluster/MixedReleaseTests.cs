@@ -54,6 +54,8 @@ public sealed partial class MixedReleaseTests
             (await cluster.Beta.AskAsync(
                 "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
                 .Refused(Busy, "runs an older program");
+            (await cluster.Beta.AskAsync("volume", "create", "new", "--from-image", cluster.Beta.Log))
+                .Refused(Busy, "runs an older program");
             (await cluster.Beta.AskAsync("node", "maintain", "beta")).Refused(
                 Busy, "runs an older program", "qublk node cordon beta");
             TestNode first = await LeaderAsync(cluster, _ => true);

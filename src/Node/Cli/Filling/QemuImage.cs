@@ -17,6 +17,7 @@ internal sealed class QemuImage : IFrozenImage
     private readonly string _path;
     private readonly Process _server;
     private readonly Task<string> _complaints;
+    private readonly List<ByteRange> _data = [];
     private NbdClient? _client;
 
     private QemuImage(string path, string driver, string socket)
@@ -50,7 +51,8 @@ internal sealed class QemuImage : IFrozenImage
                 ExitCode.BadImage, $"{path} is encrypted; decrypt it first with 'qemu-img convert'");
         }
 
-        if (!mayFollow && OthersOf(info.RootElement, path) is { Count: > 0 } others)
+        List<string> others = OthersOf(info.RootElement, path);
+        if (!mayFollow && others.Count > 0)
         {
             throw ImageFiles.NamesOthers(path, string.Join(", ", others));
         }
@@ -63,6 +65,9 @@ internal sealed class QemuImage : IFrozenImage
             string socket = Path.Combine(directory.FullName, "image.nbd");
             image = new QemuImage(path, format, socket);
             await image.ConnectAsync(socket, time, cancellationToken).ConfigureAwait(false);
+
+            // Only now: the server's lock keeps QEMU's writers away.
+            await image.MapAsync(isAlone: others.Count == 0, cancellationToken).ConfigureAwait(false);
             return image;
         }
         catch when (image is not null)
@@ -79,14 +84,17 @@ internal sealed class QemuImage : IFrozenImage
     public async ValueTask ReadAsync(
         long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
     {
+        // A request cannot be taken back, and only the connection's end keeps its reply from the buffer.
+        await using var ending = cancellationToken.Register(_client!.Dispose).ConfigureAwait(false);
         string? problem;
         try
         {
-            problem = await _client!.ReadAsync(offsetBytes, buffer).ConfigureAwait(false) == 0 ? null
+            problem = await _client.ReadAsync(offsetBytes, buffer).ConfigureAwait(false) == 0 ? null
                 : "it is damaged, or its disk is";
         }
         catch (IOException)
         {
+            cancellationToken.ThrowIfCancellationRequested();
             problem = "qemu-nbd has ended";
         }
 
@@ -96,19 +104,8 @@ internal sealed class QemuImage : IFrozenImage
         }
     }
 
-    public async Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken)
-    {
-        using JsonDocument map = await AskAsync("map", _path, Driver, cancellationToken).ConfigureAwait(false);
-        List<ByteRange> ranges = [];
-        foreach (JsonElement range in map.RootElement.EnumerateArray()
-            .Where(range => !range.GetProperty("zero").GetBoolean()))
-        {
-            ByteRange.Append(ranges,
-                new ByteRange(range.GetProperty("start").GetInt64(), range.GetProperty("length").GetInt64()));
-        }
-
-        return ranges;
-    }
+    public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
+        Task.FromResult<IReadOnlyList<ByteRange>>(_data);
 
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
@@ -209,6 +206,13 @@ internal sealed class QemuImage : IFrozenImage
                 $"{path} cannot be read as {driver} ({FirstLine(errors)}); if it is a raw image, give " +
                 "--format raw");
 
+    // Of a link's target.
+    private static long LengthOf(string path)
+    {
+        using FileStream file = File.OpenRead(path);
+        return file.Length;
+    }
+
     private static string FirstLine(string errors) =>
         string.Concat(errors.Trim().TakeWhile(letter => !char.IsControl(letter)));
 
@@ -228,6 +232,30 @@ internal sealed class QemuImage : IFrozenImage
                 }
 
                 await Task.Delay(Polling.Interval, time, cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    // 'check' does not look at the length of every format's file; it does for those whose last cluster may
+    // be short. The offsets of an image that names other files may be theirs.
+    private async Task MapAsync(bool isAlone, CancellationToken cancellationToken)
+    {
+        long fileBytes = !isAlone || Driver is "qcow2" or "qed" || !BlockImage.IsRegularFile(_path)
+            ? long.MaxValue : LengthOf(_path);
+        using JsonDocument map = await AskAsync("map", _path, Driver, cancellationToken).ConfigureAwait(false);
+        foreach (JsonElement range in map.RootElement.EnumerateArray())
+        {
+            long length = range.GetProperty("length").GetInt64();
+            if (range.TryGetProperty("offset", out JsonElement offset) &&
+                offset.GetInt64() > fileBytes - length)
+            {
+                throw new CommandException(ExitCode.BadImage,
+                    $"{_path} is cut off: its tables name data beyond its {fileBytes} bytes; copy it again");
+            }
+
+            if (!range.GetProperty("zero").GetBoolean())
+            {
+                ByteRange.Append(_data, new ByteRange(range.GetProperty("start").GetInt64(), length));
             }
         }
     }
