@@ -25,6 +25,12 @@ internal sealed class AdminApi(IReadOnlyList<Daemon> daemons)
         return await exchange.ReadAsync<T>(cancellationToken).ConfigureAwait(false);
     }
 
+    public async Task<byte[]> FetchAsync(Call call, CancellationToken cancellationToken)
+    {
+        using Exchange exchange = await SendAsync(call, cancellationToken).ConfigureAwait(false);
+        return await exchange.ReadBytesAsync(cancellationToken).ConfigureAwait(false);
+    }
+
     public async IAsyncEnumerable<T> StreamAsync<T>(
         Call call, [EnumeratorCancellation] CancellationToken cancellationToken)
     {

@@ -2,11 +2,23 @@ using System.Globalization;
 
 namespace Ublk.Client;
 
+/// <summary>The body of a request.</summary>
+/// <param name="Bytes">Its contents.</param>
+/// <param name="Type">Its media type.</param>
+internal sealed record Body(ReadOnlyMemory<byte> Bytes, string Type)
+{
+    /// <summary>The media type of a volume's data.</summary>
+    public const string PlainBytes = "application/octet-stream";
+
+    /// <summary>A request as JSON.</summary>
+    public static Body Of<T>(T request) => new(ClientJson.Write(request), "application/json");
+}
+
 /// <summary>One request.</summary>
 /// <param name="Method">HTTP method.</param>
 /// <param name="Path">Path and query, escaped, without the first slash.</param>
-/// <param name="Body">JSON; null for none.</param>
-internal sealed record Call(HttpMethod Method, string Path, byte[]? Body)
+/// <param name="Body">Null for none.</param>
+internal sealed record Call(HttpMethod Method, string Path, Body? Body)
 {
     /// <summary>Whether it may change something.</summary>
     public bool IsOrder => Method != HttpMethod.Get;

@@ -48,8 +48,8 @@ internal sealed class Exchange : IDisposable
         using var request = new HttpRequestMessage(_call.Method, $"http://localhost/{_call.Path}");
         if (_call.Body is { } body)
         {
-            request.Content = new ByteArrayContent(body);
-            request.Content.Headers.ContentType = new MediaTypeHeaderValue("application/json");
+            request.Content = new ReadOnlyMemoryContent(body.Bytes);
+            request.Content.Headers.ContentType = new MediaTypeHeaderValue(body.Type);
         }
 
         _response = await WhileConnectedAsync(_http.SendAsync(request, cancellationToken))
@@ -66,6 +66,12 @@ internal sealed class Exchange : IDisposable
     public async Task<T> ReadAsync<T>(CancellationToken cancellationToken) => Parse<T>(
         await WhileConnectedAsync(_response!.Content.ReadAsStringAsync(cancellationToken))
             .ConfigureAwait(false));
+
+    /// <summary>Reads a volume's data. Without a length, a reply that was cut off would look whole.</summary>
+    public Task<byte[]> ReadBytesAsync(CancellationToken cancellationToken) =>
+        _response!.Content.Headers is { ContentType.MediaType: Body.PlainBytes, ContentLength: not null }
+            ? WhileConnectedAsync(_response.Content.ReadAsByteArrayAsync(cancellationToken))
+            : throw Unanswered("did not reply with a volume's bytes");
 
     /// <summary>Reads server-sent events as they arrive. Their end is always a failure.</summary>
     public async IAsyncEnumerable<T> StreamAsync<T>(

@@ -31,6 +31,9 @@ internal sealed record AdminRoute(string Method, string Path, int Status, Func<A
     /// <summary>Whether it changes something, and so goes into the audit log.</summary>
     public bool IsAudited { get; init; } = !HttpMethods.IsGet(Method);
 
+    /// <summary>Whether it reads or writes a volume's data, or keeps a way to it open.</summary>
+    public bool ReachesData { get; init; }
+
     /// <summary>A GET route.</summary>
     public static AdminRoute Get<TAnswer>(
         string path, JsonTypeInfo<TAnswer> answer, Func<AdminCall, Task<TAnswer>> ask) =>

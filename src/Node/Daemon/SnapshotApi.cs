@@ -41,20 +41,19 @@ internal static class SnapshotApi
             call => call.Snapshots.DeleteSnapshotAsync(call.Volume, call.Snapshot, call.Ended)),
     ];
 
-    // Only the opening is audited: a backup would push every other record out of the log.
     private static IEnumerable<AdminRoute> Readings() =>
     [
         AdminRoute.WithBody(HttpMethods.Post, "/v1/readings", Created, s_json.ReadingRequest,
             SnapshotRules.Checked, s_json.ReadingView,
             (call, request) => call.Snapshots.OpenReadingAsync(request, call.Ended)),
-        Unaudited(AdminRoute.WithoutAnswer(HttpMethods.Post, Reading + "/renew",
+        Bulk(AdminRoute.WithoutAnswer(HttpMethods.Post, Reading + "/renew",
             call => call.Snapshots.RenewReadingAsync(call.Reading, call.Stopping))),
-        Unaudited(AdminRoute.Delete(
+        Bulk(AdminRoute.Delete(
             Reading, call => call.Snapshots.CloseReadingAsync(call.Reading, call.Ended))),
-        Unaudited(AdminRoute.WithBody(HttpMethods.Post, Reading + "/ranges", Ok, s_json.RangeRequest,
+        Bulk(AdminRoute.WithBody(HttpMethods.Post, Reading + "/ranges", Ok, s_json.RangeRequest,
             SnapshotRules.Checked, s_json.RangePage,
             (call, request) => call.Snapshots.RangesAsync(call.Reading, request, call.Stopping))),
-        new AdminRoute(HttpMethods.Get, ReadingBytes, Ok, ReadAsync),
+        Bulk(new AdminRoute(HttpMethods.Get, ReadingBytes, Ok, ReadAsync)),
     ];
 
     private static IEnumerable<AdminRoute> Schedules() =>
@@ -79,13 +78,14 @@ internal static class SnapshotApi
         AdminRoute.WithBody(HttpMethods.Post, Volume + "/fills", Created, s_json.FillRequest,
             SnapshotRules.Checked, s_json.FillView,
             (call, request) => call.Fills.BeginFillAsync(call.Volume, request, call.Ended)),
-        Unaudited(AdminRoute.WithoutAnswer(HttpMethods.Put, FillBytes, WriteAsync)) with { TakesBytes = true },
+        Bulk(AdminRoute.WithoutAnswer(HttpMethods.Put, FillBytes, WriteAsync)) with { TakesBytes = true },
         AdminRoute.Post(Fill + "/end", Ok, s_json.VolumeView,
             call => call.Fills.EndFillAsync(call.Volume, call.Fill, call.Ended)),
         AdminRoute.Delete(Fill, call => call.Fills.AbandonFillAsync(call.Volume, call.Fill, call.Ended)),
     ];
 
-    private static AdminRoute Unaudited(AdminRoute route) => route with { IsAudited = false };
+    // Only the opening is audited: a backup would push every other record out of the log.
+    private static AdminRoute Bulk(AdminRoute route) => route with { IsAudited = false, ReachesData = true };
 
     private static Task ReadAsync(AdminCall call)
     {

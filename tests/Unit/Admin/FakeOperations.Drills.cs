@@ -18,7 +18,10 @@ internal sealed partial class FakeOperations : IDrillOperations
 
     /// <summary>All that a server needs. Without a node, the audit log writes nothing.</summary>
     public AdminServices Services =>
-        new(this, this, this, this, new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System));
+        new(this, this, this, this, new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System))
+        {
+            Snapshots = this, Schedules = this, Fills = this,
+        };
 
     public Task<AuditPage> AuditAsync(
         string node, AuditRequest request, CancellationToken cancellationToken) =>

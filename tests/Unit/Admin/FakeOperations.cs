@@ -64,7 +64,7 @@ internal sealed partial class FakeOperations : IClusterOperations
         DoAsync($"cordon {node} {isCordoned}", Cluster.Nodes[0], cancellationToken);
 
     public Task<JobView> DrainAsync(string node, DrainRequest request, CancellationToken cancellationToken) =>
-        DoAsync($"drain {node}{(request.DropSnapshots ? " dropping snapshots" : "")}", NextJob(), cancellationToken);
+        DoAsync($"drain {node}{(request.DropSnapshots ? " dropping" : "")}", NextJob(), cancellationToken);
 
     public Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken) =>
         DoAsync<IReadOnlyList<ReplicaMoveView>>(

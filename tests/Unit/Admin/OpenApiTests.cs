@@ -64,7 +64,13 @@ public sealed class OpenApiTests
             if (route.Request is { } request)
             {
                 Assert.Equal(Reference(request.Type), SchemaOf(operation.GetProperty("requestBody")));
-                Assert.True(operation.GetProperty("requestBody").GetProperty("required").GetBoolean());
+                Assert.Equal(route.UsualRequest is null,
+                    operation.GetProperty("requestBody").GetProperty("required").GetBoolean());
+            }
+            else if (route.TakesBytes)
+            {
+                Assert.Equal(RequestReader.BytesType,
+                    operation.GetProperty("requestBody").GetProperty("content").EnumerateObject().Single().Name);
             }
             else
             {
@@ -171,6 +177,8 @@ public sealed class OpenApiTests
         Same<WhatIfOutcome>();
         Same<LogThreshold>();
         Same<AccessRole>();
+        Same<SnapshotMethod>();
+        Same<SnapshotConsistency>();
 
         Stages<PrimaryStage>("AttachmentView");
         Stages<ReplicaStage>("ReplicaView");

@@ -19,7 +19,8 @@ public sealed class RoleTests
         "POST /v1/nodes/{name}/audit", "GET /v1/what-if", "GET /v1/nodes/{name}/what-if", "GET /v1/drills",
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
-        "GET /v1/upgrade",
+        "GET /v1/upgrade", "GET /v1/snapshots", "GET /v1/volumes/{name}/snapshots",
+        "GET /v1/volumes/{name}/snapshots/{snapshot}",
     ];
 
     private static readonly string[] s_operate =
@@ -34,7 +35,7 @@ public sealed class RoleTests
     private static readonly string[] s_local =
     [
         "POST /v1/node", "GET /v1/volumes/{name}/survey", "POST /v1/volumes/{name}/reserve", "GET /v1/log",
-        "PATCH /v1/log",
+        "PATCH /v1/log", "PUT /v1/volumes/{name}/backup-schedule",
     ];
 
     [Theory]

@@ -46,11 +46,17 @@ internal sealed class SnapshotCommands(CompletionNames names)
             volumes, name, freeze, local, node, Repetition.IfNotExists,
         }.Runs(session => CreateAsync(session, SnapshotRules.Checked(new SnapshotRequest
         {
-            Volumes = [.. session.Value(volumes).SelectMany(word => word.Split(','))],
+            Volumes = [.. session.Value(volumes).SelectMany(VolumesOf)],
             Name = session.Value(name), Freeze = session.Value(freeze), Local = session.Value(local),
             Node = session.Value(node),
         })));
     }
+
+    // The other verbs take VOLUME@NAME, so people try it here too.
+    private static string[] VolumesOf(string word) => word.Split('@') is [var volume, var name]
+        ? throw new CommandException(ExitCode.Usage,
+            $"'{word}' is not a volume; use: qublk snapshot create {volume} --name {name}")
+        : word.Split(',');
 
     private static async Task<int> CreateAsync(AdminSession session, SnapshotRequest request)
     {

@@ -111,14 +111,15 @@ internal sealed class RemoteGate : IAsyncDisposable
         }
 
         // So an access holds from the moment that it is created, and no longer than until it is revoked.
-        // Without a leader, reads go by this node's copy: the status is needed most in that case.
+        // Without a leader, reads go by this node's copy: the status is needed most in that case. A
+        // volume's data does not, or a revoked key could go on with it for as long as this node is cut off.
         string key = ClusterAuthority.HashOf(certificate.PublicKey);
-        bool isChange = route?.IsAudited == true;
+        bool isStrict = route is { IsAudited: true } or { ReachesData: true };
         bool isCurrent = await _node.CatchUpAsync(
-            isPatient: isChange && RemoteRules.AccessOf(key, _node.State) is not null, context.RequestAborted)
+            isPatient: isStrict && RemoteRules.AccessOf(key, _node.State) is not null, context.RequestAborted)
             .ConfigureAwait(false);
         AccessRecord? access = RemoteRules.AccessOf(key, _node.State);
-        if (!isCurrent && (isChange || access is null))
+        if (!isCurrent && (isStrict || access is null))
         {
             // Tells the client that the request was not begun, so it may ask another node.
             context.Response.Headers.RetryAfter = "1";

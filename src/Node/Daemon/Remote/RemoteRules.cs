@@ -30,9 +30,6 @@ internal static class RemoteRules
         ["POST /v1/drills/clean"] = AccessRole.Operate,
         ["POST /v1/drills/{drill}/probes"] = AccessRole.Operate,
 
-        // A volume's data may hold any secret.
-        [$"GET {SnapshotApi.ReadingBytes}"] = AccessRole.Administer,
-
         // These list the ways into the cluster.
         ["GET /v1/tokens"] = AccessRole.Administer,
         ["GET /v1/logins"] = AccessRole.Administer,
@@ -53,9 +50,9 @@ internal static class RemoteRules
         ["PUT /v1/volumes/{name}/backup-schedule"] = "run the command on the node that is to make the backups",
     }.ToFrozenDictionary(StringComparer.Ordinal);
 
-    /// <summary>The least role that may use a route.</summary>
-    public static AccessRole RoleFor(AdminRoute route) => s_roles.GetValueOrDefault(
-        route.Name, HttpMethods.IsGet(route.Method) ? AccessRole.Read : AccessRole.Administer);
+    /// <summary>The least role that may use a route. A volume's data may hold any secret.</summary>
+    public static AccessRole RoleFor(AdminRoute route) => s_roles.GetValueOrDefault(route.Name,
+        HttpMethods.IsGet(route.Method) && !route.ReachesData ? AccessRole.Read : AccessRole.Administer);
 
     /// <summary>The access with a key, expired or not; null for none.</summary>
     /// <param name="key">SHA-256 of the key that the client has proved; null for none.</param>
