@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import http from "node:http";
 import https from "node:https";
 import { createInterface } from "node:readline";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import createClient from "openapi-fetch";
 import { checkReply, checkRequest, operationOf, roleOf, type Operation } from "./contract.js";
 import type { paths } from "./obj/api.js";
@@ -13,30 +13,30 @@ export const roles = ["read", "operate", "administer"] as const;
 /** How to reach one daemon: by its socket, and over HTTPS with each role. */
 export type Doors = { socketPath: string; remote?: Record<string, https.RequestOptions> };
 
-async function firstEvent(reply: http.IncomingMessage): Promise<string> {
+async function firstEvent(reply: http.IncomingMessage): Promise<Buffer> {
   for await (const line of createInterface(reply)) {
     if (line.startsWith("data: ")) {
       reply.destroy();
-      return line.slice("data: ".length);
+      return Buffer.from(line.slice("data: ".length));
     }
   }
   assert.fail("the event stream is empty");
 }
 
 async function send(door: https.RequestOptions, operation: Operation, request: Request): Promise<Response> {
-  const body = await request.clone().text();
+  const body = Buffer.from(await request.clone().arrayBuffer());
   const { pathname, search } = new URL(request.url);
   const options = {
     ...door, agent: false, method: request.method, path: pathname + search,
     headers: Object.fromEntries(request.headers),
   };
-  checkRequest(operation, body);
+  checkRequest(operation, body.toString());
   const reply = await new Promise<http.IncomingMessage>((resolve, reject) =>
     (door.socketPath ? http : https).request(options, resolve).on("error", reject).end(body));
   const type = reply.headers["content-type"];
-  const answer = await (type === "text/event-stream" ? firstEvent(reply) : text(reply));
-  checkReply(operation, reply.statusCode!, type, answer);
-  return new Response(answer || null, { status: reply.statusCode });
+  const answer = await (type === "text/event-stream" ? firstEvent(reply) : buffer(reply));
+  checkReply(operation, reply.statusCode!, type, answer.toString());
+  return new Response(answer.length > 0 ? new Uint8Array(answer) : null, { status: reply.statusCode });
 }
 
 /**

@@ -9,7 +9,7 @@ type Body = { description: string; content?: Record<string, { schema: object }> 
 export type Operation = {
   operationId: string;
   security?: { access?: string[] }[];
-  requestBody?: Body;
+  requestBody?: Body & { required: boolean };
   responses: Record<string, Body>;
 };
 
@@ -50,8 +50,9 @@ export function roleOf(operation: Operation): string | undefined {
 }
 
 export function checkRequest(operation: Operation, body: string) {
-  const schema = operation.requestBody?.content?.["application/json"].schema;
-  if (schema) check(schema, body, `the request of ${operation.operationId}`);
+  const schema = operation.requestBody?.content?.["application/json"]?.schema;
+  if (schema && (body || operation.requestBody!.required))
+    check(schema, body, `the request of ${operation.operationId}`);
 }
 
 /** Of an event stream, `body` is the data of one event. */
@@ -61,7 +62,7 @@ export function checkReply(operation: Operation, status: number, type: string | 
   const isDescribed = status in operation.responses || described.description.includes(`${status} `);
   assert(isDescribed, `${what} is not described`);
   assert.equal(type, Object.keys(described.content ?? {})[0], what);
-  if (type) check(described.content![type].schema, body, what);
+  if (type && type !== "application/octet-stream") check(described.content![type].schema, body, what);
   if (status < 300) uncalled.delete(operation.operationId);
 }
 

@@ -1,6 +1,7 @@
 // Makes a cluster of four daemons and calls every operation of the admin API on it, through a client that is
 // generated from openapi.json. GeneratedClientTests starts the daemons and describes them in the argument.
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
 import { connect, roles, type Doors } from "./client.js";
 import { checkAllWereCalled, document } from "./contract.js";
@@ -104,6 +105,59 @@ async function volumes() {
   await finish(() => api.POST("/v1/volumes/{name}/scrub", db));
 }
 
+async function fill(block: Buffer) {
+  const name = "copy";
+  const { id } = await ok(() => api.POST("/v1/volumes", { body: { name, sizeBytes: 4 * MiB, filling: "tour" } }));
+  await ok(() => api.POST("/v1/volumes/{name}/fills", { ...of(name), body: { id } }));
+  await ok(() => api.PUT("/v1/volumes/{name}/fills/{fill}/bytes/{offset}", {
+    params: { path: { name, fill: id, offset: MiB } }, headers: { "Content-Type": "application/octet-stream" },
+    body: "", bodySerializer: () => block,
+  }));
+  await ok(() => api.POST("/v1/volumes/{name}/fills/{fill}/end", { params: { path: { name, fill: id } } }));
+  const half = await ok(() => api.POST("/v1/volumes", { body: { name: "half", sizeBytes: MiB, filling: "tour" } }));
+  await ok(() =>
+    api.DELETE("/v1/volumes/{name}/fills/{fill}", { params: { path: { name: "half", fill: half.id } } }));
+}
+
+async function snapshots() {
+  const block = randomBytes(4096);
+  await fill(block);
+  const copy = of("copy");
+  await ok(() => api.POST("/v1/volumes/{name}/attach", { ...copy, body: { node: alpha.name, nbd: "" } }));
+  await healthy("copy");
+  const [{ mark }] = await ok(() => api.POST("/v1/snapshots", { body: { volumes: ["copy"], name: "first" } }));
+  assert.equal((await ok(() => api.GET("/v1/snapshots"))).snapshots.length, 1);
+  assert.equal((await ok(() => api.GET("/v1/volumes/{name}/snapshots", copy))).snapshots.length, 1);
+  const first = { params: { path: { name: "copy", snapshot: "first" } } };
+  assert.equal((await ok(() => api.GET("/v1/volumes/{name}/snapshots/{snapshot}", first))).mark, mark);
+
+  const { id } = await ok(() => api.POST("/v1/readings", { body: { volume: "copy", snapshot: "first" } }));
+  const reading = { params: { path: { reading: id } } };
+  await ok(() => api.POST("/v1/readings/{reading}/renew", reading));
+  const changed = await ok(() => api.POST("/v1/readings/{reading}/ranges", { ...reading, body: { since: mark } }));
+  assert.deepEqual(changed, { isKnown: true, ranges: [] });
+  const bytes = await ok(() => api.GET("/v1/readings/{reading}/bytes/{offset}/{length}", {
+    params: { path: { reading: id, offset: MiB, length: block.length } }, parseAs: "arrayBuffer",
+  }));
+  assert(block.equals(Buffer.from(bytes)));
+  await ok(() => api.DELETE("/v1/readings/{reading}", reading));
+  await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
+  await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
+  await schedules(copy);
+  await ok(() => api.DELETE("/v1/volumes/{name}", copy));
+}
+
+async function schedules(volume: typeof db) {
+  await ok(() => api.PUT("/v1/volumes/{name}/snapshot-schedule", { ...volume, body: { weekly: 1 } }));
+  await ok(() => api.DELETE("/v1/volumes/{name}/snapshot-schedule", volume));
+  const repository = `${alpha.socketPath}.backups`;
+  await ok(() => api.PUT("/v1/volumes/{name}/backup-schedule", { ...volume, body: { repository, at: "02:30" } }));
+  const { lastBackup } =
+    await ok(() => api.POST("/v1/volumes/{name}/backup-results", { ...volume, body: { repository, backup: "1" } }));
+  assert.equal(lastBackup?.backup, "1");
+  await ok(() => api.DELETE("/v1/volumes/{name}/backup-schedule", volume));
+}
+
 async function replicas() {
   const on = async (node: Daemon) => ({
     path: { name: "db", id: (await healthy("db")).replicas.find((one) => one.node === node.name)!.id },
@@ -176,7 +230,7 @@ async function leave() {
   assert.equal((await api.GET("/v1/status")).error?.status, 401);
 }
 
-for (const step of [join, settings, volumes, replicas, drills, nodes, loseDelta, leave]) {
+for (const step of [join, settings, volumes, snapshots, replicas, drills, nodes, loseDelta, leave]) {
   await step();
   console.log(`${step.name}: done`);
 }

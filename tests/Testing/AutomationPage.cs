@@ -15,7 +15,9 @@ public static partial class AutomationPage
         Rows("Commands that change the cluster");
 
     /// <summary>The same for the other changing commands.</summary>
-    public static IReadOnlyDictionary<string, string> HostCommands => Rows("Commands that change one host");
+    public static IReadOnlyDictionary<string, string> HostCommands =>
+        Rows("Commands that change one host").Concat(Rows("Commands for snapshots and backups"))
+            .ToDictionary(StringComparer.Ordinal);
 
     /// <summary>The first block of code in a language.</summary>
     public static string Example(string language) => s_text.Split($"```{language}\n")[1].Split("```")[0];

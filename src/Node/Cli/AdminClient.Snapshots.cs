@@ -11,10 +11,12 @@ internal sealed partial class AdminClient : ISnapshotOperations, IScheduleOperat
         PostAsync("snapshots", SnapshotRules.Checked(request), s_json.SnapshotRequest,
             s_json.IReadOnlyListSnapshotView, cancellationToken);
 
-    public Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken) => GetAsync(
-        volume is null ? "snapshots" : $"{Volume(volume)}/snapshots", s_json.SnapshotsView, cancellationToken);
+    public Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken) =>
+        GetAsync(volume is null ? "snapshots" : $"{Volume(volume)}/snapshots", s_json.SnapshotsView,
+            cancellationToken);
 
-    public Task<SnapshotView> SnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
+    public Task<SnapshotView> SnapshotAsync(
+        string volume, string name, CancellationToken cancellationToken) =>
         GetAsync(Snapshot(volume, name), s_json.SnapshotView, cancellationToken);
 
     public Task DeleteSnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
@@ -70,7 +72,8 @@ internal sealed partial class AdminClient : ISnapshotOperations, IScheduleOperat
         CancellationToken cancellationToken)
     {
         SnapshotRules.Range(offsetBytes, bytes.Length, IFillOperations.MaxWriteBytes);
-        return _connection.PutBytesAsync($"{Fill(volume, fill)}/bytes/{offsetBytes}", bytes, cancellationToken);
+        return _connection.PutBytesAsync(
+            $"{Fill(volume, fill)}/bytes/{offsetBytes}", bytes, cancellationToken);
     }
 
     public Task AbandonFillAsync(string volume, string fill, CancellationToken cancellationToken) =>
@@ -84,9 +87,12 @@ internal sealed partial class AdminClient : ISnapshotOperations, IScheduleOperat
 
     private static string Reading(string id) => $"readings/{SnapshotRules.Reading(id)}";
 
-    private static string Fill(string volume, string id) => $"{Volume(volume)}/fills/{SnapshotRules.Fill(id)}";
+    private static string Fill(string volume, string id) =>
+        $"{Volume(volume)}/fills/{SnapshotRules.Fill(id)}";
 
-    private Task<VolumeView> ScheduleAsync(string path, HttpContent? body, CancellationToken cancellationToken) =>
+    private Task<VolumeView> ScheduleAsync(
+        string path, HttpContent? body, CancellationToken cancellationToken) =>
         _connection.SendAsync(
-            body is null ? HttpMethod.Delete : HttpMethod.Put, path, body, s_json.VolumeView, cancellationToken);
+            body is null ? HttpMethod.Delete : HttpMethod.Put, path, body, s_json.VolumeView,
+            cancellationToken);
 }

@@ -40,7 +40,8 @@ internal sealed class AdminConnection : IDisposable
                 : throw new IOException("it closed the connection"));
 
         // A range may be read or written twice, and a handshake for each would cost more than its bytes.
-        _bulk = ClientOf(Timeout.InfiniteTimeSpan, (_, cancellationToken) => link.ConnectAsync(cancellationToken));
+        _bulk = ClientOf(
+            Timeout.InfiniteTimeSpan, (_, cancellationToken) => link.ConnectAsync(cancellationToken));
     }
 
     public void Dispose()
@@ -94,9 +95,11 @@ internal sealed class AdminConnection : IDisposable
     /// <param name="path">Path of the bytes.</param>
     /// <param name="bytes">The bytes.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    public async Task PutBytesAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    public async Task PutBytesAsync(
+        string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
-        var body = new ReadOnlyMemoryContent(bytes) { Headers = { ContentType = new(RequestReader.BytesType) } };
+        var body = new ReadOnlyMemoryContent(bytes);
+        body.Headers.ContentType = new(RequestReader.BytesType);
         using HttpResponseMessage response =
             await AskAsync(_bulk, HttpMethod.Put, path, body, cancellationToken).ConfigureAwait(false);
     }
@@ -144,7 +147,8 @@ internal sealed class AdminConnection : IDisposable
     }
 
     private static HttpClient ClientOf(
-        TimeSpan connectionLife, Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> connect) =>
+        TimeSpan connectionLife,
+        Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> connect) =>
         new(new SocketsHttpHandler
         {
             UseProxy = false,

@@ -260,8 +260,8 @@ internal static class AdminTables
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
 
     private static string Filling(VolumeView volume) =>
-        $"not yet filled from {volume.Filling}; if its 'qublk volume create' was cut off, repeat it, or give " +
-        $"up: qublk volume delete {volume.Name}";
+        $"not yet filled from {volume.Filling}; if its 'qublk volume create' was cut off, repeat it, or " +
+        $"give up: qublk volume delete {volume.Name}";
 
     private static string OwnerOf(string image, ClusterView cluster) =>
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??

@@ -30,7 +30,8 @@ internal interface ISnapshotOperations
     /// <param name="offsetBytes">Start, a multiple of the block.</param>
     /// <param name="buffer">Whole blocks, up to 1 MiB. It is not used once the task has ended.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    Task ReadAsync(string reading, long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken);
+    Task ReadAsync(
+        string reading, long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken);
 
     /// <summary>One page of the ranges that may hold data, or that have changed since a mark.</summary>
     Task<RangePage> RangesAsync(string reading, RangeRequest request, CancellationToken cancellationToken);

@@ -214,8 +214,8 @@ internal static class RequestRules
     }
 
     /// <summary>Checks a request to add a replica, which loses no snapshot.</summary>
-    public static ReplicaRequest CheckedAddition(ReplicaRequest request) =>
-        request.DropSnapshots ? throw Wrong("dropSnapshots: not allowed when adding a replica") : Checked(request);
+    public static ReplicaRequest CheckedAddition(ReplicaRequest request) => request.DropSnapshots
+        ? throw Wrong("dropSnapshots: not allowed when adding a replica") : Checked(request);
 
     /// <summary>Checks a request to remove a replica, which must not name a node.</summary>
     public static ReplicaRequest CheckedRemoval(ReplicaRequest request) =>

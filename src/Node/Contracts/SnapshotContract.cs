@@ -191,7 +191,8 @@ internal sealed record RangePage(bool IsKnown, IReadOnlyList<long> Ranges, long?
             endBytes = range.EndBytes;
         }
 
-        return Ranges.Count % 2 == 0 && (NextBytes is null || (NextBytes >= endBytes && NextBytes > fromBytes));
+        return Ranges.Count % 2 == 0 &&
+        (NextBytes is null || (NextBytes >= endBytes && NextBytes > fromBytes));
     }
 }
 

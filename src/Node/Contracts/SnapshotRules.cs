@@ -17,9 +17,9 @@ internal static class SnapshotRules
     public static string SnapshotName(string? name) => Name("snapshot", name);
 
     /// <summary>Reads VOLUME@NAME.</summary>
-    public static (string Volume, string Name) Snapshot(string text) => text.Split('@') is [var volume, var name]
-        ? (Volume(volume), SnapshotName(name))
-        : throw Wrong($"'{text}' is not a snapshot: use VOLUME@NAME; see 'qublk snapshot list'");
+    public static (string Volume, string Name) Snapshot(string text) =>
+        text.Split('@') is [var volume, var name] ? (Volume(volume), SnapshotName(name))
+            : throw Wrong($"'{text}' is not a snapshot: use VOLUME@NAME; see 'qublk snapshot list'");
 
     /// <summary>Reads VOLUME@NAME for a kept snapshot, or VOLUME for a temporary cut.</summary>
     public static ReadingRequest Source(string text) =>
@@ -101,8 +101,8 @@ internal static class SnapshotRules
 
     public static SnapshotScheduleSettings Checked(SnapshotScheduleSettings schedule)
     {
-        Refuse("schedule",
-            ScheduleRules.ProblemOf(new SnapshotScheduleRecord(schedule.Hourly, schedule.Daily, schedule.Weekly)));
+        Refuse("schedule", ScheduleRules.ProblemOf(
+            new SnapshotScheduleRecord(schedule.Hourly, schedule.Daily, schedule.Weekly)));
         return schedule;
     }
 
@@ -136,7 +136,8 @@ internal static class SnapshotRules
     /// <param name="schedule">The request.</param>
     /// <param name="node">The number of the node that runs it.</param>
     /// <param name="sinceMs">Now, as Unix time in milliseconds.</param>
-    public static BackupScheduleRecord RecordOf(BackupScheduleSettings schedule, uint node, long sinceMs) => new()
+    public static BackupScheduleRecord RecordOf(
+        BackupScheduleSettings schedule, uint node, long sinceMs) => new()
     {
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
@@ -145,7 +146,8 @@ internal static class SnapshotRules
             : new(schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly),
         Trial = !schedule.TrialRestore ? null : new TrialSettings
         {
-            RestoreKeyFile = schedule.KeyFile, CheckProgram = schedule.CheckProgram, Scratch = schedule.Scratch,
+            RestoreKeyFile = schedule.KeyFile, CheckProgram = schedule.CheckProgram,
+            Scratch = schedule.Scratch,
         },
     };
 

@@ -89,7 +89,8 @@ internal static class SnapshotApi
 
     private static Task ReadAsync(AdminCall call)
     {
-        (string reading, long offset, long length) = (call.Reading, call.Bytes("offset"), call.Bytes("length"));
+        string reading = call.Reading;
+        (long offset, long length) = (call.Bytes("offset"), call.Bytes("length"));
         SnapshotRules.Range(offset, length, IFrozenImage.MaxReadBytes);
         return call.AnswerBytesAsync(
             (int)length, buffer => call.Snapshots.ReadAsync(reading, offset, buffer, call.Stopping));

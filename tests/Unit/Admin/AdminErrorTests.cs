@@ -12,6 +12,8 @@ namespace Ublk.Tests.Unit.Admin;
 /// <summary>The API reports every error as a problem document.</summary>
 public sealed class AdminErrorTests
 {
+    private const string Id = "0123456789abcdef0123456789abcdef";
+
     // A valid body for each request that has one; the tests corrupt each in turn.
     private static readonly Dictionary<string, string> s_orders = new(StringComparer.Ordinal)
     {
@@ -45,6 +47,20 @@ public sealed class AdminErrorTests
         ["POST /v1/drills/20260101-000000-abcd/probes"] = """{"isHealthCheck":true,"problem":"x"}""",
         ["POST /v1/logins"] = """{"name":"guest"}""",
         ["POST /v1/accesses"] = $$"""{"name":"guest","role":"read","keySha256":"{{new string('a', 64)}}"}""",
+        ["POST /v1/nodes/a/drain"] = """{"dropSnapshots":true}""",
+        ["POST /v1/snapshots"] = """{"volumes":["web"],"name":"n","freeze":true,"local":true,"node":"a"}""",
+        ["POST /v1/readings"] = """{"volume":"web","snapshot":null,"freeze":true,"local":true,"node":"a"}""",
+        ["POST /v1/readings/r1/ranges"] = """{"since":null,"fromBytes":0}""",
+        ["POST /v1/volumes/web/fills"] = $$"""{"id":"{{Id}}"}""",
+        ["POST /v1/volumes/web/backup-results"] = """
+            {"repository":"/b","isTrial":true,"backup":"b","at":"2026-01-01T00:00:00Z","problem":"x"}
+            """,
+        ["PUT /v1/volumes/web/snapshot-schedule"] = """{"hourly":24,"daily":7,"weekly":4}""",
+        ["PUT /v1/volumes/web/backup-schedule"] = """
+            {"repository":"/b","at":"02:30","node":"a","keepLast":1,"keepDaily":1,"keepWeekly":1,
+             "keepMonthly":1,"trialRestore":true,"keyFile":"/k","checkProgram":"/c","scratch":"/s",
+             "namingKeyFile":"/n","credentialsFile":"/f","freeze":true}
+            """,
         ["PATCH /v1/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/nodes/a/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
@@ -56,8 +72,8 @@ public sealed class AdminErrorTests
 
     private static readonly string[] s_plain =
     [
-        "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/drain",
-        "POST /v1/nodes/a/end-maintenance",
+        "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/end-maintenance",
+        "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
     ];
@@ -70,9 +86,9 @@ public sealed class AdminErrorTests
     public void EveryOrderIsTriedHere()
     {
         IEnumerable<string> all = AdminApi.Routes(_ => throw new InvalidOperationException())
-            .Where(route => route.Method is "POST" or "PATCH")
+            .Where(route => route is { Method: "POST" or "PATCH" or "PUT", TakesBytes: false })
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
-                .Replace("{drill}", "20260101-000000-abcd")
+                .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
@@ -96,8 +112,13 @@ public sealed class AdminErrorTests
             Assert.Equal((int)ExitCode.Usage, problem.ExitCode);
         }
 
-        await Refused(null, "the body is empty; send a JSON object with ");
-        await Refused("", "the body is empty");
+        // Clients of earlier releases send a drain without a body.
+        if (!order.EndsWith("/drain", StringComparison.Ordinal))
+        {
+            await Refused(null, "the body is empty; send a JSON object with ");
+            await Refused("", "the body is empty");
+        }
+
         await Refused("[]", "the body is a list");
         await Refused("null", "the body is null");
         await Refused("7", "the body is a number");

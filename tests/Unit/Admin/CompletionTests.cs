@@ -24,6 +24,7 @@ public sealed class CompletionTests
         Assert.Equal(
             ["a", "--wait", "--no-wait"], await WordsAsync($"volume {socket} move web a"),
             StringComparer.Ordinal);
+        Assert.Equal(["web@monday"], await WordsAsync($"snapshot {socket} show w"), StringComparer.Ordinal);
         await host.StopServerAsync();
         Assert.DoesNotContain("web", await WordsAsync($"volume {socket} show "), StringComparer.Ordinal);
     }

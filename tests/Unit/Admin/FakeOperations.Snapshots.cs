@@ -51,7 +51,8 @@ internal sealed partial class FakeOperations : ISnapshotOperations, IScheduleOpe
     public Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken) =>
         DoAsync($"snapshots {volume ?? "of all"}", Shelf, cancellationToken);
 
-    public Task<SnapshotView> SnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
+    public Task<SnapshotView> SnapshotAsync(
+        string volume, string name, CancellationToken cancellationToken) =>
         FindAsync("snapshot", volume, name, cancellationToken);
 
     public Task DeleteSnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
@@ -60,7 +61,8 @@ internal sealed partial class FakeOperations : ISnapshotOperations, IScheduleOpe
     public Task<ReadingView> OpenReadingAsync(ReadingRequest request, CancellationToken cancellationToken) =>
         DoAsync($"open {Text(request, s_json.ReadingRequest)}", new ReadingView
         {
-            Id = "r1", Volume = request.Volume, Snapshot = request.Snapshot, Node = "b", TakenAt = Samples.Later,
+            Id = "r1", Volume = request.Volume, Snapshot = request.Snapshot, Node = "b",
+            TakenAt = Samples.Later,
             SizeBytes = 10L << 30, BlockBytes = 4096, Mark = Mark, Consistency = SnapshotConsistency.Crash,
             LeaseSeconds = LeaseSeconds,
         }, cancellationToken);
@@ -112,6 +114,7 @@ internal sealed partial class FakeOperations : ISnapshotOperations, IScheduleOpe
     private async Task<SnapshotView> FindAsync(
         string call, string volume, string name, CancellationToken cancellationToken) =>
         await DoAsync($"{call} {volume}@{name}",
-            Shelf.Snapshots.FirstOrDefault(one => one.Volume == volume && one.Name == name), cancellationToken) ??
+            Shelf.Snapshots.FirstOrDefault(one => one.Volume == volume && one.Name == name),
+            cancellationToken) ??
         throw new CommandException(ExitCode.NotFound, $"there is no snapshot {volume}@{name}");
 }

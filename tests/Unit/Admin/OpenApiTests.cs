@@ -69,8 +69,8 @@ public sealed class OpenApiTests
             }
             else if (route.TakesBytes)
             {
-                Assert.Equal(RequestReader.BytesType,
-                    operation.GetProperty("requestBody").GetProperty("content").EnumerateObject().Single().Name);
+                Assert.Equal(RequestReader.BytesType, operation.GetProperty("requestBody")
+                    .GetProperty("content").EnumerateObject().Single().Name);
             }
             else
             {

@@ -22,18 +22,21 @@ public sealed class SnapshotApiTests
     {
         await using AdminHost host = await AdminHost.StartAsync();
         AdminClient client = host.Client;
-        await client.CreateSnapshotAsync(new() { Volumes = ["web", "db"], Name = "n", Freeze = true }, s_none);
+        await client.CreateSnapshotAsync(
+            new() { Volumes = ["web", "db"], Name = "n", Freeze = true }, s_none);
         await client.SnapshotsAsync(null, s_none);
         await client.SnapshotsAsync("web", s_none);
         await client.SnapshotAsync("web", "monday", s_none);
         await client.DeleteSnapshotAsync("web", "monday", s_none);
         await client.OpenReadingAsync(new() { Volume = "web", Snapshot = "monday" }, s_none);
         await client.RenewReadingAsync("r1", s_none);
-        await client.RangesAsync("r1", new RangeRequest(FakeOperations.Mark.ToUpperInvariant(), 4096), s_none);
+        await client.RangesAsync(
+            "r1", new RangeRequest(FakeOperations.Mark.ToUpperInvariant(), 4096), s_none);
         await client.CloseReadingAsync("r1", s_none);
         await client.ScheduleSnapshotsAsync("web", new SnapshotScheduleSettings(24, 7, 4), s_none);
         await client.ScheduleSnapshotsAsync("web", null, s_none);
-        await client.ScheduleBackupsAsync("web", new() { Repository = "/b", At = "2:30", KeepLast = 3 }, s_none);
+        await client.ScheduleBackupsAsync(
+            "web", new() { Repository = "/b", At = "2:30", KeepLast = 3 }, s_none);
         await client.ScheduleBackupsAsync("web", null, s_none);
         await client.RecordBackupAsync("web", new() { Repository = "/b", Problem = "full" }, s_none);
         await client.BeginFillAsync("web", new FillRequest(Id), s_none);
@@ -86,7 +89,8 @@ public sealed class SnapshotApiTests
     {
         await using AdminHost host = await AdminHost.StartAsync();
         var client = ClusterClient.FromSocket(host.SocketPath);
-        Assert.Equal(HttpStatusCode.Accepted, (await host.AskAsync("POST", "/v1/nodes/a/drain", null)).Status);
+        Assert.Equal(
+            HttpStatusCode.Accepted, (await host.AskAsync("POST", "/v1/nodes/a/drain", null)).Status);
         _ = await client.DrainNodeAsync("a");
         _ = await client.DrainNodeAsync("a", new() { DropSnapshots = true });
         Assert.Equal(["drain a", "drain a", "drain a dropping"], host.Operations.Calls);

@@ -101,11 +101,14 @@ public sealed class SnapshotCommandTests
         var good = new BackupOutcome { Repository = "/b", Backup = "web/1", At = Samples.Later };
         VolumeView web = host.Operations.Answer = Samples.Volume() with
         {
-            SnapshotSchedule = new(24, 0, 4), LastBackup = good, LastTrialRestore = good with { IsTrial = true },
+            SnapshotSchedule = new(24, 0, 4), LastBackup = good,
+            LastTrialRestore = good with { IsTrial = true },
             BackupSchedule = new() { Repository = "/b", At = "02:30", Node = "a", KeepDaily = 7 },
-            LastBackupFailure = new() { Repository = "/b", At = Samples.Later.AddDays(1), Problem = "no room" },
+            LastBackupFailure =
+                new() { Repository = "/b", At = Samples.Later.AddDays(1), Problem = "no room" },
         };
-        host.Operations.Cluster = Samples.Cluster() with { Volumes = [web, Samples.Volume() with { Name = "db" }] };
+        host.Operations.Cluster =
+            Samples.Cluster() with { Volumes = [web, Samples.Volume() with { Name = "db" }] };
         Assert.Contains("""
             VOLUME LAST GOOD BACKUP     TRIAL RESTORE        SCHEDULE       REPOSITORY
             web    2031-02-03 04:05:06Z 2031-02-03 04:05:06Z 02:30 UTC on a /b

@@ -33,8 +33,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
         };
         var freeze = new Option<bool>("--freeze")
         {
-            Description = "Have the volume hook freeze the filesystem around the cut (default: the snapshot " +
-                "is as after a power cut)",
+            Description = "Have the volume hook freeze the filesystem around the cut (default: the " +
+                "snapshot is as after a power cut)",
         };
         var local = new Option<bool>("--local")
         {
@@ -75,7 +75,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
         {
             if (found is null)
             {
-                found = await session.Cluster.CreateSnapshotAsync(request, session.Ended).ConfigureAwait(false);
+                found = await session.Cluster.CreateSnapshotAsync(request, session.Ended)
+                    .ConfigureAwait(false);
                 isNew = true;
             }
         }
@@ -123,7 +124,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
 
     private static IEnumerable<Difference> DifferencesOf(SnapshotView found, SnapshotRequest request)
     {
-        static string Set(IEnumerable<string> volumes) => string.Join(',', volumes.Order(StringComparer.Ordinal));
+        static string Set(IEnumerable<string> volumes) =>
+            string.Join(',', volumes.Order(StringComparer.Ordinal));
         return Difference.Among(
             ("node", found.Node, request.Node),
             ("consistency", ValueWords.Of(found.Consistency),

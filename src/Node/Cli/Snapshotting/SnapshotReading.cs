@@ -38,7 +38,7 @@ internal sealed class SnapshotReading : IFrozenImage
 
     public ChangeMark Mark { get; }
 
-    /// <summary>Opens a reading. Dispose of it before the client, so that its room is freed at once.</summary>
+    /// <summary>Opens a reading. Dispose of it before the client, which frees its room at once.</summary>
     /// <param name="cluster">The daemon.</param>
     /// <param name="request">What to read; see <see cref="SnapshotRules.Source"/>.</param>
     /// <param name="time">Clock.</param>
@@ -49,7 +49,8 @@ internal sealed class SnapshotReading : IFrozenImage
         CancellationToken cancellationToken) =>
         new(cluster, await cluster.OpenReadingAsync(request, cancellationToken).ConfigureAwait(false), time);
 
-    public async ValueTask ReadAsync(long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
+    public async ValueTask ReadAsync(
+        long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         try
         {
@@ -65,7 +66,8 @@ internal sealed class SnapshotReading : IFrozenImage
         await RangesAsync(since: null, cancellationToken).ConfigureAwait(false) ??
         throw Unreadable("the daemon does not say where its data is");
 
-    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken cancellationToken) =>
+    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
+        ChangeMark since, CancellationToken cancellationToken) =>
         RangesAsync(since.ToString(), cancellationToken);
 
     public async ValueTask DisposeAsync()
@@ -97,7 +99,8 @@ internal sealed class SnapshotReading : IFrozenImage
         }
     }
 
-    private async Task<IReadOnlyList<ByteRange>?> RangesAsync(string? since, CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<ByteRange>?> RangesAsync(
+        string? since, CancellationToken cancellationToken)
     {
         List<ByteRange> all = [];
         for (long? next = 0; next is { } from;)
@@ -126,6 +129,6 @@ internal sealed class SnapshotReading : IFrozenImage
     }
 
     private IOException Unreadable(string why, Exception? cause = null) => new(
-        $"cannot read {View.Volume}{(View.Snapshot is { } name ? $"@{name}" : "")} on node {View.Node}: {why}",
-        cause);
+        $"cannot read {View.Volume}{(View.Snapshot is { } name ? $"@{name}" : "")} on node " +
+        $"{View.Node}: {why}", cause);
 }

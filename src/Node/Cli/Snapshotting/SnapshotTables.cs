@@ -51,8 +51,8 @@ internal static class SnapshotTables
     public static void One(SnapshotView one, Output output)
     {
         output.Row("snapshot", NameOf(one));
-        output.Row("taken", $"{one.TakenAt:u}, " +
-            (one.IsScheduled ? "by the schedule, which also deletes it" : "by hand; kept until it is deleted"));
+        output.Row("taken", $"{one.TakenAt:u}, " + (one.IsScheduled
+            ? "by the schedule, which also deletes it" : "by hand; kept until it is deleted"));
         if (one.Group is { } group)
         {
             output.Row("group", string.Join(", ", group));
@@ -109,8 +109,8 @@ internal static class SnapshotTables
             volumes.Select(volume => new[]
             {
                 volume.Name, volume.LastBackup is { } good ? $"{good.At:u}" : "never",
-                volume.LastTrialRestore is { } trial ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}"
-                    : "-",
+                volume.LastTrialRestore is { } trial
+                    ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
                 volume.BackupSchedule is { } schedule ? $"{schedule.At} UTC on {schedule.Node}" : "-",
                 volume.LastBackup?.Repository ?? volume.BackupSchedule?.Repository ?? "-",
             }));
@@ -121,16 +121,16 @@ internal static class SnapshotTables
     }
 
     /// <summary>A snapshot schedule in one line.</summary>
-    public static string Describe(SnapshotScheduleSettings schedule) =>
-        $"keeps {Counts((schedule.Hourly, "hourly"), (schedule.Daily, "daily"), (schedule.Weekly, "weekly"))}";
+    public static string Describe(SnapshotScheduleSettings schedule) => "keeps " +
+        Counts((schedule.Hourly, "hourly"), (schedule.Daily, "daily"), (schedule.Weekly, "weekly"));
 
     /// <summary>A backup schedule in one line.</summary>
     public static string Describe(BackupScheduleSettings schedule)
     {
         string kept = Counts((schedule.KeepLast, "newest"), (schedule.KeepDaily, "daily"),
             (schedule.KeepWeekly, "weekly"), (schedule.KeepMonthly, "monthly"));
-        return $"daily at {schedule.At} UTC{(schedule.Freeze ? ", frozen," : "")} by node {schedule.Node} to " +
-            $"{schedule.Repository}; keeps {(kept.Length == 0 ? "all" : kept)}" +
+        return $"daily at {schedule.At} UTC{(schedule.Freeze ? ", frozen," : "")} by node {schedule.Node} " +
+            $"to {schedule.Repository}; keeps {(kept.Length == 0 ? "all" : kept)}" +
             (schedule.TrialRestore ? "; trial restore monthly" : "");
     }
 

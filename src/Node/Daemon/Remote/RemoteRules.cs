@@ -47,7 +47,7 @@ internal static class RemoteRules
         ["PATCH /v1/log"] = "name the node: qublk log level LEVEL --node NAME",
 
         // The daemon would run a program and write files as root, and no role gives a shell on a node.
-        ["PUT /v1/volumes/{name}/backup-schedule"] = "run the command on the node that is to make the backups",
+        ["PUT /v1/volumes/{name}/backup-schedule"] = "run the command on the node that will make the backups",
     }.ToFrozenDictionary(StringComparer.Ordinal);
 
     /// <summary>The least role that may use a route. A volume's data may hold any secret.</summary>
