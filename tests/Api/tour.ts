@@ -107,14 +107,16 @@ async function volumes() {
 
 async function fill(block: Buffer) {
   const name = "copy";
-  const { id } = await ok(() => api.POST("/v1/volumes", { body: { name, sizeBytes: 4 * MiB, filling: "tour" } }));
+  const create = (name: string) =>
+    ok(() => api.POST("/v1/volumes", { body: { name, sizeBytes: 4 * MiB, filling: "tour" } }));
+  const { id } = await create(name);
   await ok(() => api.POST("/v1/volumes/{name}/fills", { ...of(name), body: { id } }));
   await ok(() => api.PUT("/v1/volumes/{name}/fills/{fill}/bytes/{offset}", {
-    params: { path: { name, fill: id, offset: MiB } }, headers: { "Content-Type": "application/octet-stream" },
-    body: "", bodySerializer: () => block,
+    params: { path: { name, fill: id, offset: MiB } }, body: "", bodySerializer: () => block,
+    headers: { "Content-Type": "application/octet-stream" },
   }));
   await ok(() => api.POST("/v1/volumes/{name}/fills/{fill}/end", { params: { path: { name, fill: id } } }));
-  const half = await ok(() => api.POST("/v1/volumes", { body: { name: "half", sizeBytes: MiB, filling: "tour" } }));
+  const half = await create("half");
   await ok(() =>
     api.DELETE("/v1/volumes/{name}/fills/{fill}", { params: { path: { name: "half", fill: half.id } } }));
 }
@@ -125,7 +127,8 @@ async function snapshots() {
   const copy = of("copy");
   await ok(() => api.POST("/v1/volumes/{name}/attach", { ...copy, body: { node: alpha.name, nbd: "" } }));
   await healthy("copy");
-  const [{ mark }] = await ok(() => api.POST("/v1/snapshots", { body: { volumes: ["copy"], name: "first" } }));
+  const [{ mark }] = await ok(() =>
+    api.POST("/v1/snapshots", { body: { volumes: ["copy"], name: "first" } }));
   assert.equal((await ok(() => api.GET("/v1/snapshots"))).snapshots.length, 1);
   assert.equal((await ok(() => api.GET("/v1/volumes/{name}/snapshots", copy))).snapshots.length, 1);
   const first = { params: { path: { name: "copy", snapshot: "first" } } };
@@ -134,7 +137,8 @@ async function snapshots() {
   const { id } = await ok(() => api.POST("/v1/readings", { body: { volume: "copy", snapshot: "first" } }));
   const reading = { params: { path: { reading: id } } };
   await ok(() => api.POST("/v1/readings/{reading}/renew", reading));
-  const changed = await ok(() => api.POST("/v1/readings/{reading}/ranges", { ...reading, body: { since: mark } }));
+  const changed = await ok(() =>
+    api.POST("/v1/readings/{reading}/ranges", { ...reading, body: { since: mark } }));
   assert.deepEqual(changed, { isKnown: true, ranges: [] });
   const bytes = await ok(() => api.GET("/v1/readings/{reading}/bytes/{offset}/{length}", {
     params: { path: { reading: id, offset: MiB, length: block.length } }, parseAs: "arrayBuffer",
@@ -151,9 +155,10 @@ async function schedules(volume: typeof db) {
   await ok(() => api.PUT("/v1/volumes/{name}/snapshot-schedule", { ...volume, body: { weekly: 1 } }));
   await ok(() => api.DELETE("/v1/volumes/{name}/snapshot-schedule", volume));
   const repository = `${alpha.socketPath}.backups`;
-  await ok(() => api.PUT("/v1/volumes/{name}/backup-schedule", { ...volume, body: { repository, at: "02:30" } }));
-  const { lastBackup } =
-    await ok(() => api.POST("/v1/volumes/{name}/backup-results", { ...volume, body: { repository, backup: "1" } }));
+  await ok(() =>
+    api.PUT("/v1/volumes/{name}/backup-schedule", { ...volume, body: { repository, at: "02:30" } }));
+  const { lastBackup } = await ok(() =>
+    api.POST("/v1/volumes/{name}/backup-results", { ...volume, body: { repository, backup: "1" } }));
   assert.equal(lastBackup?.backup, "1");
   await ok(() => api.DELETE("/v1/volumes/{name}/backup-schedule", volume));
 }

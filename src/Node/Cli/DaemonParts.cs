@@ -49,12 +49,8 @@ internal sealed class DaemonParts(
             new MonitoringServices(host, operations, drills, load, settings, around)).ConfigureAwait(false);
         var services = new AdminServices(
             operations, drills, new MonitorDesk(operations.Cluster, load, around),
-            new AccessDesk(operations.Cluster, settings.Remote, around), audit)
-        {
-            Fills = new FillDesk(operations, time),
-            Snapshots = snapshots,
-            Schedules = new ScheduleDesk(operations.Cluster, time),
-        };
+            new AccessDesk(operations.Cluster, settings.Remote, around), snapshots,
+            new ScheduleDesk(operations.Cluster, time), new FillDesk(operations, time), audit);
         RemoteServer? remote = settings.Remote is not { } listen ? null : await RemoteServer.StartAsync(
             new ListenerOptions(listen), new RemoteNode(host, operations.Cluster), services, logs, time)
             .ConfigureAwait(false);

@@ -37,11 +37,11 @@ internal sealed class AdminCall(
 
     public IAccessOperations Accesses => services.Accesses;
 
-    public ISnapshotOperations Snapshots => services.Snapshots!;
+    public ISnapshotOperations Snapshots => services.Snapshots;
 
-    public IScheduleOperations Schedules => services.Schedules!;
+    public IScheduleOperations Schedules => services.Schedules;
 
-    public IFillOperations Fills => services.Fills!;
+    public IFillOperations Fills => services.Fills;
 
     /// <summary>Who sent the request.</summary>
     public Caller Caller => RequestAudit.CallerOf(context);

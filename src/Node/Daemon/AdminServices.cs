@@ -8,17 +8,11 @@ namespace Ublk.Node.Daemon;
 /// <param name="Drills">Executes requests about drills and audit logs.</param>
 /// <param name="Monitor">Executes requests about load and log levels.</param>
 /// <param name="Accesses">Executes requests about remote access.</param>
+/// <param name="Snapshots">Executes requests about snapshots and readings.</param>
+/// <param name="Schedules">Executes requests about schedules and the results of backups.</param>
+/// <param name="Fills">Executes requests that fill new volumes.</param>
 /// <param name="Audit">Records the requests that change something.</param>
 internal sealed record AdminServices(
     IClusterOperations Operations, IDrillOperations Drills, IMonitorOperations Monitor,
-    IAccessOperations Accesses, AuditLog Audit)
-{
-    /// <summary>Executes requests about snapshots and readings.</summary>
-    public ISnapshotOperations? Snapshots { get; init; }
-
-    /// <summary>Executes requests about schedules and the results of backups.</summary>
-    public IScheduleOperations? Schedules { get; init; }
-
-    /// <summary>Executes requests that fill new volumes.</summary>
-    public IFillOperations? Fills { get; init; }
-}
+    IAccessOperations Accesses, ISnapshotOperations Snapshots, IScheduleOperations Schedules,
+    IFillOperations Fills, AuditLog Audit);

@@ -17,11 +17,8 @@ internal sealed partial class FakeOperations : IDrillOperations
     };
 
     /// <summary>All that a server needs. Without a node, the audit log writes nothing.</summary>
-    public AdminServices Services =>
-        new(this, this, this, this, new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System))
-        {
-            Snapshots = this, Schedules = this, Fills = this,
-        };
+    public AdminServices Services => new(this, this, this, this, this, this, this,
+        new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System));
 
     public Task<AuditPage> AuditAsync(
         string node, AuditRequest request, CancellationToken cancellationToken) =>

@@ -20,7 +20,7 @@ public sealed class RepeatableCommandTests
         "volume explain", "events", "top", "job", "drill plan", "drill list", "drill show", "drill status",
         "drill report", "drill verify", "drill compare", "metadata show", "local list", "local show",
         "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
-        "upgrade plan", "upgrade check", "snapshot list", "snapshot show",
+        "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =
