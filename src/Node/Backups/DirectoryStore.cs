@@ -36,6 +36,11 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
     public string Address { get; } = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
 
+    /// <summary>Whether a key is that of a file which waits for its name.</summary>
+    public static bool IsUnfinished(string key) =>
+        key.StartsWith(Unfinished, StringComparison.Ordinal) && key.Length == Unfinished.Length + 32 &&
+        key[Unfinished.Length..].All(char.IsAsciiHexDigitLower);
+
     public Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken) => Task.Run(
         () => Guard("read", key, () =>
         {
@@ -230,7 +235,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
             try
             {
-                SyncAll([.. batch.Select(waiting => waiting.File)]);
+                SyncAll([.. batch.Select(waiting => waiting.File)], wholeFilesystem: batch.Count > 1);
                 foreach ((string file, string key) in batch)
                 {
                     _ = MakeFolderOf(key);
@@ -266,7 +271,8 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
             try
             {
-                SyncAll(folders);
+                // Also for the names that a killed run has given, and this one relies on.
+                SyncAll(folders, wholeFilesystem: true);
             }
             catch (IOException failure)
             {
@@ -278,10 +284,9 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
     // One sync of the filesystem writes many files in one go. It does not reach the server of every kind of
     // filesystem, and may hide errors, so each file is asked as well; by then that costs no writing.
-    private void SyncAll(string[] paths)
+    private void SyncAll(string[] paths, bool wholeFilesystem)
     {
-        const int Few = 8;
-        if (paths.Length > Few)
+        if (wholeFilesystem)
         {
             Sync(Address, wholeFilesystem: true);
         }

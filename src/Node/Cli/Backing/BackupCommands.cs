@@ -11,6 +11,12 @@ internal static class BackupCommands
     public static Command Build(CompletionNames names) =>
         new("backup", "Backups of volumes in a directory or in S3; they can be restored without a cluster")
         {
+            new BackupInitCommand().Build(),
+            new BackupRunCommand(names).Build(),
+            BackupCheckCommands.List(names),
+            new BackupCheckCommands().Verify(),
+            new BackupRestoreCommand().Build(),
+            new BackupPruneCommand(names).Build(),
             DiffCommand.Build(names),
         };
 }

@@ -1,0 +1,245 @@
+using System.Buffers;
+using System.Text;
+using Ublk.Node.Backups.Age;
+using Ublk.Node.Common;
+using Ublk.Uring;
+
+namespace Ublk.Node.Backups;
+
+/// <summary>The objects of a store as a repository (docs/BACKUP.md has the format). Thread-safe.</summary>
+internal sealed partial class BackupRepository : IDisposable
+{
+    /// <summary>How many chunks are worked on at once: enough to hide round trips.</summary>
+    public const int InFlight = 8;
+
+    private const string Backups = "backups/";
+    private const string Chunks = "chunks/";
+    private const string Damaged = "damaged/";
+
+    private ChunkCodec _codec;
+
+    private BackupRepository(IObjectStore store, RepositoryConfig config)
+    {
+        (Store, Config) = (store, config);
+        _codec = new ChunkCodec(config.Recipients, namingKey: null, []);
+    }
+
+    public IObjectStore Store { get; }
+
+    public RepositoryConfig Config { get; }
+
+    public string Address => Store.Address;
+
+    /// <summary>The address as a word of a command in a message.</summary>
+    public string Word => ShellWord.Quote(Address);
+
+    /// <summary>Works on many chunks, each with a buffer of its own; the first failure ends all.</summary>
+    public static Task ForEachAsync<T>(
+        IEnumerable<T> items, Func<T, Memory<byte>, CancellationToken, Task> work, CancellationToken ended) =>
+        Parallel.ForEachAsync(
+            items, new ParallelOptions { MaxDegreeOfParallelism = InFlight, CancellationToken = ended },
+            async (item, token) =>
+            {
+                using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(Manifest.ChunkBytes);
+                await work(item, buffer.Memory[..Manifest.ChunkBytes], token).ConfigureAwait(false);
+            });
+
+    /// <summary>Prepares it for new chunks.</summary>
+    /// <exception cref="CommandException">The key is missing, needless, or another repository's.</exception>
+    public void UnlockWriting(string? namingKeyFile)
+    {
+        if (!NeedsKey(namingKeyFile, "--naming-key-file", "naming key"))
+        {
+            return;
+        }
+
+        NamingKey key = ReadKeys(() => NamingKey.ReadFile(namingKeyFile!));
+        Use(Config.IsSignedBy(key) ? key : throw new CommandException(ExitCode.Usage,
+            $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed that repository's " +
+            "public keys; give the file that 'qublk backup init' wrote for it"), []);
+    }
+
+    /// <summary>Prepares it for reading chunks.</summary>
+    /// <exception cref="CommandException">The key is missing, needless, or another repository's.</exception>
+    public async Task UnlockReadingAsync(string? keyFile, CancellationToken ended)
+    {
+        if (!NeedsKey(keyFile, "--key-file", "restore key"))
+        {
+            return;
+        }
+
+        IReadOnlyList<AgeIdentity> identities = ReadKeys(() => AgeIdentity.ReadFile(keyFile!));
+        if (!identities.Any(identity => Config.Recipients.Contains(identity.Recipient)))
+        {
+            throw new CommandException(ExitCode.Usage, $"{keyFile} is not a restore key of {Address}, which " +
+                $"is encrypted to {string.Join(", ", Config.Recipients)}");
+        }
+
+        NamingKey Unseal(byte[] file) =>
+            NamingKey.Parse(Encoding.ASCII.GetString(AgeFile.Decrypt(file, identities))) is { } key &&
+            Config.IsSignedBy(key) ? key : throw new DamageException("it is another repository's");
+        Use(await ReadEitherAsync(Store, SealedKey, Unseal, _flaws, ended).ConfigureAwait(false) ??
+            throw new DamageException($"{Address}/{SealedKey} is missing, and so is its spare copy"), identities);
+    }
+
+    /// <summary>The names of all backups, by volume, then oldest first.</summary>
+    public async Task<IReadOnlyList<string>> BackupsAsync(CancellationToken ended) =>
+        await Store.ListAsync(Backups, ended).Where(found => !IsHidden(found.Key))
+            .Select(found => found.Key[Backups.Length..]).Order(StringComparer.Ordinal)
+            .ToListAsync(ended).ConfigureAwait(false);
+
+    /// <summary>See <see cref="BackupNames.Find"/>.</summary>
+    public async Task<string> FindAsync(string wanted, CancellationToken ended) =>
+        BackupNames.Find(await BackupsAsync(ended).ConfigureAwait(false), wanted, Address);
+
+    /// <summary>Reads a manifest, or says what is wrong with it. Both are null if it is gone.</summary>
+    public async Task<(Manifest? Manifest, string? Problem)> TryReadAsync(string backup, CancellationToken ended)
+    {
+        try
+        {
+            byte[]? file = await Store.GetAsync(Backups + backup, ended).ConfigureAwait(false);
+            Manifest? manifest = file is null ? null : Manifest.Parse(file);
+            return manifest is null || manifest.Id == backup ? (manifest, null)
+                : (null, $"its manifest is that of {manifest.Id}, under another name");
+        }
+        catch (DamageException damage)
+        {
+            return (null, $"its manifest is damaged: {damage.Message}");
+        }
+        catch (IOException failure) when (failure is not IHasExitCode)
+        {
+            return (null, $"its manifest is not readable: {failure.Message}");
+        }
+    }
+
+    /// <summary>Reads a manifest.</summary>
+    /// <exception cref="DamageException">It is damaged.</exception>
+    public async Task<Manifest> ReadAsync(string backup, CancellationToken ended) =>
+        await TryReadAsync(backup, ended).ConfigureAwait(false) switch
+        {
+            ({ } manifest, _) => manifest,
+            (_, { } problem) => throw NotWhole(backup, problem),
+            _ => throw BackupNames.Missing(backup, Address),
+        };
+
+    public DamageException NotWhole(string backup, string problem) =>
+        new($"backup {backup} is not whole: {problem}; to see which are: qublk backup verify {Word}");
+
+    public Task PutAsync(Manifest manifest, CancellationToken ended) =>
+        Store.PutAsync(Backups + manifest.Id, manifest.ToFile(), ended);
+
+    public Task DeleteBackupAsync(string backup, CancellationToken ended) =>
+        Store.DeleteAsync(Backups + backup, ended);
+
+    /// <summary>Lists the chunks, without reading any.</summary>
+    public async Task<ChunkStock> StockAsync(CancellationToken ended)
+    {
+        var stock = new ChunkStock();
+        await foreach (StoredObject found in Store.ListAsync(Chunks, ended).ConfigureAwait(false))
+        {
+            if (ChunkName.TryParse(Path.GetFileName(found.Key).Split('.')[0], out ChunkName name) &&
+                found.Key == KeyOf(name))
+            {
+                stock.Sizes[name] = found.SizeBytes;
+            }
+        }
+
+        await foreach (StoredObject found in Store.ListAsync(Damaged, ended).ConfigureAwait(false))
+        {
+            if (ChunkName.TryParse(found.Key.AsSpan(Damaged.Length), out ChunkName name))
+            {
+                _ = stock.Damaged.Add(name);
+            }
+        }
+
+        return stock;
+    }
+
+    public ChunkName NameOf(ReadOnlySpan<byte> plain) => _codec.NameOf(plain);
+
+    /// <summary>Stores a chunk, and returns the size of its object.</summary>
+    public async Task<int> PutChunkAsync(ChunkName name, ReadOnlyMemory<byte> plain, CancellationToken ended)
+    {
+        using IMemoryOwner<byte> room = MemoryPool<byte>.Shared.Rent(ChunkCodec.RoomBytes);
+        ReadOnlyMemory<byte> stored = _codec.Encode(plain.Span, room.Memory);
+        await Store.PutAsync(KeyOf(name), stored, ended).ConfigureAwait(false);
+        return stored.Length;
+    }
+
+    /// <summary>Fills a buffer that has the length of a chunk.</summary>
+    /// <exception cref="DamageException">The chunk is missing or damaged.</exception>
+    public async Task ReadChunkAsync(ChunkName name, Memory<byte> plain, CancellationToken ended)
+    {
+        byte[] stored = await Store.GetAsync(KeyOf(name), ended).ConfigureAwait(false) ??
+            throw new DamageException($"{KeyOf(name)} is missing");
+        try
+        {
+            if (_codec.Decode(name, stored, plain.Span) != plain.Length)
+            {
+                throw new DamageException("it is too short");
+            }
+        }
+        catch (DamageException damage)
+        {
+            throw new DamageException($"{KeyOf(name)} is damaged: {damage.Message}");
+        }
+    }
+
+    public Task DeleteChunkAsync(ChunkName name, CancellationToken ended) =>
+        Store.DeleteAsync(KeyOf(name), ended);
+
+    /// <summary>Notes that a chunk has to be stored again, or takes the note back.</summary>
+    public Task NoteAsync(ChunkName name, bool isDamaged, CancellationToken ended) => isDamaged
+        ? Store.PutAsync($"{Damaged}{name}", ReadOnlyMemory<byte>.Empty, ended)
+        : Store.DeleteAsync($"{Damaged}{name}", ended);
+
+    public void Dispose()
+    {
+        _codec.Dispose();
+        Store.Dispose();
+    }
+
+    // File managers and copying programs leave such files.
+    private static bool IsHidden(string key) => Path.GetFileName(key).StartsWith('.');
+
+    private string KeyOf(ChunkName name)
+    {
+        string text = name.ToString();
+        return $"{Chunks}{text[..2]}/{text}.zst{(Config.IsEncrypted ? ".age" : "")}";
+    }
+
+    private void Use(NamingKey key, IReadOnlyList<AgeIdentity> identities)
+    {
+        _codec.Dispose();
+        _codec = new ChunkCodec(Config.Recipients, key, identities);
+    }
+
+    // A needless key is refused: its owner believes that the backups are encrypted.
+    private bool NeedsKey(string? file, string option, string what) => (Config.IsEncrypted, file) switch
+    {
+        (true, null) => throw new CommandException(
+            ExitCode.Usage, $"{Address} is encrypted; give its {what} with {option} FILE"),
+        (false, not null) => throw new CommandException(ExitCode.Usage,
+            $"{Address} is not encrypted; leave out {option}, or see 'qublk backup init --help'"),
+        _ => Config.IsEncrypted,
+    };
+}
+
+/// <summary>The chunks that a repository lists.</summary>
+internal sealed class ChunkStock
+{
+    /// <summary>The size of each object.</summary>
+    public Dictionary<ChunkName, long> Sizes { get; } = [];
+
+    /// <summary>Those that a verification has found damaged.</summary>
+    public HashSet<ChunkName> Damaged { get; } = [];
+
+    /// <summary>Whether a chunk is there, and nothing is known against it.</summary>
+    public bool Has(ChunkName name) => Sizes.GetValueOrDefault(name) > 0 && !Damaged.Contains(name);
+
+    /// <summary>What a backup lacks; null if nothing.</summary>
+    public string? ProblemOf(Manifest manifest) =>
+        manifest.Chunks.Count(chunk => !Has(chunk.Name)) is > 0 and int count
+            ? $"{count} of its {manifest.Chunks.Count} chunks {(count == 1 ? "is" : "are")} missing or damaged"
+            : null;
+}

@@ -1,0 +1,148 @@
+using System.Collections.Concurrent;
+using Ublk.Node.Common;
+
+namespace Ublk.Node.Backups;
+
+/// <summary>A backup, and whether it can be restored. Most is null if its manifest is damaged.</summary>
+internal sealed record BackupState
+{
+    public required string Backup { get; init; }
+
+    public required string Volume { get; init; }
+
+    /// <summary>Whether the checks that were made found nothing.</summary>
+    public bool IsWhole => Problem is null;
+
+    public string? Problem { get; init; }
+
+    public DateTimeOffset? TakenAt { get; init; }
+
+    public string? Snapshot { get; init; }
+
+    /// <summary>crash, or frozen.</summary>
+    public string? Consistency { get; init; }
+
+    public long? SizeBytes { get; init; }
+
+    /// <summary>The chunks that are not holes.</summary>
+    public long? DataBytes { get; init; }
+
+    public string? Mark { get; init; }
+
+    public static BackupState Of(string name, Manifest? manifest, string? problem) => new()
+    {
+        Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem, TakenAt = BackupNames.TimeOf(name),
+        Snapshot = manifest?.Source.Snapshot, Consistency = manifest?.Source.Consistency,
+        SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.DataBytes, Mark = manifest?.Mark.ToString(),
+    };
+}
+
+/// <summary>Finds out which backups are whole. A chunk that several of them share is read once.</summary>
+internal sealed class Verification(BackupRepository repository, Attendance attendance)
+{
+    // So many failures in a row mean that the store is away, which says nothing about its chunks.
+    private const int MostFailures = 32;
+
+    private readonly ConcurrentDictionary<ChunkName, string?> _problems = new();
+    private int _failures;
+
+    /// <summary>Judges backups by their manifests and by the list of chunks; needs no key.</summary>
+    public async Task<IReadOnlyList<BackupState>> ListAsync(IReadOnlyList<string> names, CancellationToken ended)
+    {
+        ChunkStock stock = await repository.StockAsync(ended).ConfigureAwait(false);
+        return await JudgeAsync(names, (manifest, _) => Task.FromResult(stock.ProblemOf(manifest)), ended)
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Reads every chunk of some backups, and notes the damaged ones for the next run.</summary>
+    public async Task<IReadOnlyList<BackupState>> ReadAsync(IReadOnlyList<string> names, CancellationToken ended)
+    {
+        ChunkStock stock = await repository.StockAsync(ended).ConfigureAwait(false);
+        IReadOnlyList<BackupState> states = await JudgeAsync(names, async (manifest, place) =>
+        {
+            await ReadAsync(manifest, part => attendance.Progress((place + part) / names.Count), ended)
+                .ConfigureAwait(false);
+            ChunkEntry[] bad = [.. manifest.Chunks.Where(chunk => _problems[chunk.Name] is not null)];
+            return bad.Length == 0 ? null : $"{bad.Length} of its {manifest.Chunks.Count} chunks cannot be " +
+                $"restored, the first at {bad[0].Number} MiB: {_problems[bad[0].Name]}";
+        }, ended).ConfigureAwait(false);
+        await NoteAsync(stock, ended).ConfigureAwait(false);
+        return states;
+    }
+
+    private async Task<IReadOnlyList<BackupState>> JudgeAsync(
+        IReadOnlyList<string> names, Func<Manifest, int, Task<string?>> judge, CancellationToken ended)
+    {
+        List<BackupState> states = [];
+        foreach ((int place, string name) in names.Index())
+        {
+            (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended).ConfigureAwait(false);
+            if (manifest is not null || problem is not null)
+            {
+                states.Add(BackupState.Of(
+                    name, manifest, problem ?? await judge(manifest!, place).ConfigureAwait(false)));
+            }
+        }
+
+        return states;
+    }
+
+    private Task ReadAsync(Manifest manifest, Action<double> progress, CancellationToken ended)
+    {
+        ChunkEntry[] unread =
+            [.. manifest.Chunks.Where(chunk => !_problems.ContainsKey(chunk.Name)).DistinctBy(chunk => chunk.Name)];
+        int done = 0;
+        return BackupRepository.ForEachAsync(unread, async (chunk, buffer, token) =>
+        {
+            _problems[chunk.Name] = await ProblemOfAsync(chunk.Name, buffer[..manifest.LengthOf(chunk.Number)], token)
+                .ConfigureAwait(false);
+            progress((double)Interlocked.Increment(ref done) / unread.Length);
+        }, ended);
+    }
+
+    private async Task<string?> ProblemOfAsync(ChunkName name, Memory<byte> buffer, CancellationToken ended)
+    {
+        try
+        {
+            await repository.ReadChunkAsync(name, buffer, ended).ConfigureAwait(false);
+            Volatile.Write(ref _failures, 0);
+            return null;
+        }
+        catch (DamageException damage)
+        {
+            return damage.Message;
+        }
+        catch (IOException failure) when (failure is not IHasExitCode)
+        {
+            if (Interlocked.Increment(ref _failures) >= MostFailures)
+            {
+                throw;
+            }
+
+            return failure.Message;
+        }
+    }
+
+    // A damaged object is not deleted: the fault may be this host's, or its bytes may be worth a rescue.
+    private async Task NoteAsync(ChunkStock stock, CancellationToken ended)
+    {
+        KeyValuePair<ChunkName, string?>[] news =
+            [.. _problems.Where(chunk => chunk.Value is not null != stock.Damaged.Contains(chunk.Key))];
+        if (news.Length == 0)
+        {
+            return;
+        }
+
+        try
+        {
+            await BackupRepository.ForEachAsync(
+                news, (chunk, _, token) => repository.NoteAsync(chunk.Key, chunk.Value is not null, token), ended)
+                .ConfigureAwait(false);
+            await repository.Store.FlushAsync(ended).ConfigureAwait(false);
+        }
+        catch (IOException failure)
+        {
+            attendance.Remark($"the result is not noted, so no run will mend these chunks: {failure.Message}");
+        }
+    }
+}

@@ -1,0 +1,189 @@
+using System.CommandLine;
+using Ublk.Node.Backups;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using static Ublk.Node.Cli.Backing.RepositoryOptions;
+
+namespace Ublk.Node.Cli.Backing;
+
+/// <summary>Lists and verifies backups.</summary>
+internal sealed class BackupCheckCommands
+{
+    private const string Listed = "listed", Read = "read", Restored = "restored";
+
+    private readonly Argument<string?> _backup = new("BACKUP")
+    {
+        Description = "VOLUME/TIME, or VOLUME for its newest backup (default: all backups; with --restore, " +
+            "the newest of each volume)",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+
+    private readonly Option<bool> _quick = new("--quick")
+    {
+        Description = "Only check the manifests, and that each chunk is there; needs no key",
+    };
+
+    private readonly Option<bool> _restore = new("--restore")
+    {
+        Description = "Restore to a scratch file on trial, and compare each chunk",
+    };
+
+    private readonly Option<string?> _check = new("--check")
+    {
+        Description = "With --restore: a program that gets the image's path, and ends with 0 if it is good",
+        HelpName = "PROGRAM",
+    };
+
+    private readonly Option<string?> _scratch = new("--scratch")
+    {
+        Description = "With --restore: the directory for the image (default: $TMPDIR, else /var/tmp)",
+        HelpName = "DIR",
+    };
+
+    private readonly Option<bool> _record = new("--record")
+    {
+        Description = "With --restore: tell the cluster the result, for 'qublk status'",
+    };
+
+    public static Command List(CompletionNames names)
+    {
+        var volume = new Argument<string?>("VOLUME")
+        {
+            Description = "Name of the volume (default: all volumes)", Arity = ArgumentArity.ZeroOrOne,
+        };
+        volume.CompletionSources.Add(_ => names.Volumes);
+        return RepositorySession.Of(new Command("list", "List backups") { volume }, "nothing was changed",
+            async session =>
+            {
+                using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
+                string? wanted = session.Parse.GetValue(volume)?.TrimEnd('/');
+                string[] all =
+                [
+                    .. (await repository.BackupsAsync(session.Ended).ConfigureAwait(false))
+                        .Where(name => wanted is null || name == wanted || BackupNames.VolumeOf(name) == wanted),
+                ];
+                return Answer(session, repository, Listed, await session.AttendAsync("listing", repository,
+                    attendance => new Verification(repository, attendance).ListAsync(all, session.Ended))
+                    .ConfigureAwait(false));
+            });
+    }
+
+    public Command Verify() => RepositorySession.Of(
+        new Command("verify", "Read backups, and say which are whole; the next run mends damaged chunks")
+        {
+            _backup, KeyFile, _quick, _restore, _check, _scratch, _record, Wait,
+        }.AsksDaemon(),
+        "the verification is not complete", VerifyAsync);
+
+    private static int Answer(
+        RepositorySession session, BackupRepository repository, string depth, IReadOnlyList<BackupState> states) =>
+        session.Output.Answer(
+            new BackupsReport(repository.Address, depth, states, repository.Flaws), BackupJson.Default.BackupsReport,
+            (report, output) =>
+            {
+                if (states.Count == 0)
+                {
+                    output.Say($"no backups; make one with: qublk backup run {repository.Word} VOLUME");
+                    return;
+                }
+
+                static string Size(long? bytes) => bytes is { } known ? Sizes.Format(known) : "-";
+                string good = depth switch { Listed => "present", Read => "whole", _ => Restored };
+                output.Table(["BACKUP", "SIZE", "DATA", "CONSISTENCY", "SNAPSHOT", "STATE"], states.Select(one =>
+                    new[]
+                    {
+                        one.Backup, Size(one.SizeBytes), Size(one.DataBytes), one.Consistency ?? "-",
+                        one.Snapshot ?? "-", one.IsWhole ? good : "DAMAGED",
+                    }));
+                foreach (BackupState damaged in states.Where(one => !one.IsWhole))
+                {
+                    output.Say($"{damaged.Backup}: {damaged.Problem}");
+                }
+            });
+
+    private async Task<int> VerifyAsync(RepositorySession session)
+    {
+        bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
+        RefuseIf(isQuick && isTrial, "--quick and --restore exclude each other");
+        RefuseIf(!isTrial && (session.Value(_check) ?? session.Value(_scratch)) is not null ||
+            !isTrial && session.Value(_record), "--check, --scratch and --record are for a trial; add --restore");
+        string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
+        using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
+        if (!isQuick || session.Value(KeyFile) is not null)
+        {
+            await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended).ConfigureAwait(false);
+        }
+
+        List<string> refusals = [];
+        IReadOnlyList<BackupState> states = await session.AttendAsync("verifying", repository, LockKind.Read,
+            async (attendance, _) =>
+            {
+                IReadOnlyList<string> names = await ChooseAsync(session, repository).ConfigureAwait(false);
+                var verification = new Verification(repository, attendance);
+                return await (isTrial ? TryAsync(session, repository, attendance, check, names, refusals)
+                    : isQuick ? verification.ListAsync(names, session.Ended)
+                    : verification.ReadAsync(names, session.Ended)).ConfigureAwait(false);
+            }).ConfigureAwait(false);
+        _ = Answer(session, repository, isTrial ? Restored : isQuick ? Listed : Read, states);
+        BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
+        return damaged.Length > refusals.Count
+            ? session.Output.Fail(ExitCode.BadImage, (damaged is [var only]
+                ? $"backup {only.Backup} is not whole: {only.Problem}"
+                : $"{damaged.Length} of {states.Count} backups are not whole") +
+                "; the next 'qublk backup run' stores again what the volume still has")
+            : refusals.Count > 0 ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
+            : (int)ExitCode.Success;
+    }
+
+    private async Task<IReadOnlyList<string>> ChooseAsync(RepositorySession session, BackupRepository repository)
+    {
+        IReadOnlyList<string> all = await repository.BackupsAsync(session.Ended).ConfigureAwait(false);
+        if (session.Parse.GetValue(_backup) is { } wanted)
+        {
+            return [BackupNames.Find(all, wanted, repository.Address)];
+        }
+
+        // A script that verifies must not hear "good" of a repository that has lost all its backups.
+        IReadOnlyList<string> names = !session.Value(_restore) ? all :
+        [
+            .. all.Where(name => BackupNames.TimeOf(name) is not null)
+                .GroupBy(BackupNames.VolumeOf, StringComparer.Ordinal).Select(volume => volume.Last()),
+        ];
+        return names.Count > 0 ? names : throw new CommandException(ExitCode.NotFound,
+            $"{repository.Address} has no backups; make one with: qublk backup run {repository.Word} VOLUME");
+    }
+
+    private async Task<IReadOnlyList<BackupState>> TryAsync(
+        RepositorySession session, BackupRepository repository, Attendance attendance, string? check,
+        IReadOnlyList<string> names, List<string> refusals)
+    {
+        string scratch = session.Value(_scratch) ??
+            (Environment.GetEnvironmentVariable("TMPDIR") is { Length: > 0 } usual ? usual : "/var/tmp");
+        var trial = new TrialRestore(repository, scratch, check, attendance);
+        using AdminClient? cluster =
+            session.Value(_record) ? AdminVerb.ClientOf(session.Parse, attendance.Time) : null;
+        List<BackupState> states = [];
+        foreach (string name in names)
+        {
+            (BackupState state, string? refusal) = await trial.RunAsync(name, session.Ended).ConfigureAwait(false);
+            if (refusal is not null)
+            {
+                state = state with { Problem = $"it was restored, but its check failed: {refusal}" };
+                refusals.Add($"backup {name} was restored, but its check failed: {refusal}");
+            }
+
+            states.Add(state);
+            var outcome = new BackupOutcome
+            {
+                Repository = repository.Address, IsTrial = true, Backup = name, Problem = state.Problem,
+            };
+            if (cluster is not null &&
+                await session.RecordAsync(cluster, state.Volume, outcome).ConfigureAwait(false) is { } why)
+            {
+                attendance.Remark($"'qublk status' will not show the trial of {name}: {why}");
+            }
+        }
+
+        return states;
+    }
+}

@@ -1,0 +1,28 @@
+using System.Text.Json.Serialization;
+using Ublk.Node.Backups;
+
+namespace Ublk.Node.Cli.Backing;
+
+/// <summary>The result of 'backup init'.</summary>
+internal sealed record InitReport(string Repository, bool IsEncrypted, IReadOnlyList<string> Recipients);
+
+/// <summary>The result of 'backup list' and 'backup verify'.</summary>
+/// <param name="Repository">Its address.</param>
+/// <param name="Checked">How deep: listed, read, or restored.</param>
+/// <param name="Backups">By volume, then oldest first.</param>
+/// <param name="Flaws">What is damaged, but has a spare copy.</param>
+internal sealed record BackupsReport(
+    string Repository, string Checked, IReadOnlyList<BackupState> Backups, IReadOnlyList<string> Flaws);
+
+/// <summary>The result of 'backup restore'.</summary>
+internal sealed record RestoreReport(string Backup, string Path, long SizeBytes, long DataBytes);
+
+[JsonSourceGenerationOptions(WriteIndented = true,
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(InitReport))]
+[JsonSerializable(typeof(RunReport))]
+[JsonSerializable(typeof(BackupsReport))]
+[JsonSerializable(typeof(RestoreReport))]
+[JsonSerializable(typeof(PruneReport))]
+internal sealed partial class BackupJson : JsonSerializerContext;

@@ -1,0 +1,133 @@
+using System.CommandLine;
+using Spectre.Console;
+using Ublk.Node.Backups;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+
+namespace Ublk.Node.Cli.Backing;
+
+/// <summary>One run of a command that uses a repository. It needs no daemon.</summary>
+/// <param name="Parse">The command line.</param>
+/// <param name="Output">Where the answer goes.</param>
+/// <param name="Ended">Cancelled by a signal.</param>
+internal sealed record RepositorySession(ParseResult Parse, Output Output, CancellationToken Ended)
+{
+    private static readonly TimeSpan s_recordLimit = TimeSpan.FromSeconds(20);
+
+    public CommandSurroundings Around => (CommandSurroundings)Parse.InvocationConfiguration;
+
+    private string Address => Parse.GetRequiredValue(RepositoryOptions.Repository);
+
+    /// <summary>Sets what a verb does.</summary>
+    /// <param name="command">The verb.</param>
+    /// <param name="whenStopped">What a signal leaves behind.</param>
+    /// <param name="body">Its body; returns the exit code.</param>
+    public static Command Of(Command command, string whenStopped, Func<RepositorySession, Task<int>> body)
+    {
+        command.Arguments.Insert(0, RepositoryOptions.Repository);
+        command.Options.Add(RepositoryOptions.CredentialsFile);
+        command.Run(async (parse, output, ended) =>
+        {
+            try
+            {
+                return await body(new RepositorySession(parse, output, ended)).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException) when (ended.IsCancellationRequested)
+            {
+                return output.Fail(ExitCode.Interrupted, $"stopped; {whenStopped}");
+            }
+        });
+        return command;
+    }
+
+    public T? Value<T>(Option<T> option) => Parse.GetValue(option);
+
+    public IObjectStore OpenStore() =>
+        ObjectStores.Open(Address, Value(RepositoryOptions.CredentialsFile), Around.Time);
+
+    public async Task<BackupRepository> OpenAsync() =>
+        await BackupRepository.OpenAsync(OpenStore(), Ended).ConfigureAwait(false);
+
+    /// <summary>A remark for people. With --json, standard error has nothing but an error.</summary>
+    public void Remark(string text)
+    {
+        if (!Output.IsJson)
+        {
+            Output.Remark(text);
+        }
+    }
+
+    /// <summary>Does work, with a progress bar on a terminal.</summary>
+    public async Task<T> AttendAsync<T>(string title, BackupRepository repository, Func<Attendance, Task<T>> work)
+    {
+        foreach (string flaw in repository.Flaws)
+        {
+            Remark(flaw);
+        }
+
+        var attendance = new Attendance(Around.Time,
+            Value(RepositoryOptions.Wait) is { } seconds ? TimeSpan.FromSeconds(seconds) : Attendance.UsualWait);
+        if (Output.Progress(Around.Time) is not { } progress)
+        {
+            return await work(attendance with { Remark = Remark }).ConfigureAwait(false);
+        }
+
+        // A line that is written beside the bar would be wiped out with it.
+        List<string> remarks = [];
+        try
+        {
+            return await progress.AutoClear(true)
+                .Columns(new TaskDescriptionColumn(), new ProgressBarColumn(), new PercentageColumn())
+                .StartAsync(context =>
+                {
+                    ProgressTask bar = context.AddTask(title, maxValue: 1);
+                    return work(attendance with
+                    {
+                        Progress = part => (bar.Description, bar.Value) = (title, part),
+                        Remark = text =>
+                        {
+                            remarks.Add(text);
+                            bar.Description = Markup.Escape(text);
+                        },
+                    });
+                }).ConfigureAwait(false);
+        }
+        finally
+        {
+            remarks.ForEach(Remark);
+        }
+    }
+
+    /// <summary>Does work under a lock, with a progress bar on a terminal.</summary>
+    public Task<T> AttendAsync<T>(
+        string title, BackupRepository repository, LockKind kind, Func<Attendance, RepositoryLock, Task<T>> work) =>
+        AttendAsync(title, repository, async attendance =>
+        {
+            RepositoryLock held =
+                await RepositoryLock.TakeAsync(repository.Store, kind, attendance, Ended).ConfigureAwait(false);
+            await using (held.ConfigureAwait(false))
+            {
+                return await work(attendance, held).ConfigureAwait(false);
+            }
+        });
+
+    /// <summary>Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.</summary>
+    public async Task<string?> RecordAsync(AdminClient cluster, string volume, BackupOutcome outcome)
+    {
+        using var limit = new CancellationTokenSource(s_recordLimit, Around.Time);
+        try
+        {
+            _ = await cluster.RecordBackupAsync(volume, outcome with
+            {
+                Repository = ScheduleRules.Fitted(outcome.Repository),
+                Problem = outcome.Problem is { } problem ? ScheduleRules.Fitted(problem) : null,
+            }, limit.Token).ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception failure) when (failure is CommandException or IOException or OperationCanceledException)
+        {
+            return failure is OperationCanceledException ? "the daemon did not answer" : failure.Message;
+        }
+    }
+}
