@@ -29,7 +29,8 @@ internal static class AgeFile
         for (int piece = 0; piece < pieces; piece++)
         {
             int length = Math.Min(plain.Length, PieceBytes);
-            cipher.Encrypt(Nonce(piece, pieces), plain[..length], rest[..length], rest.Slice(length, TagBytes));
+            cipher.Encrypt(
+                Nonce(piece, pieces), plain[..length], rest[..length], rest.Slice(length, TagBytes));
             plain = plain[length..];
             rest = rest[(length + TagBytes)..];
         }

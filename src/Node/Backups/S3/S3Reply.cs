@@ -22,7 +22,8 @@ internal sealed record S3Reply(HttpStatusCode Status, byte[] Body, bool HasTag, 
     public bool IsGood => Status is HttpStatusCode.OK or HttpStatusCode.NoContent;
 
     /// <summary>Whether the bucket is there and the object is not. Any web server can say 404.</summary>
-    public bool IsNoSuchKey => Status == HttpStatusCode.NotFound && Text(Root("Error"), "Code") == "NoSuchKey";
+    public bool IsNoSuchKey =>
+        Status == HttpStatusCode.NotFound && Text(Root("Error"), "Code") == "NoSuchKey";
 
     /// <summary>The failure that it reports.</summary>
     public S3Exception Refusal(S3Credentials credentials)
@@ -38,7 +39,8 @@ internal sealed record S3Reply(HttpStatusCode Status, byte[] Body, bool HasTag, 
             ("NoSuchBucket", _) => ("create the bucket first", ExitCode.NotFound),
             ("RequestTimeTooSkewed", _) => ("set this host's clock", ExitCode.Failure),
             ("AuthorizationHeaderMalformed", _) or (_, >= 300 and < 400) => (
-                $"check endpoint and region in {file}" + (region is null ? "" : $": the bucket is in {region}"),
+                $"check endpoint and region in {file}" +
+                (region is null ? "" : $": the bucket is in {region}"),
                 ExitCode.Failure),
             ("SignatureDoesNotMatch" or "InvalidAccessKeyId" or "InvalidToken" or "ExpiredToken", _) =>
                 ($"check the keys in {file}", ExitCode.NoPermission),
@@ -50,7 +52,8 @@ internal sealed record S3Reply(HttpStatusCode Status, byte[] Body, bool HasTag, 
         string said = $"{(int)Status} {code ?? Status.ToString()}" +
             (Text(error, "Message") is { Length: > 0 } message ? $": {message.TrimEnd('.')}" : "");
         return new S3Exception(
-            $"answers {Quoted(said, credentials)}{(advice is null ? "" : $"; {Quoted(advice, credentials)}")}",
+            $"answers {Quoted(said, credentials)}" +
+                (advice is null ? "" : $"; {Quoted(advice, credentials)}"),
             exit)
         { IsPassing = isPassing };
     }
@@ -99,7 +102,8 @@ internal sealed record S3Reply(HttpStatusCode Status, byte[] Body, bool HasTag, 
     // The server's words go to terminals, logs and the cluster's metadata.
     private static string Quoted(string text, S3Credentials credentials)
     {
-        foreach (string secret in new[] { credentials.SecretAccessKey, credentials.SessionToken }.OfType<string>())
+        string?[] secrets = [credentials.SecretAccessKey, credentials.SessionToken];
+        foreach (string secret in secrets.OfType<string>())
         {
             text = text.Replace(secret, "***", StringComparison.Ordinal);
         }

@@ -9,7 +9,7 @@ using Ublk.Node.Common;
 
 namespace Ublk.Node.Backups.S3;
 
-/// <summary>Sends signed requests to the endpoint of a credentials file, and repeats them. Thread-safe.</summary>
+/// <summary>Sends signed requests to one endpoint, and repeats them. Thread-safe.</summary>
 internal sealed class S3Server : IDisposable
 {
     // The pauses double from a quarter of a second: two minutes in all, enough for a server's restart.
@@ -35,7 +35,8 @@ internal sealed class S3Server : IDisposable
     {
         _credentials = credentials;
         _time = time;
-        X509ChainPolicy? authorities = credentials.Endpoint.Scheme == Uri.UriSchemeHttps ? Authorities() : null;
+        X509ChainPolicy? authorities =
+            credentials.Endpoint.Scheme == Uri.UriSchemeHttps ? Authorities() : null;
         _http = new HttpMessageInvoker(new SocketsHttpHandler
         {
             // Only the endpoint that the operator named gets the data.
@@ -62,7 +63,7 @@ internal sealed class S3Server : IDisposable
     /// <param name="target">Path and query, escaped.</param>
     /// <param name="body">What a PUT stores.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="S3Exception">Its message continues a sentence that begins with the server.</exception>
+    /// <exception cref="S3Exception">Its message says what the server does.</exception>
     public async Task<S3Reply> SendAsync(
         HttpMethod method, string target, ReadOnlyMemory<byte> body, CancellationToken cancellationToken)
     {

@@ -35,7 +35,8 @@ internal sealed class S3Store : IObjectStore
     /// <inheritdoc/>
     public async Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken)
     {
-        S3Reply reply = await SendAsync($"read {key}", HttpMethod.Get, PathOf(key), default, cancellationToken);
+        S3Reply reply =
+            await SendAsync($"read {key}", HttpMethod.Get, PathOf(key), default, cancellationToken);
         return !reply.IsGood ? null
             : reply.HasTag ? reply.Body : throw Failure($"read {key}", $"sends no ETag; {S3Reply.NotS3}");
     }
@@ -43,7 +44,8 @@ internal sealed class S3Store : IObjectStore
     /// <inheritdoc/>
     public async Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
-        S3Reply reply = await SendAsync($"write {key}", HttpMethod.Put, PathOf(key), bytes, cancellationToken);
+        S3Reply reply =
+            await SendAsync($"write {key}", HttpMethod.Put, PathOf(key), bytes, cancellationToken);
         if (reply is not { IsGood: true, HasTag: true })
         {
             throw Failure($"write {key}", $"does not confirm it with an ETag; {S3Reply.NotS3}");
@@ -85,8 +87,8 @@ internal sealed class S3Store : IObjectStore
     /// <inheritdoc/>
     public void Dispose() => _server.Dispose();
 
-    private string PathOf(string key) =>
-        $"/{_address.Bucket}/{string.Join('/', (_address.Prefix + key).Split('/').Select(Uri.EscapeDataString))}";
+    private string PathOf(string key) => string.Join(
+        '/', $"/{_address.Bucket}/{_address.Prefix}{key}".Split('/').Select(Uri.EscapeDataString));
 
     private async Task<S3Reply> SendAsync(
         string what, HttpMethod method, string target, ReadOnlyMemory<byte> body, CancellationToken token)

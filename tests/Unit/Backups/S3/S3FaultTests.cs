@@ -1,0 +1,185 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Ublk.Node.Backups;
+using Ublk.Node.Backups.S3;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Backups.S3;
+
+/// <summary>The store against a server that fails as told, with one answer for each connection.</summary>
+public sealed class S3FaultTests : IDisposable
+{
+    private const string HangUp = "", Silence = "silence";
+    private const string Entry = "<Contents><Key>p/a</Key><Size>1</Size>" +
+        "<LastModified>2026-01-01T00:00:00.000Z</LastModified></Contents>";
+    private const string Last = "<IsTruncated>false</IsTruncated>", More = "<IsTruncated>true</IsTruncated>";
+
+    private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+    private readonly ConcurrentQueue<string> _requests = new();
+    private readonly PauselessTime _time = new();
+    private readonly string _file = Path.GetTempFileName();
+    private readonly IObjectStore _store;
+
+    public S3FaultTests()
+    {
+        _listener.Start();
+        File.WriteAllText(_file, $"endpoint = http://{_listener.LocalEndpoint}\naccess_key_id = id\n" +
+            "secret_access_key = the-secret\nsession_token = the-token\n");
+        _store = ObjectStores.Open("s3://bucket/p", _file, _time);
+    }
+
+    [Fact]
+    public async Task PassingFaultsAreOutlasted()
+    {
+        Serve(
+            Error(503, "SlowDown"), HangUp, Answer(502, "<html>"), Silence, Error(400, "RequestTimeout"),
+            Answer(200, "whole bytes")[..^3], Answer(429, ""), Answer(200, "whole bytes"));
+        Assert.Equal("whole bytes"u8.ToArray(), await _store.GetAsync("a", default));
+        Assert.Equal(8, _requests.Count);
+        Assert.All(
+            _requests, request => Assert.Contains("token: the-token", request, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task AnUploadIsRepeatedWhole()
+    {
+        Serve(Error(500, "InternalError"), Answer(200, ""));
+        await _store.PutAsync("a", "bytes"u8.ToArray(), default);
+        Assert.Equal(2, _requests.Count);
+        Assert.All(_requests, request => Assert.Matches("(?s)^PUT /bucket/p/a .*\nbytes$", request));
+    }
+
+    [Fact]
+    public async Task ALastingFaultEndsTheRetries()
+    {
+        Serve(Error(503, "SlowDown"));
+        await FailsAsync(
+            _store.DeleteAsync("a", default), "cannot delete a in s3://bucket/p: http", "503 SlowDown");
+        Assert.Equal(11, _requests.Count);
+    }
+
+    [Fact]
+    public async Task WhatHasNeverAnsweredIsSoonGivenUp()
+    {
+        Serve("220 this is no HTTP\r\n");
+        await FailsAsync(_store.GetAsync("a", default), $"check the endpoint in {_file}");
+        Assert.Equal(3, _requests.Count);
+    }
+
+    [Fact]
+    public async Task ASignalEndsTheWait()
+    {
+        using var signal = new CancellationTokenSource();
+        Task reading = _store.GetAsync("a", signal.Token);
+        using TcpClient accepted = await _listener.AcceptTcpClientAsync();
+        await signal.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => reading);
+    }
+
+    [Fact]
+    public async Task ARefusalIsNotRepeatedAndShowsNoSecret()
+    {
+        Serve(Answer(
+            403, "<Error><Code>AccessDenied</Code><Message>the-token\nthe-secret</Message></Error>"));
+        await FailsAsync(_store.GetAsync("a", default), "403 AccessDenied: *** ***; the key in");
+        Assert.DoesNotContain("the-secret", Assert.Single(_requests), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task ARedirectIsNotFollowed()
+    {
+        Serve(Answer(307, "", "Location: /elsewhere\r\nx-amz-bucket-region: eu-west-1\r\n"));
+        await FailsAsync(_store.GetAsync("a", default), "the bucket is in eu-west-1");
+        Assert.Single(_requests);
+    }
+
+    [Theory]
+    [InlineData(200)]
+    [InlineData(404)]
+    public async Task AnotherWebServerIsNotTakenForAStore(int status)
+    {
+        Serve(Answer(status, "<html>Welcome</html>", headers: ""));
+        await FailsAsync(_store.GetAsync("a", default), "web console");
+        await FailsAsync(_store.PutAsync("a", new byte[1], default), "web console");
+        await FailsAsync(_store.ListAsync("", default).ToListAsync().AsTask(), "web console");
+    }
+
+    // The second is what a server sends that knows only the first version of ListObjects.
+    [Theory]
+    [InlineData(Entry)]
+    [InlineData(More + "<NextMarker>p/a</NextMarker>" + Entry)]
+    [InlineData(More + "<NextContinuationToken>same</NextContinuationToken>" + Entry)]
+    [InlineData(Last + "<Contents><Key>p/a</Key></Contents>")]
+    [InlineData(Last + "<Contents><Key>q/a</Key><Size>1</Size>" +
+        "<LastModified>2026-01-01</LastModified></Contents>")]
+    [InlineData(Last + Entry + "<Contents>")]
+    public async Task AListInDoubtIsRefused(string page)
+    {
+        Serve(Page(page));
+        await FailsAsync(_store.ListAsync("", default).ToListAsync().AsTask(), "no whole list");
+    }
+
+    [Fact]
+    public async Task AListGoesOnAfterAnEmptyPageAndAFault()
+    {
+        Serve(
+            Page(More + "<NextContinuationToken>1/a+b=</NextContinuationToken>"), Error(500, "InternalError"),
+            Page(Last + Entry.Replace("p/a", "p/", StringComparison.Ordinal) + Entry));
+        Assert.Equal(
+            [new StoredObject("a", 1, new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero))],
+            await _store.ListAsync("", default).ToListAsync());
+        Assert.Contains("continuation-token=1%2Fa%2Bb%3D ", _requests.Last(), StringComparison.Ordinal);
+    }
+
+    public void Dispose()
+    {
+        _store.Dispose();
+        _listener.Dispose();
+        File.Delete(_file);
+    }
+
+    private static string Answer(int status, string body, string headers = "ETag: \"1\"\r\n") =>
+        $"HTTP/1.1 {status} X\r\nConnection: close\r\n{headers}Content-Length: {body.Length}\r\n\r\n{body}";
+
+    private static string Error(int status, string code) =>
+        Answer(status, $"<Error><Code>{code}</Code></Error>");
+
+    private static string Page(string inner) => Answer(200, $"<ListBucketResult>{inner}</ListBucketResult>");
+
+    private static async Task FailsAsync(Task request, params string[] words)
+    {
+        string message = (await Assert.ThrowsAsync<S3Exception>(() => request)).Message;
+        Assert.All(words, word => Assert.Contains(word, message, StringComparison.Ordinal));
+    }
+
+    // The last answer is repeated, until the listener is disposed.
+    private void Serve(params string[] answers) => _ = Task.Run(async () =>
+    {
+        for (int i = 0; ; i++)
+        {
+            using TcpClient client = await _listener.AcceptTcpClientAsync();
+            using var reader = new StreamReader(client.GetStream(), Encoding.ASCII);
+            List<string> lines = [];
+            while (await reader.ReadLineAsync() is { Length: > 0 } line)
+            {
+                lines.Add(line);
+            }
+
+            char[] body = new char[int.Parse(lines.Find(
+                line => line.StartsWith("Content-Length", StringComparison.Ordinal))?.Split(' ')[1] ?? "0")];
+            _ = body.Length > 0 ? await reader.ReadBlockAsync(body) : 0;
+            _requests.Enqueue(string.Join('\n', [.. lines, new string(body)]));
+            string answer = answers[Math.Min(i, answers.Length - 1)];
+            if (answer == Silence)
+            {
+                _time.EndLimit();
+                await ((Task)reader.ReadToEndAsync()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                continue;
+            }
+
+            await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(answer));
+        }
+    });
+}
