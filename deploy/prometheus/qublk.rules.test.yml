@@ -164,3 +164,30 @@ tests:
         exp_samples:
           - {labels: '{alertname="QublkDrillOverdue", alertstate="firing"}', value: 1}
           - {labels: '{alertname="QublkScrubOverdue", alertstate="pending", volume="old"}', value: 1}
+
+  - name: an overdue backup has one alert, and a failure that a retry mends has none
+    interval: 1m
+    input_series:
+      - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x130}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="a"}', values: 1x130}
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="old", code="backup-overdue",
+          severity="warning"}
+        values: 1x130
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="db", code="backup-failed",
+          severity="warning"}
+        values: 1x66 stale
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="web", code="trial-restore-failed",
+          severity="warning"}
+        values: 1x130
+    promql_expr_test:
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="QublkBackupOverdue", volume="old"}', value: 1}]
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 125m
+        exp_samples:
+          - {labels: '{alertname="QublkBackupOverdue", volume="old"}', value: 1}
+          - {labels: '{alertname="QublkBackupFailed", volume="web"}', value: 1}

@@ -97,13 +97,31 @@ groups:
           description: Stop no node now. The command prints the remedy for each replica that is not in sync.
           command: qublk volume explain {{ $labels.volume }}
 
+      - alert: QublkBackupOverdue
+        expr: job:qublk_volume_finding:max{code="backup-overdue"}
+        for: 10m
+        annotations:
+          summary: Volume {{ $labels.volume }} has had no good backup for 36 hours.
+          description: The command says whether its backups fail, or the node that makes them is away.
+          command: qublk volume explain {{ $labels.volume }}
+
+      # Longer than the first retries of a backup take.
+      - alert: QublkBackupFailed
+        expr: job:qublk_volume_finding:max{code=~"backup-failed|trial-restore-failed"}
+        for: 2h
+        annotations:
+          summary: A backup or trial restore of volume {{ $labels.volume }} has failed ({{ $labels.code }}).
+          description: The command prints the cause, and the line that makes the schedule try again.
+          command: qublk backup schedule show {{ $labels.volume }}
+
       # Every warning that has no alert of its own, and lasts longer than a resync usually does.
       - alert: QublkVolumeDegraded
         expr: |
           job:qublk_volume_finding:max{severity="warning",
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
             code!~"quorum-just-met|one-complete-replica|served-while-copying",
-            code!~"metadata-no-leader|node-disk-nearly-full|node-certificate-expire[sd]"}
+            code!~"metadata-no-leader|node-disk-nearly-full|node-certificate-expire[sd]",
+            code!~"backup-overdue|backup-failed|trial-restore-failed"}
         for: 1h
         annotations:
           summary: Volume {{ $labels.volume }} is less safe than it should be ({{ $labels.code }}).

@@ -22,6 +22,9 @@ public static unsafe class ProcessSetup
     /// </summary>
     public static int SetIoFlusher() => Libc.Result(Libc.ProcessControl(PrSetIoFlusher, 1, 0, 0, 0));
 
+    /// <summary>Removes an inherited mark from the calling thread. 0 or −errno.</summary>
+    public static int ClearIoFlusher() => Libc.Result(Libc.ProcessControl(PrSetIoFlusher, 0, 0, 0, 0));
+
     /// <summary>Whether the calling thread is marked.</summary>
     public static bool IsIoFlusher => Libc.ProcessControl(PrGetIoFlusher, 0, 0, 0, 0) == 1;
 
@@ -56,6 +59,11 @@ public static unsafe class ProcessSetup
 
     /// <summary>Makes the process leader of a session of its own (it outlives its terminal).</summary>
     public static void LeaveTerminal() => _ = Libc.NewSession();
+
+    /// <summary>Signals the process group that this process leads; nobody, if it leads none.</summary>
+    /// <param name="signal">The signal.</param>
+    public static void SignalOwnGroup(ProcessSignal signal) =>
+        _ = Libc.Signal(-Environment.ProcessId, (int)signal);
 
     /// <summary>
     /// Sets an environment variable only for the native libraries of this process; child processes do not

@@ -60,7 +60,8 @@ internal sealed class DaemonParts(
         await host.StartAsync().ConfigureAwait(false);
         var control = new ControlLoop(host, operations, events, time, log);
         Task upkeep = Task.WhenAll(
-            operations.RunAsync(settings.OrphanLife, ending.Token), load.RunAsync(ending.Token));
+            operations.RunAsync(settings.OrphanLife, ending.Token), load.RunAsync(ending.Token),
+            ScheduleLoop.RunAsync(host, snapshots, settings.AdminSocket, time, ending.Token));
         _ = drills.ResumeAsync(host.Started);
         return new DaemonParts(host, audit, admin, remote, monitoring, control, upkeep, ending);
     }

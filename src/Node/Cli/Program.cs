@@ -1,3 +1,4 @@
+using Ublk.Node.Daemon.Scheduling;
 using Ublk.Uring;
 
 namespace Ublk.Node.Cli;
@@ -7,9 +8,20 @@ internal static class Program
 {
     private static async Task<int> Main(string[] arguments)
     {
-        if (Serves(arguments))
+        if (Serves(arguments) && !ProcessSetup.IsIoFlusher && ProcessSetup.SetIoFlusher() >= 0)
         {
-            RestartAsIoFlusher();
+            Restart();
+        }
+
+        if (ChildCommand.IsThisProcess)
+        {
+            // With the daemon's mark, a backup could dirty the memory that is kept for write-back.
+            if (ProcessSetup.IsIoFlusher && ProcessSetup.ClearIoFlusher() >= 0)
+            {
+                Restart();
+            }
+
+            ChildCommand.Follow();
         }
 
         TrustNoAuthorityOfTheHost();
@@ -31,15 +43,10 @@ internal static class Program
         (arguments is ["local", "attach" or "mirror" or "recover", ..] &&
             !arguments.Contains("--background"));
 
-    // The mark is per thread and inherited, and the runtime has threads of its own by now. So this
-    // thread takes the mark and starts the program over; the new runtime's threads all inherit it.
-    private static void RestartAsIoFlusher()
+    // The mark of an I/O flusher is per thread and inherited, and the runtime has threads of its own by now.
+    // So this thread changes its mark and starts the program over; the new runtime's threads all inherit it.
+    private static void Restart()
     {
-        if (ProcessSetup.IsIoFlusher || ProcessSetup.SetIoFlusher() < 0)
-        {
-            return;
-        }
-
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         var environment = new List<string>();
         foreach (System.Collections.DictionaryEntry entry in Environment.GetEnvironmentVariables())
@@ -47,7 +54,7 @@ internal static class Program
             environment.Add($"{entry.Key}={entry.Value}");
         }
 
-        // Returns only on failure; then this process serves without the mark, and says so.
+        // Returns only on failure; then the other threads keep their mark, and a server says so.
         _ = ProcessSetup.Execute(Environment.ProcessPath!, command, [.. environment]);
     }
 }

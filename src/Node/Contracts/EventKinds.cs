@@ -20,6 +20,7 @@ internal static class EventKinds
         "certificate-not-renewed", "authority-not-renewed", "control-failed", "job-failed", "hook-failed",
         "detach-not-recorded", "volume-left", "drill-inconclusive", "audit-dropped", "notify-failed",
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
+        "snapshot-missed", "backup-failed", "backup-overdue", "trial-failed",
     ];
 
     private static readonly string[] s_notes =
@@ -31,7 +32,7 @@ internal static class EventKinds
         "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
         "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
-        "snapshot-deleted", "snapshot-abandoned",
+        "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.
@@ -49,6 +50,10 @@ internal static class EventKinds
         ["certificate-renewed"] = "certificate-not-renewed",
         ["authority-renewed"] = "authority-not-renewed",
         ["notify-resumed"] = "notify-failed",
+        ["snapshot-resumed"] = "snapshot-missed",
+        ["backup-resumed"] = "backup-failed",
+        ["backup-current"] = "backup-overdue",
+        ["trial-recovered"] = "trial-failed",
     };
 
     private static readonly string[] s_nodePrefixes =

@@ -11,8 +11,8 @@ internal static class AttachmentCauses
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [DetachedTooFew, Silent, NotRunning, Creating, Deleting, Leaving, FrontendMissing, DetachedDegraded,
-            NoFrontend, Moved, Detached];
+        [DetachedTooFew, Silent, NotRunning, Creating, Filling, Deleting, Leaving, FrontendMissing,
+            DetachedDegraded, NoFrontend, Moved, Detached];
 
     private static IEnumerable<Finding> Creating(VolumeSituation s)
     {
@@ -26,6 +26,17 @@ internal static class AttachmentCauses
                 $"volume {s.Volume} is being created: its replicas are not ready, and it cannot be " +
                 $"attached yet.{NotThere(s)} {mend}",
                 s.IsCurrent ? OperatorCommand.Delete(s.Volume) : OperatorCommand.Status);
+        }
+    }
+
+    private static IEnumerable<Finding> Filling(VolumeSituation s)
+    {
+        if (s.Facts.Record is { Standing: VolumeStanding.Ready, Filling: { } source })
+        {
+            yield return Findings.Of(FindingCode.Filling, Severity.Warning,
+                $"volume {s.Volume} is not yet filled from {Phrase.OneLine(source)}, and cannot be used " +
+                "before it is. If the command that creates it was cut off, repeat it, or delete the volume.",
+                OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -45,7 +56,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> Detached(VolumeSituation s)
     {
-        if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true } &&
+        if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.Filling: null } &&
             s.Deciding.All(replica => replica.CanAnswer))
         {
             yield return Findings.Of(FindingCode.Detached, Severity.Ok,

@@ -297,6 +297,24 @@ internal static class FindingCode
     /// <remarks>Scrub regularly, or copy the data to a new volume created with checksums.</remarks>
     public const string ChecksumsOff = "checksums-off";
 
+    // Backups.
+
+    /// <summary>The volume has a backup schedule, but no good backup of the last 36 hours.</summary>
+    /// <remarks>Start the node that runs the schedule, or set the schedule again on another node.</remarks>
+    public const string BackupOverdue = "backup-overdue";
+
+    /// <summary>The last scheduled backup failed, or could not delete the old ones.</summary>
+    /// <remarks>Fix the cause that the finding names. Setting the schedule again retries at once.</remarks>
+    public const string BackupFailed = "backup-failed";
+
+    /// <summary>The last trial restore failed. The backups may be useless.</summary>
+    /// <remarks><c>qublk backup verify REPO</c> says which backups are whole.</remarks>
+    public const string TrialRestoreFailed = "trial-restore-failed";
+
+    /// <summary>A new volume does not yet have all the data of its source, and cannot be used.</summary>
+    /// <remarks>Wait. If its <c>qublk volume create</c> was cut off, repeat it or delete the volume.</remarks>
+    public const string Filling = "filling";
+
     // Where replicas are.
 
     /// <summary>A replica is on a cordoned node. It stays in use.</summary>

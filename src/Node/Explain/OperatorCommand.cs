@@ -32,6 +32,8 @@ internal static class OperatorCommand
 
     public static Advice Show(string volume) => new($"qublk volume show {volume}");
 
+    public static Advice ShowBackups(string volume) => new($"qublk backup schedule show {volume}");
+
     public static Advice Delete(string volume) => new($"qublk volume delete {volume}");
 
     public static Advice Detach(string volume) => new($"qublk volume detach {volume}");

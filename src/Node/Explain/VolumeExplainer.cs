@@ -20,6 +20,7 @@ internal static class VolumeExplainer
         .. ClusterCauses.All,
         .. MaintenanceCauses.All,
         .. PlacementCauses.All,
+        .. BackupCauses.All,
     ];
 
     /// <summary>Returns the findings. Pure, and never throws, whatever the facts are.</summary>

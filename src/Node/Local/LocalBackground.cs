@@ -24,26 +24,7 @@ internal static class LocalBackground
         run.Create();
         string report = run.StartReportPath();
         File.Delete(report);
-        var start = new ProcessStartInfo(Environment.ProcessPath!)
-        {
-            UseShellExecute = false,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        // Under a JIT host the program is an argument of that host.
-        string first = Environment.GetCommandLineArgs()[0];
-        if (first.EndsWith(".dll", StringComparison.Ordinal) &&
-            Path.GetFileNameWithoutExtension(Environment.ProcessPath) == "dotnet")
-        {
-            start.ArgumentList.Add(first);
-        }
-
-        foreach (string argument in arguments)
-        {
-            start.ArgumentList.Add(argument);
-        }
-
+        ProcessStartInfo start = OwnProgram.StartOf(arguments);
         start.Environment[LocalForeground.ReportVariable] = report;
         using Process child = Process.Start(start) ?? throw new CommandException(
             ExitCode.Failure, "the serving process could not be started");

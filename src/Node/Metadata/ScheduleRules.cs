@@ -15,6 +15,11 @@ internal static class ScheduleRules
     /// <summary>The minutes of a day.</summary>
     public const int DayMinutes = 24 * 60;
 
+    /// <summary>The age at which the last good backup is overdue: a day, and half a day for the next.</summary>
+    public const long OverdueMs = 36 * HourMs;
+
+    private const long HourMs = 3_600_000;
+
     // The end of the year 9999, where the calendar ends.
     private const long LatestMs = 253_402_300_799_999;
 
@@ -42,6 +47,18 @@ internal static class ScheduleRules
     /// <summary>Why the source of a filling is invalid; null if it is valid or absent.</summary>
     public static string? ProblemOfFilling(string? source) => source is null || IsText(source)
         ? null : $"the source of a volume is named by 1 to {MaxTextLength} printable characters";
+
+    /// <summary>A result; null if it lies in the future, where it would hold all later work back.</summary>
+    /// <param name="result">The result; null for none.</param>
+    /// <param name="nowMs">Unix time in milliseconds.</param>
+    public static BackupResultRecord? Believed(BackupResultRecord? result, long nowMs) =>
+        result?.AtMs <= nowMs + HourMs ? result : null;
+
+    /// <summary>Whether a volume has a backup schedule, but no recent good backup.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="nowMs">Unix time in milliseconds.</param>
+    public static bool IsOverdue(VolumeRecord volume, long nowMs) => volume.BackupSchedule is { } schedule &&
+        nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs) > OverdueMs;
 
     /// <summary>Whether two schedules do the same, whenever they were set.</summary>
     public static bool AreAlike(BackupScheduleRecord? one, BackupScheduleRecord? other) =>

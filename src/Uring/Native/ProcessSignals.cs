@@ -1,10 +1,12 @@
 namespace Ublk.Uring.Native;
 
-/// <summary>The signals that drills send. Source: signal(7); the same on x86-64 and arm64.</summary>
+/// <summary>The signals that this program sends. Source: signal(7); the same on x86-64 and arm64.</summary>
 public enum ProcessSignal
 {
     /// <summary>SIGKILL.</summary>
     Kill = 9,
+    /// <summary>SIGTERM.</summary>
+    Terminate = 15,
     /// <summary>SIGCONT.</summary>
     Continue = 18,
     /// <summary>SIGSTOP.</summary>

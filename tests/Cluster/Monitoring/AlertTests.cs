@@ -1,5 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Ublk.Node.Cli;
+using Ublk.Node.Contracts;
 using Ublk.Testing;
 using Xunit;
 
@@ -49,6 +51,7 @@ public sealed class AlertTests
             await prometheus.UntilNoneAsync("ALERTS{alertname!='QublkScrubOverdue'}");
 
             await TimePassesAsync();
+            await BackupsFailAsync();
             await DataRotsAsync();
             await CauseAsync(() => Task.Run(cluster.Disks[3].Fill), ("QublkDiskNearlyFull", "node='delta'"));
             cluster.Disks[3].MakeRoom();
@@ -109,6 +112,23 @@ public sealed class AlertTests
             "ALERTS_FOR_STATE{alertname='QublkScrubOverdue'} > on (volume) " +
             $"{TestPrometheus.OverdueSeconds - 1} + " +
             "(max by (volume) (qublk_scrub_last_success_timestamp_seconds{volume='web'}) > 0)");
+    }
+
+    // The last good backup is two days old, and its repository is gone.
+    private async Task BackupsFailAsync()
+    {
+        using var client = new AdminClient(Path.Combine(Alpha.Run, "admin.sock"));
+        string gone = Path.Combine(Alpha.Run, "gone");
+        await client.RecordBackupAsync(
+            "web", new BackupOutcome { Repository = gone, At = DateTimeOffset.UtcNow.AddDays(-2) }, default);
+        await CauseAsync(
+            () => client.ScheduleBackupsAsync("web", new() { Repository = gone, At = "02:00" }, default),
+            ("QublkBackupOverdue", "volume='web'"), ("QublkBackupFailed", "volume='web', code='backup-failed'"));
+        await Wait.UntilAsync(
+            () => Task.FromResult(_cluster.Nodes.Any(node => node.ReadLog().Contains("web: backup-overdue"))),
+            () => "no event tells of it");
+        await client.ScheduleBackupsAsync("web", null, default);
+        await _prometheus.UntilNoneAsync("ALERTS{alertname=~'QublkBackup.*'}");
     }
 
     private async Task DataRotsAsync()

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Node.Cli;
 using Ublk.Node.Monitoring.Metrics;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
@@ -34,6 +35,7 @@ public sealed class MetricsTests : IDisposable
             Series first = await UntilAsync(alpha, series => series[Scrubbed] > 0 && series[Drilled] > 0);
             Assert.InRange(first[Scrubbed], before, first[Drilled]);
             Assert.InRange(first[Drilled], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
+            await ABackupIsCountedAsync(cluster);
             await PromtoolAcceptsEveryMetricAsync(cluster);
             await TheLeaderFreezesWithTheVolumeAsync(cluster);
 
@@ -71,6 +73,17 @@ public sealed class MetricsTests : IDisposable
         Assert.Equal(4096, series["qublk_request_bytes_total{volume=db,kind=read}"]);
         await UntilAsync(host, all => all["qublk_disk_sync_duration_seconds_count{node=alpha}"] > 0 &&
             all["qublk_disk_promised_bytes{node=alpha}"] is > 50 << 20 and < 64 << 20);
+    }
+
+    private async Task ABackupIsCountedAsync(TestCluster cluster)
+    {
+        using var client = new AdminClient(Path.Combine(cluster.Alpha.Run, "admin.sock"));
+        await client.RecordBackupAsync(
+            "db", new() { Repository = "/repo", At = DateTimeOffset.FromUnixTimeSeconds(1000) }, default);
+        await Wait.UntilAsync(
+            async () => (await Task.WhenAll(cluster.Nodes.Select(node => ScrapeAsync(node)))).Any(text =>
+                Parse(text).GetValueOrDefault("qublk_backup_last_success_timestamp_seconds{volume=db}") == 1000),
+            () => "no node has the time of the backup");
     }
 
     private async Task PromtoolAcceptsEveryMetricAsync(TestCluster cluster)

@@ -35,6 +35,12 @@ internal static class ClusterScenarios
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Cordoned })),
         new("maintained", "healthy", Maintained("alpha", hours: 23)),
         new("maintenance-forgotten", "degraded", Maintained("gamma", hours: 72).Away("gamma")),
+        new("backup-current", "healthy", BackedUp(hours: 36)),
+        new("backup-overdue", "healthy", BackedUp(hours: 37, failure: "the disk is full")),
+        new("backup-node-silent", "degraded", BackedUp(hours: 80).Away("gamma")),
+        new("backup-node-gone", "healthy", BackedUp(hours: 80, node: 9)),
+        new("trial-restore-failed", "healthy", BackedUp(hours: 2, trial: "fsck ended with exit code 4")),
+        new("filling", "detached", Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),
@@ -43,6 +49,23 @@ internal static class ClusterScenarios
         new("one-domain-degraded", "degraded", Rack("beta").Joined("delta", 4).Away("alpha")
             .With(facts => facts with { AskedNode = "beta" })),
     ];
+
+    private static VolumeStory BackedUp(int hours, uint node = 3, string? failure = null, string? trial = null)
+    {
+        var good = new BackupResultRecord(Now.AddHours(-hours).ToUnixTimeMilliseconds(), "/repo");
+        return Healthy.Record(record => record with
+        {
+            BackupSchedule = new()
+            {
+                Repository = "/repo", MinuteOfDay = 0, Node = node, SinceMs = 0, Trial = new(),
+            },
+            Backups = new()
+            {
+                LastGood = good, LastRun = good with { Problem = failure },
+                LastTrial = good with { Problem = trial },
+            },
+        });
+    }
 
     private static VolumeStory Maintained(string name, int hours) => Healthy.Node(name,
         node => node with { Standing = NodeStanding.Cordoned, MaintenanceSince = Now.AddHours(-hours) });

@@ -20,7 +20,7 @@ internal static partial class ExplanationRules
         Verb("systemctl (re)?start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
         Verb("qublk status"), Verb("qublk token create"),
         Verb($"qublk node (show|rotate|drain|clean) {Name}"),
-        Verb($"qublk node maintain {Name} --end"),
+        Verb($"qublk node maintain {Name} --end"), Verb($"qublk backup schedule show {Name}"),
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
         Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
         Verb($"qublk volume remove-replica {Name} [0-9]+"),

@@ -47,8 +47,21 @@ internal sealed class RandomFacts(int[] choices)
                     since, new("alpha", IsWriter: true),
                     new("beta", IsWriter: false, Problem: Among(null, "no\nanswer"))),
             },
+            Record = facts.Record with
+            {
+                Filling = Among(null, null, "/an  image"),
+                BackupSchedule = Since() is not { } set ? null : new BackupScheduleRecord
+                {
+                    Repository = "/repo", MinuteOfDay = 0, Node = Among(1u, 2u, 77u),
+                    SinceMs = set.ToUnixTimeMilliseconds(), Trial = Among(new TrialSettings(), null),
+                },
+                Backups = new BackupHistory { LastGood = Result(), LastRun = Result(), LastTrial = Result() },
+            },
         };
     }
+
+    private BackupResultRecord? Result() => Since() is not { } at ? null
+        : new(at.ToUnixTimeMilliseconds(), "/repo") { Problem = Among("no  room", null) };
 
     private DateTimeOffset? Since() =>
         Among<DateTimeOffset?>(null, null, VolumeStory.Now.AddMinutes(-2), VolumeStory.Now.AddDays(-3));

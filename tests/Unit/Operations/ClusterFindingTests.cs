@@ -41,6 +41,27 @@ public sealed class ClusterFindingTests
     }
 
     [Fact]
+    public void ItIsBeingFilled()
+    {
+        using var volume = new RealVolume(change: create => create with { Filling = "/disk.img" });
+        volume.Ready().UntilTold(FindingCode.Filling);
+    }
+
+    [Fact]
+    public void ItsBackupsFail()
+    {
+        using RealVolume volume = new RealVolume().Ready();
+        volume.State.Done(new ScheduleBackups("v", new BackupScheduleRecord
+        {
+            Repository = "/repo", MinuteOfDay = 0, Node = 1, SinceMs = 0, Trial = new(),
+        }));
+        var failure = new BackupResultRecord(1, "/repo") { Problem = "no room" };
+        volume.State.Done(new RecordBackup("v", volume.Record.Id, BackupWork.Run, failure));
+        volume.State.Done(new RecordBackup("v", volume.Record.Id, BackupWork.Trial, failure));
+        volume.UntilTold(FindingCode.BackupOverdue, FindingCode.BackupFailed, FindingCode.TrialRestoreFailed);
+    }
+
+    [Fact]
     public void ItsHostIsSilent()
     {
         using RealVolume volume = new RealVolume().Ready().GivenTo(4);

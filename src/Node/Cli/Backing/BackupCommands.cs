@@ -18,5 +18,6 @@ internal static class BackupCommands
             new BackupRestoreCommand().Build(),
             new BackupPruneCommand(names).Build(),
             DiffCommand.Build(names),
+            new BackupScheduleCommands(names).Build(),
         };
 }

@@ -17,7 +17,7 @@ internal sealed record ClusterChoice(string Text, string Source)
     private static readonly string[] s_local =
     [
         "serve", "bench", "support", "local", "metadata", "replica", "node init", "node join", "drill agent",
-        "events test",
+        "events test", "backup schedule set",
     ];
 
     // These only look at this host, and installation scripts run them: the variable does not stop them.

@@ -17,6 +17,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
             Show(),
             Delete(),
             SnapshotExportCommand.Build(names),
+            new SnapshotScheduleCommands(names).Build(),
         }.AsksDaemon();
 
     private Command Create()

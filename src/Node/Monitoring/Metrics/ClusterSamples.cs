@@ -27,6 +27,12 @@ internal static class ClusterSamples
             yield return new(MetricCatalog.SpareReplicas, [volume], SpareOf(new VolumeSituation(facts)));
         }
 
+        if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null })
+        {
+            yield return new(
+                MetricCatalog.BackupSuccess, [volume], (facts.Record.Backups?.LastGood?.AtMs ?? 0) / 1000.0);
+        }
+
         foreach (ReplicaView replica in facts.View.Replicas)
         {
             string[] labels = [volume, $"{replica.Id}", replica.Node];

@@ -78,6 +78,10 @@ internal static class MetricCatalog
     public static Metric NodeReachable { get; } = new(
         "qublk_node_reachable", Gauge, "1 if a node answered in time, else 0.", "node");
 
+    public static Metric BackupSuccess { get; } = new(
+        "qublk_backup_last_success_timestamp_seconds", Gauge,
+        "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
+
     /// <summary>What each node exports of itself.</summary>
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
@@ -88,7 +92,7 @@ internal static class MetricCatalog
 
     /// <summary>What the metadata leader exports, and every node that knows no leader.</summary>
     public static IReadOnlyList<Metric> OfCluster { get; } =
-        [Finding, SpareReplicas, Stage, MissingBytes, NodeReachable];
+        [Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];
 }

@@ -29,8 +29,8 @@ internal sealed class ProgramReceiver(string program, TimeSpan limit, TimeProvid
         }
 
         using var over = new CancellationTokenSource();
-        Task<string> output = DrainAsync(process.StandardOutput, over.Token);
-        Task<string> error = DrainAsync(process.StandardError, over.Token);
+        Task<string> output = ChildOutput.TailAsync(process.StandardOutput, MostSaid, over.Token);
+        Task<string> error = ChildOutput.TailAsync(process.StandardError, MostSaid, over.Token);
         Task fed = FeedAsync(process.StandardInput.BaseStream, notice.ToJson(), over.Token);
         await process.WaitForExitAsync(CancellationToken.None).WaitAsync(limit, time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -70,28 +70,6 @@ internal sealed class ProgramReceiver(string program, TimeSpan limit, TimeProvid
         }
 
         return null;
-    }
-
-    // Keeps only the end, however much the program writes.
-    private static async Task<string> DrainAsync(StreamReader reader, CancellationToken over)
-    {
-        string last = "";
-        char[] part = new char[MostSaid];
-        try
-        {
-            for (int count; (count = await reader.ReadAsync(part, over).ConfigureAwait(false)) > 0;)
-            {
-                last = string.Concat(
-                    last.AsSpan(Math.Max(0, last.Length + count - MostSaid)), part.AsSpan(0, count));
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            // See s_lastWords.
-        }
-
-        reader.Dispose();
-        return last;
     }
 
     // Fails if the program ends without reading, which it may.

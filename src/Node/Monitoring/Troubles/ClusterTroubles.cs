@@ -1,3 +1,4 @@
+using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
@@ -28,6 +29,27 @@ internal static class ClusterTroubles
                     $"node {host.Name}, which has volume {volume.Name}, is silent, and failover is manual; " +
                     VolumeTroubles.Advice(volume))
                 : new Sighting(trouble, null);
+        }
+    }
+
+    /// <summary>Overdue backups. The leader tells, because the node that makes them may be the cause.</summary>
+    /// <param name="state">The cluster.</param>
+    /// <param name="nowMs">Unix time in milliseconds.</param>
+    /// <param name="open">The troubles that this node has told.</param>
+    public static IEnumerable<Sighting> OfBackups(ClusterState state, long nowMs, Trouble[] open)
+    {
+        foreach (VolumeRecord volume in state.Volumes)
+        {
+            var trouble = new Trouble("backup-overdue", volume.Name);
+            if (ScheduleRules.IsOverdue(volume, nowMs))
+            {
+                yield return new Sighting(trouble, true, $"volume {volume.Name} has had no good backup for " +
+                    $"{Durations.Format(ScheduleRules.OverdueMs / 1000)}; {VolumeTroubles.Advice(volume)}");
+            }
+            else if (open.Contains(trouble))
+            {
+                yield return new Sighting(trouble, false, $"the backup of volume {volume.Name} is not overdue");
+            }
         }
     }
 

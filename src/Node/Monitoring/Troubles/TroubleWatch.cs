@@ -102,6 +102,8 @@ internal sealed class TroubleWatch(MonitoringServices services)
         [
             ClusterTroubles.OfLeader(node.Identity.Name, leader, nodes),
             .. silent.Length + open.Length == 0 ? [] : ClusterTroubles.OfHosts(state, silent, heard),
+            .. !node.Metadata.IsLeader ? [] : ClusterTroubles.OfBackups(
+                state, services.Surroundings.Time.GetUtcNow().ToUnixTimeMilliseconds(), open),
             .. state.Volumes.Where(one => one.Attachment?.Node == node.Identity.Node && IsWatched(one))
                 .SelectMany(one => VolumeTroubles.Of(state, one, writers[one.Name].FirstOrDefault())),
             .. VolumeTroubles.OfReplaced(state, open),

@@ -1,0 +1,82 @@
+using System.CommandLine;
+using Ublk.Node.Cli.Snapshotting;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Cli.Backing;
+
+/// <summary>The verbs of <c>backup schedule</c>.</summary>
+/// <param name="names">Names that can be completed.</param>
+internal sealed class BackupScheduleCommands(CompletionNames names)
+{
+    /// <summary>The command group.</summary>
+    public Command Build() =>
+        new Command("schedule", "Have a node back a volume up every day, and try a restore every month")
+        {
+            Set(), Show(), Clear(),
+        }.AsksDaemon();
+
+    private static async Task<int> ChangeAsync(
+        AdminSession session, string volume, BackupScheduleSettings? schedule)
+    {
+        VolumeView? before = await session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended))
+            .ConfigureAwait(false);
+        VolumeView after = await session.Cluster.ScheduleBackupsAsync(volume, schedule, session.Ended)
+            .ConfigureAwait(false);
+        return session.Answer(
+            before?.BackupSchedule != after.BackupSchedule, after, AdminJson.Default.VolumeView,
+            (view, output) => output.Say(view.BackupSchedule is not { } set
+                ? $"volume {volume} has no backup schedule; the backups that it has stay"
+                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n" +
+                    "a new schedule makes its first backup at once; see 'qublk status'"));
+    }
+
+    private static void Print(VolumeView volume, Output output)
+    {
+        output.Row("volume", volume.Name);
+        if (volume.BackupSchedule is null)
+        {
+            output.Row("backups", "no schedule");
+        }
+
+        SnapshotTables.Protection(volume with { SnapshotSchedule = null }, output);
+        if (volume.BackupSchedule is { } schedule)
+        {
+            output.Say($"to set it again, on node {schedule.Node}:");
+            output.Say($"  {BackupScheduleOptions.LineOf(volume.Name, schedule)}");
+        }
+    }
+
+    private Command Set()
+    {
+        var options = new BackupScheduleOptions();
+        Argument<string> volume = names.Volume();
+        var command = new Command("set",
+            "Set a volume's whole schedule. This node runs it, and makes the first backup at once")
+        {
+            RepositoryOptions.Repository, volume,
+        };
+        options.AddTo(command);
+        return command.Runs(async session => await ChangeAsync(
+            session, RequestRules.Volume(session.Value(volume)),
+            await options.ReadAsync(session).ConfigureAwait(false)).ConfigureAwait(false));
+    }
+
+    private Command Show()
+    {
+        Argument<string> volume = names.Volume();
+        return new Command("show", "Show a volume's schedule, and how its last backups went") { volume }
+            .Runs(async session => session.Answer(
+                await session.Cluster.VolumeAsync(session.Value(volume), session.Ended).ConfigureAwait(false),
+                AdminJson.Default.VolumeView, Print));
+    }
+
+    private Command Clear()
+    {
+        Argument<string> volume = names.Volume();
+        return new Command("clear", "End a volume's schedule, and stop its running work; its backups stay")
+        {
+            volume,
+        }.Runs(session => ChangeAsync(session, session.Value(volume), schedule: null));
+    }
+}

@@ -1,0 +1,297 @@
+using Ublk.Node.Daemon.Scheduling;
+using Ublk.Node.Metadata;
+using Ublk.Node.Monitoring.Troubles;
+using Ublk.Tests.Unit.Admin;
+using Ublk.Tests.Unit.Metadata;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Scheduling;
+
+/// <summary>The backup scheduler on the real metadata commands, through years of simulated time.</summary>
+public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
+{
+    private static readonly DateTimeOffset s_start = new(2026, 1, 20, 10, 0, 0, TimeSpan.Zero);
+    private static readonly TimeSpan s_minute = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
+    private static readonly TimeSpan s_day = TimeSpan.FromDays(1);
+
+    private readonly ClusterWorld _world = ClusterWorld.WithVolume();
+    private readonly SetClock _clock = new(s_start);
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-schedule-");
+    private readonly List<(DateTimeOffset At, string[] Line)> _lines = [];
+    private readonly List<string> _events = [];
+    private readonly BackupScheduler _scheduler;
+    private TaskCompletionSource<ClusterState> _changed = new();
+    private string? _failing;
+    private string? _hanging;
+    private long _spareBytes = long.MaxValue;
+    private int _refusals;
+
+    public BackupSchedulerTests()
+    {
+        _scheduler = new BackupScheduler(
+            this, new BackupMeans("/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind)),
+            _clock);
+        Set(schedule => schedule);
+    }
+
+    ClusterState IClusterMetadata.State => _world.State;
+
+    private VolumeRecord Volume => _world.State.Volume("v")!;
+
+    private string Scratch => Path.Combine(_directory.FullName, "trial");
+
+    private long NowMs => _clock.Now.ToUnixTimeMilliseconds();
+
+    public void Dispose() => _directory.Delete(recursive: true);
+
+    [Fact]
+    public async Task ThreeYearsHaveABackupEachNightAndATrialEachMonth()
+    {
+        await PassAsync(s_start.AddYears(3) - s_start, s_hour);
+        DateTimeOffset night = s_start.AddHours(16);
+        Assert.Equal([s_start, .. Enumerable.Range(0, 1096).Select(day => night.AddDays(day))], TimesOf("run"));
+        Assert.Equal(TimesOf("run"), TimesOf("prune"));
+        Assert.Equal(
+            [s_start, .. Enumerable.Range(1, 36).Select(month => night.AddDays(-20).AddMonths(month))],
+            TimesOf("verify"));
+        Assert.Equal(["backup-done", "trial-passed"], _events.Distinct(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public async Task TheProgramAcceptsEveryLine()
+    {
+        Set(schedule => schedule with
+        {
+            Repository = "s3://bucket/a b", CredentialsFile = "/c", NamingKeyFile = "/n", Freezes = true,
+            Trial = new() { RestoreKeyFile = "/k", CheckProgram = "/p", Scratch = "/s" },
+        });
+        await PassAsync(s_minute, s_minute);
+        Assert.All(_lines, one => Assert.Empty(AdminHost.Command.Check(one.Line)));
+        const string Common = "s3://bucket/a b v --credentials-file /c";
+        Assert.Equal(
+            [
+                $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze",
+                $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes",
+                $"backup verify {Common} --restore --scratch /s --key-file /k --check /p",
+            ],
+            _lines.Select(one => string.Join(' ', one.Line)), StringComparer.Ordinal);
+    }
+
+    [Fact]
+    public async Task AFailedRunIsRetriedFourTimesADayAndPrunesNothing()
+    {
+        _failing = "run";
+        await PassAsync(s_day, s_minute);
+        Assert.Equal(
+            "10:00 10:05 10:20 11:05 13:20 02:00 02:05 02:20 03:05 05:20",
+            string.Join(' ', _lines.Select(one => $"{one.At:HH:mm}")));
+        Assert.Equal("it broke", Volume.Backups!.LastFailure!.Problem);
+
+        _failing = null;
+        Set(schedule => schedule);
+        await PassAsync(s_minute, s_minute);
+        Assert.Equal(["backup-failed", "backup-resumed", "trial-passed"], _events[^3..]);
+    }
+
+    [Fact]
+    public async Task AFailedPruningIsAFailureButTheBackupCounts()
+    {
+        _failing = "prune";
+        await PassAsync(s_day * 3, s_hour);
+        Assert.StartsWith("the backup was made, but", Volume.Backups!.LastFailure!.Problem);
+        Assert.False(ScheduleRules.IsOverdue(Volume, NowMs));
+    }
+
+    [Fact]
+    public async Task AFailedTrialIsRetriedAfterAWeekOrWhenTheScheduleIsSetAgain()
+    {
+        _failing = "verify";
+        await PassAsync(s_day * 10, s_hour);
+        _failing = null;
+        Assert.False(ScheduleRules.IsSettled(Volume, Volume.BackupSchedule));
+        Set(schedule => schedule);
+        await PassAsync(s_day, s_hour);
+        Assert.Equal([s_start, s_start.AddDays(7).AddHours(16), s_start.AddDays(10)], TimesOf("verify"));
+        Assert.Contains("trial-recovered", _events, StringComparer.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(24 * 400, 1)]
+    [InlineData(-24 * 400, 1)]
+    [InlineData(-1, 0)]
+    public async Task ALeapOfTheClockCostsAtMostOneBackup(int hours, int extra)
+    {
+        await PassAsync(s_hour * 16, s_hour);
+        _lines.Clear();
+        _clock.Now += TimeSpan.FromHours(hours);
+        await PassAsync(s_hour * 3, s_minute);
+        Assert.Equal((extra, extra), (TimesOf("run").Length, TimesOf("verify").Length));
+        await PassAsync(s_day * 3, s_hour);
+        Assert.Equal(extra + 3, TimesOf("run").Length);
+    }
+
+    [Fact]
+    public async Task AScheduleFromTheFutureDoesNotRepeatAFailedTrialEndlessly()
+    {
+        Set(schedule => schedule with { SinceMs = s_start.AddYears(1).ToUnixTimeMilliseconds() });
+        _failing = "verify";
+        await PassAsync(s_day, s_hour);
+        _ = Assert.Single(TimesOf("verify"));
+    }
+
+    [Fact]
+    public async Task ATrialLeavesTheReplicasTheirRoom()
+    {
+        _spareBytes = Volume.Configuration.SizeBytes - 1;
+        await PassAsync(s_minute, s_minute);
+        Assert.Empty(TimesOf("verify"));
+        Assert.Contains("--scratch", Volume.Backups!.LastTrial!.Problem);
+    }
+
+    [Fact]
+    public async Task WorkThatHangsIsStoppedAndLeavesNoImage()
+    {
+        _hanging = "verify";
+        await WorkAsync();
+        Task working = WorkAsync();
+        _clock.Timers.Advance(s_hour * 19);
+        Assert.True(Directory.Exists(Scratch) && !working.IsCompleted);
+        _clock.Timers.Advance(s_hour);
+        await working;
+        Assert.Equal("it was stopped after 20 hours", Volume.Backups!.LastTrial!.Problem);
+        Assert.False(Directory.Exists(Scratch));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task AChangeOrAStopEndsTheWorkAndItStaysDue(bool isChange)
+    {
+        _hanging = "run";
+        using var ending = new CancellationTokenSource();
+        Task working = WorkAsync(ending.Token);
+        if (isChange)
+        {
+            Set(schedule => schedule with { Keep = null });
+        }
+        else
+        {
+            await ending.CancelAsync();
+        }
+
+        await working;
+        Assert.Empty(TimesOf("prune"));
+        Assert.Null(Volume.Backups);
+        Assert.Equal(BackupWork.Run, _scheduler.NextOf([Volume])?.Work);
+    }
+
+    [Fact]
+    public async Task AResultWaitsForTheMetadata()
+    {
+        _refusals = 3;
+        Task working = WorkAsync();
+        while (!working.IsCompleted)
+        {
+            _clock.Timers.Advance(TimeSpan.FromSeconds(1));
+            await Task.Yield();
+        }
+
+        Assert.Equal((0, 1), (_refusals, TimesOf("run").Length));
+        Assert.NotNull(Volume.Backups!.LastRun);
+    }
+
+    [Fact]
+    public async Task TheLeaderTellsOnceThatBackupsAreOverdue()
+    {
+        var book = new TroubleBook(1, []);
+        List<string> told = [];
+        for (int hour = 0; hour < 100; hour++)
+        {
+            _failing = hour is > 0 and < 80 ? "run" : null;
+            await PassAsync(s_hour, s_hour);
+            told.AddRange(book.See(ClusterTroubles.OfBackups(_world.State, NowMs, book.Open))
+                .Select(note => $"{note.Kind} {(_clock.Now - s_start).TotalHours}"));
+        }
+
+        Assert.Equal(["backup-overdue 37", "backup-current 88"], told);
+    }
+
+    [Theory]
+    [InlineData(0, "qublk: a remark\n", null)]
+    [InlineData(5, "progress\nqublk: a remark\nqublk: no repository\n", "no repository")]
+    [InlineData(137, "qublk: a remark\n", "its process was killed, perhaps for lack of memory")]
+    [InlineData(134, "Unhandled exception.\n", "its process ended with code 134 Unhandled exception.")]
+    public void AChildsLastWordsAreItsProblem(int code, string said, string? problem) =>
+        Assert.Equal(problem, ChildCommand.ProblemOf(code, said));
+
+    Task<ClusterState> IClusterMetadata.ChangedAsync(ulong revision, CancellationToken cancellationToken) =>
+        _world.State.Revision > revision ? Task.FromResult(_world.State)
+            : _changed.Task.WaitAsync(cancellationToken);
+
+    Task<CommandAnswer> IClusterMetadata.ExecuteAsync(ClusterCommand command, CancellationToken cancellationToken)
+    {
+        if (_refusals > 0)
+        {
+            _refusals--;
+            throw new MetadataException(MetadataError.OutcomeUnknown, "no answer");
+        }
+
+        return Task.FromResult(_world.Done(command));
+    }
+
+    Task<ClusterState> IClusterMetadata.ReadAsync(CancellationToken cancellationToken) =>
+        Task.FromResult(_world.State);
+
+    private DateTimeOffset[] TimesOf(string verb) =>
+        [.. _lines.Where(one => one.Line[1] == verb).Select(one => one.At)];
+
+    private void Set(Func<BackupScheduleRecord, BackupScheduleRecord> change)
+    {
+        _world.Done(new ScheduleBackups("v", change(new BackupScheduleRecord
+        {
+            Repository = "/repo", MinuteOfDay = 120, Node = 1, SinceMs = NowMs, Keep = new(1, 7, 4, 0),
+            Trial = new(),
+        })));
+        Interlocked.Exchange(ref _changed, new()).SetResult(_world.State);
+    }
+
+    private Task WorkAsync(CancellationToken ending = default) =>
+        _scheduler.WorkAsync(Volume, _scheduler.NextOf([Volume])!.Value.Work, ending);
+
+    // Looks now, and after each step.
+    private async Task PassAsync(TimeSpan span, TimeSpan step)
+    {
+        for (DateTimeOffset end = _clock.Now + span; ; _clock.Now += step)
+        {
+            for (int pieces = 1; _scheduler.NextOf([Volume]) is not null; pieces++)
+            {
+                Assert.InRange(pieces, 1, 2);
+                await WorkAsync();
+            }
+
+            if (_clock.Now >= end)
+            {
+                return;
+            }
+        }
+    }
+
+    // What the child processes do.
+    private async Task<string?> RunAsync(string[] line, CancellationToken over)
+    {
+        _lines.Add((_clock.Now, line));
+        if (line[1] == _hanging)
+        {
+            _ = Directory.CreateDirectory(Path.Combine(Scratch, "left"));
+            await Task.Delay(Timeout.InfiniteTimeSpan, _clock, over);
+        }
+
+        if (line[1] == "run" && _failing != "run")
+        {
+            _world.Done(new RecordBackup("v", Volume.Id, BackupWork.Backup, new(NowMs, line[2])));
+        }
+
+        return line[1] == _failing ? "it\nbroke" : null;
+    }
+}

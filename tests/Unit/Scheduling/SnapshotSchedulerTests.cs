@@ -1,0 +1,234 @@
+using CsCheck;
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Control;
+using Ublk.Node.Daemon.Scheduling;
+using Ublk.Node.Metadata;
+using Ublk.Tests.Unit.Metadata;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Scheduling;
+
+/// <summary>The snapshot scheduler through years of simulated time, with silent nodes and wrong clocks.</summary>
+public sealed class SnapshotSchedulerTests
+{
+    // A Thursday.
+    private static readonly DateTimeOffset s_start = new(2026, 1, 1, 10, 30, 0, TimeSpan.Zero);
+    private static readonly TimeSpan s_minute = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
+
+    private readonly SetClock _clock = new(s_start);
+    private readonly List<SnapshotView> _shelf = [];
+    private readonly List<DateTimeOffset> _attempts = [];
+    private readonly List<string> _events = [];
+    private readonly HashSet<string> _silent = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _read = new(StringComparer.Ordinal);
+    private VolumeRecord _volume = ClusterWorld.WithVolume().State.Volume("v")! with
+    {
+        SnapshotSchedule = new(3, 2, 2),
+    };
+
+    private SnapshotScheduler _scheduler;
+    private string _taker = "b";
+    private bool _isBroken;
+
+    public SnapshotSchedulerTests() => _scheduler = NewLeader();
+
+    private string[] Names => [.. _shelf.Select(one => one.Name).Order(StringComparer.Ordinal)];
+
+    [Fact]
+    public async Task ThreeYearsLeaveTheLastHoursDaysAndWeeks()
+    {
+        _shelf.Add(Snapshot("auto-20200101-000000", "b", s_start) with { IsScheduled = false });
+        await PassAsync(new DateTimeOffset(2029, 1, 4, 5, 30, 0, TimeSpan.Zero) - s_start, s_hour / 2);
+        Assert.Equal(
+            [
+                "auto-20200101-000000", "auto-20281225-000000", "auto-20290101-000000", "auto-20290103-000000",
+                "auto-20290104-000000", "auto-20290104-030000", "auto-20290104-040000", "auto-20290104-050000",
+            ],
+            Names);
+        Assert.Equal((int)(_clock.Now - s_start).TotalHours + 1, _attempts.Count);
+        Assert.Empty(_events);
+    }
+
+    [Theory]
+    [InlineData(0, 5, 1, 29)]
+    [InlineData(0, 0, 5, 5)]
+    public async Task OnlyTheShortestPeriodTakesThem(int hourly, int daily, int weekly, int taken)
+    {
+        _volume = _volume with { SnapshotSchedule = new(hourly, daily, weekly) };
+        await PassAsync(TimeSpan.FromDays(28), s_hour);
+        Assert.Equal((taken, 5), (_attempts.Count, _shelf.Count));
+    }
+
+    [Fact]
+    public async Task ANewLeaderTakesNoSecondOne()
+    {
+        for (int i = 0; i < 18; i++)
+        {
+            _scheduler = NewLeader();
+            await PassAsync(s_minute * 10, s_minute);
+        }
+
+        Assert.Equal([10, 11, 12, 13], _attempts.Select(at => at.Hour));
+    }
+
+    [Fact]
+    public async Task AYearOffIsMadeUpOnceAndDeletesOnlyWhatThatReplaces()
+    {
+        _volume = _volume with { SnapshotSchedule = new(24, 0, 0) };
+        await PassAsync(TimeSpan.FromDays(2), s_hour);
+        string[] before = Names;
+        _clock.Now += TimeSpan.FromDays(365);
+        await PassAsync(s_minute * 20, s_minute);
+        Assert.Equal([.. before[1..], "auto-20270103-103000"], Names);
+    }
+
+    [Fact]
+    public async Task SnapshotsOfAClockThatWasAheadPushNothingOut()
+    {
+        _volume = _volume with { SnapshotSchedule = new(2, 0, 0) };
+        _clock.Now = s_start.AddYears(10);
+        await PassAsync(s_hour * 5, s_hour);
+        _clock.Now = s_start;
+        await PassAsync(s_hour * 5, s_hour);
+        Assert.Equal(
+            ["auto-20260101-143000", "auto-20260101-153000", "auto-20360101-143000", "auto-20360101-153000"],
+            Names);
+    }
+
+    [Fact]
+    public async Task OneThatIsDeletedOrOutOfSightIsNotTakenAgain()
+    {
+        await PassAsync(s_minute, s_minute);
+        _shelf.Clear();
+        _volume = _volume with { SnapshotSchedule = new(4, 0, 0) };
+        await PassAsync(s_minute * 20, s_minute);
+        _ = Assert.Single(_attempts);
+    }
+
+    [Fact]
+    public async Task WhatASilentNodeHasExpiresWhenItIsBack()
+    {
+        _volume = _volume with { SnapshotSchedule = new(3, 0, 0) };
+        await PassAsync(s_hour * 2, s_hour);
+        (_taker, _) = ("c", _silent.Add("b"));
+        await PassAsync(s_hour * 5, s_hour);
+        Assert.Equal("bbbccc", string.Concat(_shelf.Select(one => one.Node)));
+        _silent.Clear();
+        await PassAsync(s_hour, s_hour);
+        Assert.Equal(["auto-20260101-163000", "auto-20260101-173000", "auto-20260101-183000"], Names);
+    }
+
+    [Fact]
+    public async Task OneThatIsBeingReadExpiresLater()
+    {
+        _volume = _volume with { SnapshotSchedule = new(1, 0, 0) };
+        _ = _read.Add("auto-20260101-103000");
+        await PassAsync(s_hour * 3, s_hour);
+        Assert.Equal(["auto-20260101-103000", "auto-20260101-133000"], Names);
+        _read.Clear();
+        await PassAsync(s_hour, s_hour);
+        Assert.Equal(["auto-20260101-143000"], Names);
+        Assert.Empty(_events);
+    }
+
+    [Fact]
+    public async Task AFailureIsRetriedLessAndLessAndToldOnce()
+    {
+        await PassAsync(s_minute * 29, s_minute);
+        _isBroken = true;
+        await PassAsync(s_hour * 3, s_minute);
+        Assert.Equal(
+            ["10:30", "11:00", "11:01", "11:05", "11:21", "12:00", "13:00"],
+            _attempts.Select(at => $"{at:HH:mm}"), StringComparer.Ordinal);
+        Assert.Equal(["auto-20260101-103000"], Names);
+        _isBroken = false;
+        await PassAsync(s_hour, s_minute);
+        Assert.Equal(["snapshot-missed", "snapshot-resumed"], _events);
+    }
+
+    [Fact]
+    public async Task SlowVolumesTakeTurns()
+    {
+        List<(string Volume, TaskCompletionSource<IReadOnlyList<SnapshotView>> End)> takes = [];
+        var scheduler = new SnapshotScheduler(
+            new SnapshotMeans(
+                (_, _) => Task.FromResult(new SnapshotsView([], [])),
+                (request, _) =>
+                {
+                    takes.Add((request.Volumes[0], new()));
+                    return takes[^1].End.Task;
+                },
+                (_, _, _) => Task.CompletedTask, _ => { }),
+            _clock);
+        VolumeRecord[] volumes = [.. "xyz".Select(name => _volume with { Name = $"{name}", Id = $"{name}" })];
+        for (int ended = 0; ended < 4; ended++)
+        {
+            await scheduler.LookAsync(volumes, CancellationToken.None);
+            Assert.Equal(ended + 2, takes.Count);
+            _clock.Now += s_hour;
+            takes[ended].End.SetResult([]);
+            _ = await Task.WhenAny(scheduler.Running);
+        }
+
+        Assert.Equal("xyzxy", string.Concat(takes.Select(one => one.Volume)));
+    }
+
+    [Fact]
+    public void NothingExpiresForAPartOfTheListThatTheWholeListKeeps() => Gen.Select(
+        Gen.Int[0, 4].Array[3].Where(counts => counts.Sum() > 0),
+        Gen.Select(Gen.OneOf(Gen.Int[-300, 200], Gen.Int[-50_000, 0]), Gen.Bool, Gen.Bool).Array[0, 40])
+        .Sample(
+        (counts, all) =>
+        {
+            var schedule = new SnapshotScheduleRecord(counts[0], counts[1], counts[2]);
+            HashSet<string> Expired(IEnumerable<(int Minute, bool IsSeen, bool IsScheduled)> part) => new(
+                SnapshotTimetable.Expired(
+                    schedule,
+                    part.Select(one => Snapshot(
+                        SnapshotTimetable.NameAt(s_start.AddMinutes(one.Minute)) + (one.IsScheduled ? "" : "m"),
+                        "b", s_start) with { IsScheduled = one.IsScheduled }),
+                    s_start).Select(one => one.Name),
+                StringComparer.Ordinal);
+            Assert.Subset(Expired(all), Expired(all.Where(one => one.Item2)));
+            Assert.DoesNotContain(Expired(all), name => name.EndsWith('m'));
+        },
+        iter: 2000);
+
+    private static SnapshotView Snapshot(string name, string node, DateTimeOffset at) => new()
+    {
+        Volume = "v", Name = name, Node = node, TakenAt = at, SizeBytes = 1, Mark = "", OwnBytes = 0,
+        Method = SnapshotMethod.Copy, Consistency = SnapshotConsistency.Crash, IsScheduled = true,
+    };
+
+    // Looks now, and after each step.
+    private async Task PassAsync(TimeSpan span, TimeSpan step)
+    {
+        DateTimeOffset end = _clock.Now + span;
+        await _scheduler.LookAsync([_volume], CancellationToken.None);
+        while (_clock.Now < end)
+        {
+            _clock.Now += step;
+            await _scheduler.LookAsync([_volume], CancellationToken.None);
+        }
+    }
+
+    private SnapshotScheduler NewLeader() => new(
+        new SnapshotMeans(
+            (_, _) => Task.FromResult(
+                new SnapshotsView([.. _shelf.Where(one => !_silent.Contains(one.Node))], [.. _silent])),
+            (request, _) =>
+            {
+                _attempts.Add(_clock.Now);
+
+                // The node that takes it has a clock that lags into the period before.
+                _shelf.Add(_isBroken ? throw new CommandException(ExitCode.Failure, "no room")
+                    : Snapshot(request.Name!, _taker, _clock.Now.AddSeconds(-5)));
+                return Task.FromResult<IReadOnlyList<SnapshotView>>([_shelf[^1]]);
+            },
+            (_, name, _) => _read.Contains(name) ? throw new CommandException(ExitCode.Busy, "it is being read")
+                : Task.FromResult(_shelf.RemoveAll(one => one.Name == name)),
+            note => _events.Add(note.Kind)),
+        _clock);
+}
