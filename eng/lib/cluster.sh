@@ -121,7 +121,7 @@ cluster_heal() {
 # cluster_end: removes everything except the directory.
 cluster_end() {
     local i pid
-    pkill -9 -f "drill agent --config $cluster/" || true
+    [[ ! -e $cluster/agents.json ]] || pkill -9 -f "drill agent --config $cluster/" || true
     for ((i = 1; i <= nodes; i++)); do
         pid=$(cluster_pid "$i")
         [[ -z $pid ]] || kill -9 "$pid" 2>/dev/null || true
