@@ -4,6 +4,7 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
+using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Daemon;
 
@@ -45,7 +46,8 @@ internal sealed class FillDesk(ClusterOperations operations, TimeProvider time) 
         string volume, FillRequest request, CancellationToken cancellationToken) =>
         _beginnings.RunAsync(async () =>
         {
-            VolumeRecord record = await ReadAsync(volume, request.Id, cancellationToken).ConfigureAwait(false);
+            VolumeRecord record =
+                await ReadAsync(volume, request.Id, cancellationToken).ConfigureAwait(false);
             if (record.Epoch != 0)
             {
                 throw new CommandException(ExitCode.Busy,
@@ -86,7 +88,7 @@ internal sealed class FillDesk(ClusterOperations operations, TimeProvider time) 
         bool isWritten = false;
         try
         {
-            await filling.Volume.FillAsync(offsetBytes, bytes, s_writeLimit, cancellationToken)
+            await SubmitAsync(filling.Volume, offsetBytes, bytes, s_writeLimit, cancellationToken)
                 .ConfigureAwait(false);
             isWritten = true;
         }
@@ -132,7 +134,7 @@ internal sealed class FillDesk(ClusterOperations operations, TimeProvider time) 
             await Task.Delay(s_lookPause, time, cancellationToken).ConfigureAwait(false);
         }
 
-        await filling.Volume.FillAsync(0, default, s_flushLimit, cancellationToken).ConfigureAwait(false);
+        await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken).ConfigureAwait(false);
         await _cluster.Node.Volumes.DetachAsync(new DetachOrder(volume, false)).ConfigureAwait(false);
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None)
@@ -147,6 +149,32 @@ internal sealed class FillDesk(ClusterOperations operations, TimeProvider time) 
 
     private static CommandException Deleted(string volume) =>
         new(ExitCode.NotFound, $"volume {volume} was deleted meanwhile");
+
+    // The failure names its cause, because the volume is going to be deleted before anybody can ask.
+    private async Task SubmitAsync(
+        ServedVolume volume, long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit,
+        CancellationToken cancellationToken)
+    {
+        BlockStatus status =
+            await volume.FillAsync(offsetBytes, bytes, limit, cancellationToken).ConfigureAwait(false);
+        if (status == BlockStatus.Ok)
+        {
+            return;
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        if (status == BlockStatus.Gone)
+        {
+            throw new CommandException(
+                ExitCode.Failure, volume.Loss ?? $"volume {volume.Name} was detached or deleted meanwhile");
+        }
+
+        Explanation now = await operations.ExplainAsync(volume.Name, cancellationToken).ConfigureAwait(false);
+        string cause = now.Findings[0].Text.Split(". ")[0].TrimEnd('.');
+        throw status == BlockStatus.TimedOut
+            ? new CommandException(ExitCode.TimedOut, $"a write has waited {limit.TotalSeconds} s: {cause}")
+            : new CommandException(ExitCode.Failure, $"a write has failed: {cause}");
+    }
 
     private async Task<VolumeRecord> ReadAsync(string volume, string id, CancellationToken cancellationToken)
     {

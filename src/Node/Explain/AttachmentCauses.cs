@@ -187,7 +187,8 @@ internal static class AttachmentCauses
     {
         bool isAsked = s.Facts.Record.Attachment is { IsDevice: true } or { NbdAddress: not null };
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
-        if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.AttachedNode is { } node)
+        if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.Facts.Record.Filling is null &&
+            s.AttachedNode is { } node)
         {
             yield return Findings.Of(FindingCode.NoFrontend, Severity.Note,
                 $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: no " +

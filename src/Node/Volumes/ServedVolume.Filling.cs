@@ -1,4 +1,3 @@
-using Ublk.Node.Common;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -12,28 +11,16 @@ internal sealed partial class ServedVolume
     /// <param name="bytes">Not used once the task has ended.</param>
     /// <param name="limit">The longest wait; a volume without a quorum holds its requests for ever.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandException">The outcome is unknown.</exception>
-    public async Task FillAsync(
+    public async Task<BlockStatus> FillAsync(
         long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit, CancellationToken cancellationToken)
     {
         var request = new OwnRequest(this, offsetBytes, bytes);
         await Loop.InvokeAsync(request.Start).ConfigureAwait(false);
-        Task ended = Task.WhenAny(request.Ended, Gone).WaitAsync(limit, _host.Time, cancellationToken);
-        await ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        BlockStatus status = request.Ended.IsCompleted ? await request.Ended.ConfigureAwait(false)
-            : await Loop.InvokeAsync(request.Drop).ConfigureAwait(false);
-        if (status == BlockStatus.Ok)
-        {
-            return;
-        }
-
-        cancellationToken.ThrowIfCancellationRequested();
-        string problem = _isReleased || Gone.IsCompleted ? Loss ?? "it was detached or deleted"
-            : await ProblemAsync().ConfigureAwait(false);
-        throw new CommandException(
-            ended.IsFaulted ? ExitCode.TimedOut : ExitCode.Failure,
-            (ended.IsFaulted ? $"volume {Name} has taken no write for {limit.TotalSeconds} s"
-                : $"a write to volume {Name} failed") + (problem.Length > 0 ? $": {problem}" : ""));
+        await ((Task)Task.WhenAny(request.Ended, Gone)).WaitAsync(limit, _host.Time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await (request.Ended.IsCompleted ? Task.CompletedTask : Loop.InvokeAsync(request.Drop))
+            .ConfigureAwait(false);
+        return await request.Ended.ConfigureAwait(false);
     }
 
     // Used on the loop's thread.
@@ -57,11 +44,8 @@ internal sealed partial class ServedVolume
         }
 
         // If it still waits for memory, it will not copy the caller's bytes.
-        public BlockStatus Drop()
-        {
-            _ = _ended.TrySetResult(BlockStatus.TimedOut);
-            return BlockStatus.TimedOut;
-        }
+        public void Drop() =>
+            _ended.TrySetResult(volume.Gone.IsCompleted ? BlockStatus.Gone : BlockStatus.TimedOut);
 
         public bool TryContinue()
         {

@@ -14,7 +14,8 @@ public sealed class FillTests
     [Fact]
     public async Task AVolumeIsWholeOrTakesNoHost()
     {
-        Assert.SkipUnless(File.Exists("/usr/bin/qemu-nbd"), "qemu-nbd is not installed; eng/test installs it");
+        Assert.SkipUnless(
+            File.Exists("/usr/bin/qemu-nbd"), "qemu-nbd is not installed; eng/test installs it");
         using var bench = new Workbench();
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>

@@ -31,7 +31,8 @@ public sealed class IncrementTests
                 .GetProperty("snapshots")[0].GetProperty("mark").GetString()!;
             second.AsSpan(Mebibyte + 512, 512).Fill(9);
             second.AsSpan(5 * Mebibyte, Mebibyte).Clear();
-            Assert.Equal(0u, await host.WriteAsync(Mebibyte + 512, second.AsMemory(Mebibyte + 512, 512), false));
+            Assert.Equal(
+                0u, await host.WriteAsync(Mebibyte + 512, second.AsMemory(Mebibyte + 512, 512), false));
             Assert.Equal(0u, await host.ZeroAsync(5 * Mebibyte, Mebibyte));
             await alpha.DoAsync("snapshot", "create", "db", "--name", "two");
             Assert.Equal(0u, await host.ZeroAsync(0, 8 * Mebibyte));
@@ -42,6 +43,11 @@ public sealed class IncrementTests
                 "volume", "create", "copy", "--from", "db@one", "--size", "9M", "--json")).Json;
             Assert.Equal(512, clone.GetProperty("blockBytes").GetInt32());
             await AssertHoldsAsync(alpha, "copy", first, 9 * Mebibyte);
+            (await bench.ShellAsync(gamma, """
+                "$@" backup init repo && "$@" backup run repo db@two &&
+                    "$@" volume create restored --from-backup repo:db
+                """)).Done();
+            await AssertHoldsAsync(alpha, "restored", second, second.Length);
             await ExportAsync(bench, gamma, mark);
         });
     }

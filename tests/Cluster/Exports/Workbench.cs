@@ -25,7 +25,8 @@ internal sealed class Workbench : IDisposable
 
     /// <summary>Runs a line of shell in the directory; "$@" is the program.</summary>
     public Task<Outcome> ShellAsync(TestNode node, string line) =>
-        Qublk.RunAsync(["sh", "-c", $"cd '{_directory.FullName}' && {line}", "sh", .. Qublk.Command], node.Run);
+        Qublk.RunAsync(
+            ["sh", "-c", $"cd '{_directory.FullName}' && {line}", "sh", .. Qublk.Command], node.Run);
 
     /// <summary>Starts a verb that finds programs in the directory first, and that Ctrl-C reaches.</summary>
     public Process Start(TestNode node, params string[] verb)

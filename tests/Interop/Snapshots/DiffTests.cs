@@ -57,7 +57,8 @@ public sealed class DiffTests : IDisposable
                 {
                     region.Clear();
                     int start = random.Next(region.Length);
-                    random.NextBytes(region.Slice(start, random.Next(2) * random.Next(region.Length - start)));
+                    random.NextBytes(
+                        region.Slice(start, random.Next(2) * random.Next(region.Length - start)));
                     ByteRange.Append(changed, new ByteRange(at, region.Length));
                 }
 
@@ -67,7 +68,8 @@ public sealed class DiffTests : IDisposable
                 }
             }
 
-            string diff = await WriteAsync("diff", image, step == 1 ? null : new Changes(before.Mark, changed));
+            string diff =
+                await WriteAsync("diff", image, step == 1 ? null : new Changes(before.Mark, changed));
             _ = await Tool.Run("python3", s_script, diff, Raw);
             await AssertRawAsync(image);
             before = image;

@@ -41,7 +41,8 @@ public sealed class FrozenExportTests : IAsyncDisposable
             .RootElement.GetProperty("exports")[0];
         Assert.True(export.GetProperty("is_read_only").GetBoolean());
         Assert.Equal(
-            ["base:allocation", s_bitmap], export.GetProperty("contexts").EnumerateArray().Select(one => $"{one}"));
+            ["base:allocation", s_bitmap],
+            export.GetProperty("contexts").EnumerateArray().Select(one => $"{one}"));
         Assert.Equal(
             "0 4096 3 hole,zero 4096 4096 0 data 8192 2088960 3 hole,zero 2097152 3145728 0 data " +
             "5242880 3145728 3 hole,zero", Words(await Tool.Run("nbdinfo", "--map", uri)));
@@ -60,7 +61,8 @@ public sealed class FrozenExportTests : IAsyncDisposable
         (int code, string map) = await Tool.Try(
             "env", Path.Combine(Checkout.Root, "eng", "libnbd"), "nbdinfo", $"--map={s_bitmap}", uri);
         Assert.SkipWhen(code == NotToBeHad, map);
-        Assert.Contains("1048576 2097152 1 dirty 3145728 4194304 0 clean 7340032 1048576 1 dirty", Words(map));
+        Assert.Contains(
+            "1048576 2097152 1 dirty 3145728 4194304 0 clean 7340032 1048576 1 dirty", Words(map));
     }
 
     [Fact]

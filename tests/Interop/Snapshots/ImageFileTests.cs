@@ -103,7 +103,8 @@ public sealed class ImageFileTests : IDisposable
         await RefusedAsync(PathOf("none"), ExitCode.NotFound, "there is no image");
         await File.WriteAllBytesAsync(PathOf("empty"), []);
         await RefusedAsync(PathOf("empty"), ExitCode.BadImage, "is empty");
-        await File.WriteAllBytesAsync(PathOf("like"), [(byte)'Q', (byte)'F', (byte)'I', 0xFB, .. new byte[4092]]);
+        await File.WriteAllBytesAsync(
+            PathOf("like"), [(byte)'Q', (byte)'F', (byte)'I', 0xFB, .. new byte[4092]]);
         await RefusedAsync(PathOf("like"), ExitCode.BadImage, "cannot be read as qcow2", "--format raw");
         _ = await Tool.Run("gzip", "-1", PathOf("disk.raw"));
         await RefusedAsync(PathOf("disk.raw.gz"), ExitCode.BadImage, "gzip -dc");
@@ -145,7 +146,8 @@ public sealed class ImageFileTests : IDisposable
     private async Task<string> ConvertAsync(string name, string format)
     {
         _ = await Tool.Run(
-            "qemu-img", ["convert", "-f", "raw", "-O", .. format.Split(' '), PathOf("disk.raw"), PathOf(name)]);
+            "qemu-img",
+            ["convert", "-f", "raw", "-O", .. format.Split(' '), PathOf("disk.raw"), PathOf(name)]);
         return PathOf(name);
     }
 }

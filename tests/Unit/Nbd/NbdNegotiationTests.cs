@@ -228,7 +228,8 @@ public sealed class NbdNegotiationTests
     {
         NbdNegotiation negotiation = Negotiation();
         Ask(negotiation, Join(Option(NbdOption.StructuredReply),
-            Contexts(NbdOption.SetMetaContext, "second", "qemu:dirty-bitmap:m1"), Info(NbdOption.Go, "disk")));
+            Contexts(NbdOption.SetMetaContext, "second", "qemu:dirty-bitmap:m1"),
+            Info(NbdOption.Go, "disk")));
         Assert.Equal("disk", negotiation.Agreement.Export.Name);
         Assert.False(negotiation.Agreement.HasBitmap);
     }

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using Spectre.Console;
+using Ublk.Node.Backups;
 using Ublk.Node.Cli.Apply;
 using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
@@ -33,7 +34,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
     }
 
-    /// <summary>Creates and fills the volume. What an earlier run of the same command has left goes.</summary>
+    /// <summary>Creates and fills the volume. It replaces what a killed run has left.</summary>
     public async Task<(VolumeView Volume, bool IsNew)> CreateAsync()
     {
         // What is wrong with the options needs no daemon.
@@ -71,7 +72,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             string left = await AbandonAsync(volume.Id).ConfigureAwait(false);
             throw session.Ended.IsCancellationRequested
                 ? new CommandException(ExitCode.Interrupted, $"stopped; {left}")
-                : new CommandException(ExitCodes.Of(failure) ?? ExitCode.Failure, $"{failure.Message}; {left}");
+                : new CommandException(
+                    ExitCodes.Of(failure) ?? ExitCode.Failure, $"{failure.Message}; {left}");
         }
     }
 
@@ -131,8 +133,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
 
         if (block != image.BlockBytes)
         {
-            Remark($"the volume gets blocks of {block} bytes; a partition table or filesystem that was made " +
-                $"for {image.BlockBytes} may not work on it");
+            Remark($"the volume gets blocks of {block} bytes; a partition table or filesystem that was " +
+                $"made for {image.BlockBytes} may not work on it");
         }
 
         VolumeSpec spec = wanted with { SizeBytes = wanted.SizeBytes ?? needed, BlockBytes = block };
@@ -145,8 +147,13 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             .ConfigureAwait(false);
         Task CopyAsync(Action<double> show) =>
             FillCopy.RunAsync(image, session.Cluster, Name, fill, show, session.Ended);
-        Remark($"filling volume {Name} from {source.Name}" +
-            $"{(image is QemuImage qemu ? $", read as {qemu.Driver}" : "")}; Ctrl-C deletes the volume");
+        string detail = image switch
+        {
+            QemuImage qemu => $", read as {qemu.Driver}",
+            BackupImage backup => $", which is {backup.Id}",
+            _ => "",
+        };
+        Remark($"filling volume {Name} from {source.Name}{detail}; Ctrl-C deletes the volume");
         await (session.Output.Progress(session.Around.Time) is not { } progress ? CopyAsync(_ => { })
             : progress.AutoClear(true).StartAsync(context =>
             {
@@ -162,14 +169,16 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         using var limit = new CancellationTokenSource(s_abandonLimit, session.Around.Time);
         try
         {
+            Remark($"deleting the unfinished volume {Name}");
             await session.Cluster.AbandonFillAsync(Name, id, limit.Token).ConfigureAwait(false);
             return $"the unfinished volume {Name} is deleted";
         }
         catch (Exception failure) when (failure is OperationCanceledException or CommandException)
         {
-            return $"volume {Name} could not be deleted" +
-                $"{(failure is CommandException ? $" ({failure.Message.Split("; ")[0]})" : "")}: repeat this " +
-                $"command, or see 'qublk volume explain {Name}'";
+            string why = failure is CommandException ? failure.Message.Split("; ")[0]
+                : $"no answer within {s_abandonLimit.TotalSeconds} s";
+            return $"volume {Name} remains ({why}); repeat this command, or see " +
+                $"'qublk volume explain {Name}'";
         }
     }
 

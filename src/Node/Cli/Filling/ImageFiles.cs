@@ -50,7 +50,8 @@ internal static class ImageFiles
         }
 
         return format == Raw ? new RawImage(path)
-            : await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken).ConfigureAwait(false);
+            : await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken)
+                .ConfigureAwait(false);
     }
 
     /// <summary>The refusal of an image whose data is, in part, elsewhere.</summary>

@@ -44,7 +44,8 @@ internal sealed class QemuImage : IFrozenImage
     public static async Task<QemuImage> OpenAsync(
         string path, string format, bool mayFollow, TimeProvider time, CancellationToken cancellationToken)
     {
-        using JsonDocument info = await AskAsync("info", path, format, cancellationToken).ConfigureAwait(false);
+        using JsonDocument info =
+            await AskAsync("info", path, format, cancellationToken).ConfigureAwait(false);
         if (info.RootElement.TryGetProperty("encrypted", out JsonElement encrypted) && encrypted.GetBoolean())
         {
             throw new CommandException(
@@ -170,7 +171,8 @@ internal sealed class QemuImage : IFrozenImage
         try
         {
             Task<string> errors = process.StandardError.ReadToEndAsync(cancellationToken);
-            string json = await process.StandardOutput.ReadToEndAsync(cancellationToken).ConfigureAwait(false);
+            string json =
+                await process.StandardOutput.ReadToEndAsync(cancellationToken).ConfigureAwait(false);
             await process.WaitForExitAsync(cancellationToken).ConfigureAwait(false);
             return (process.ExitCode, json, await errors.ConfigureAwait(false));
         }
@@ -242,7 +244,8 @@ internal sealed class QemuImage : IFrozenImage
     {
         long fileBytes = !isAlone || Driver is "qcow2" or "qed" || !BlockImage.IsRegularFile(_path)
             ? long.MaxValue : LengthOf(_path);
-        using JsonDocument map = await AskAsync("map", _path, Driver, cancellationToken).ConfigureAwait(false);
+        using JsonDocument map =
+            await AskAsync("map", _path, Driver, cancellationToken).ConfigureAwait(false);
         foreach (JsonElement range in map.RootElement.EnumerateArray())
         {
             long length = range.GetProperty("length").GetInt64();

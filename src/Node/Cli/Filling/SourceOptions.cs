@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using Ublk.Node.Backups;
+using Ublk.Node.Cli.Backing;
 using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
@@ -28,6 +30,12 @@ internal sealed class SourceOptions(CompletionNames names)
         HelpName = "FILE",
     };
 
+    private readonly Option<string?> _backup = new("--from-backup")
+    {
+        Description = "Fill it from a backup: its name in 'backup list', or a volume's name for its newest",
+        HelpName = "REPO:BACKUP",
+    };
+
     private readonly Option<string?> _format = new("--format")
     {
         Description = "Format of that image, whatever it looks like (default: by its signature, else raw)",
@@ -40,13 +48,16 @@ internal sealed class SourceOptions(CompletionNames names)
     };
 
     /// <summary>The options that name a source.</summary>
-    public IReadOnlyList<Option> Sources => [_snapshot, _image];
+    public IReadOnlyList<Option> Sources => [_snapshot, _image, _backup];
 
     /// <summary>Adds the options to a command.</summary>
     public void AddTo(Command command)
     {
         _snapshot.CompletionSources.Add(_ => names.Snapshots);
-        _format.AcceptOnlyFromAmong([ImageFiles.Raw, .. QemuImage.Drivers]);
+        string[] formats = [ImageFiles.Raw, .. QemuImage.Drivers];
+        _format.CompletionSources.Add(formats);
+        AttachOptions.Range(
+            _format, format => formats.Contains(format), $"{string.Join(", ", formats)}; vhd is called vpc");
         foreach (Option option in Sources.Concat(Details().Select(detail => detail.Option)))
         {
             command.Options.Add(option);
@@ -74,13 +85,35 @@ internal sealed class SourceOptions(CompletionNames names)
                 path, session.Value(_format), session.Value(_follow), time, session.Ended));
         }
 
-        return null;
+        return session.Value(_backup) is { } backup ? Backup(session, backup) : null;
+    }
+
+    private static FillSource Backup(AdminSession session, string text)
+    {
+        // A backup's name has no colon, and that of s3:// does not count.
+        int colon = text.LastIndexOf(':');
+        if (colon < 1 || text[(colon + 1)..] is "" or ['/', ..])
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"'{text}' is not a backup: use REPO:BACKUP; see 'qublk backup list REPO'");
+        }
+
+        (string address, string backup) = (text[..colon], text[(colon + 1)..]);
+        string place = ScheduleRules.IsS3(address) ? address : Path.GetFullPath(address);
+        return Source($"backup {place.TrimEnd('/')}:{backup}", async () => await BackupImage.OpenAsync(
+            address, backup, session.Value(RepositoryOptions.CredentialsFile),
+            session.Value(RepositoryOptions.KeyFile), session.Around.Time, session.Ended)
+            .ConfigureAwait(false));
     }
 
     private static FillSource Source(string name, Func<Task<IFrozenImage>> open) =>
         new(ScheduleRules.Fitted(name), open);
 
-    private (Option Option, Option Source)[] Details() => [(_format, _image), (_follow, _image)];
+    private (Option Option, Option Source)[] Details() =>
+    [
+        (_format, _image), (_follow, _image), (RepositoryOptions.KeyFile, _backup),
+        (RepositoryOptions.CredentialsFile, _backup),
+    ];
 
     private void Check(CommandResult result)
     {

@@ -62,8 +62,8 @@ internal static class DiffCommand
         Finish(file);
         if (!session.Output.IsJson)
         {
-            session.Output.Remark(
-                $"qublk: the diff has {Sizes.Format(dataBytes)} of data; for the next one: --since {image.Mark}");
+            session.Output.Remark($"qublk: the diff has {Sizes.Format(dataBytes)} of data; for the next " +
+                $"one: --since {image.Mark}");
         }
     }
 

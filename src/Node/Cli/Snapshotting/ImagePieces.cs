@@ -16,7 +16,7 @@ internal static class ImagePieces
     // Fewer zeros between data cost less than another request or record.
     private const int GapBytes = 64 << 10;
 
-    /// <summary>One read for each MiB that the ranges touch, from its first page among them to its last.</summary>
+    /// <summary>One read for each MiB that the ranges touch, from their first page to their last.</summary>
     /// <param name="ranges">Ascending ranges.</param>
     /// <param name="sizeBytes">The image's size, where the last read ends at the latest.</param>
     public static IEnumerable<ByteRange> Of(IEnumerable<ByteRange> ranges, long sizeBytes)
@@ -60,7 +60,7 @@ internal static class ImagePieces
         return runs;
     }
 
-    /// <summary>Reads pieces ahead, and returns them in order. Each is valid until the next is asked for.</summary>
+    /// <summary>Reads pieces ahead, and returns them in order. Each is valid until the next.</summary>
     public static async IAsyncEnumerable<(long OffsetBytes, ReadOnlyMemory<byte> Bytes)> ReadAsync(
         IFrozenImage image, IEnumerable<ByteRange> pieces,
         [EnumeratorCancellation] CancellationToken cancellationToken)
@@ -87,7 +87,8 @@ internal static class ImagePieces
                 }
 
                 await first.Done.ConfigureAwait(false);
-                yield return (first.Piece.OffsetBytes, first.Buffer.AsMemory(0, (int)first.Piece.LengthBytes));
+                yield return (
+                    first.Piece.OffsetBytes, first.Buffer.AsMemory(0, (int)first.Piece.LengthBytes));
                 ArrayPool<byte>.Shared.Return(first.Buffer);
             }
         }
