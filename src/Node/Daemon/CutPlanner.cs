@@ -17,7 +17,8 @@ namespace Ublk.Node.Daemon;
 /// <param name="request">The request.</param>
 /// <param name="isKept">Whether the cuts are to become snapshots.</param>
 /// <param name="time">Clock.</param>
-internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request, bool isKept, TimeProvider time)
+internal sealed class CutPlanner(
+    ClusterAccess cluster, SnapshotRequest request, bool isKept, TimeProvider time)
 {
     private const int MostAttempts = 3;
 
@@ -45,7 +46,8 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
                 catch (CommandException) when (attempt < MostAttempts)
                 {
                     // A real attach, or another request's end, may have taken a temporary writer away.
-                    (ClusterState now, _) = await cluster.NewestAsync(cancellationToken).ConfigureAwait(false);
+                    (ClusterState now, _) = await cluster.NewestAsync(cancellationToken)
+                        .ConfigureAwait(false);
                     if (!request.Volumes.Any(name => state.Volume(name)!.Attachment!.IsTemporary ||
                         state.Volume(name)!.Attachment != now.Volume(name)?.Attachment))
                     {
@@ -70,7 +72,8 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
     private static VolumeRecord Checked(VolumeRecord volume) => volume switch
     {
         { Standing: not VolumeStanding.Ready } => throw Refusal(volume, "it is being created or deleted"),
-        { Filling: not null } => throw new CommandException(ExitCode.Busy, ScheduleRules.StillFilling(volume)),
+        { Filling: not null } =>
+            throw new CommandException(ExitCode.Busy, ScheduleRules.StillFilling(volume)),
         _ when DrillVolume.Is(volume) => throw Refusal(volume, "it belongs to a drill"),
         _ => volume,
     };
@@ -119,8 +122,8 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
 
     private string NameAmong(Shelves shelves)
     {
-        FoundSnapshot? Find(string name) => shelves.All.FirstOrDefault(
-            one => one.Record.Name == name && request.Volumes.Contains(one.Record.Volume, StringComparer.Ordinal));
+        FoundSnapshot? Find(string name) => shelves.All.FirstOrDefault(one =>
+            one.Record.Name == name && request.Volumes.Contains(one.Record.Volume, StringComparer.Ordinal));
 
         if (request.Name is { } given)
         {
@@ -145,9 +148,18 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
                 $"its host {writer.Name} runs a release without snapshots; see 'qublk upgrade plan'");
         }
 
+        // An attach without a quorum would hold up the node's other attaches for half a minute.
+        GroupRecord group = volume.Configuration.Group;
+        if (writer is null && look.OpenIn(volume, group) < group.WriteQuorum)
+        {
+            throw Refusal(
+                volume, $"too few replicas are reachable; see 'qublk volume explain {volume.Name}'");
+        }
+
         TakerVerdict verdict = ChoiceFor(volume, shelves).Decide();
         string? problem = verdict is { Taker: null, MayPass: false } ? throw Refusal(volume, verdict.Problem)
-            : writer is null || look.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving, LacksLease: false }
+            : writer is null ||
+                look.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving, LacksLease: false }
             ? "it is not served"
             : volume.IsChanging ? "its replicas or its size are being changed"
             : verdict.Taker is null ? verdict.Problem : null;
@@ -159,8 +171,9 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
 
         uint replica = verdict.Taker!.Replica;
         return new CutMember(
-            new VolumeName(volume.Name, volume.Id), writer!, look.State.Node(ReplicaIn(volume, replica).Node)!,
-            replica, request.Freeze && !volume.Attachment!.IsTemporary);
+            new VolumeName(volume.Name, volume.Id), writer!,
+            look.State.Node(ReplicaIn(volume, replica).Node)!, replica,
+            request.Freeze && !volume.Attachment!.IsTemporary);
     }
 
     private TakerChoice ChoiceFor(VolumeRecord volume, Shelves shelves)
@@ -181,7 +194,8 @@ internal sealed class CutPlanner(ClusterAccess cluster, SnapshotRequest request,
                     status is { IsOpen: true, MissingRegions: 0 },
                 IsDamaged = status?.Damage is not null,
                 IsLeaving = node?.Standing == NodeStanding.Draining,
-                NewestAt = shelf?.Snapshots.Where(one => one.Record.Replica == new ReplicaName(volume.Id, replica.Id))
+                NewestAt = shelf?.Snapshots
+                    .Where(one => one.Record.Replica == new ReplicaName(volume.Id, replica.Id))
                     .Max(one => (DateTimeOffset?)one.Record.TakenAt),
             };
         }

@@ -89,7 +89,8 @@ internal sealed record Shelves(
         Shelves shelves = await AskAsync(
             cluster, cluster.Metadata.State, replica?.Volume, one => one.Id == node, cancellationToken)
             .ConfigureAwait(false);
-        FoundSnapshot[] lost = [.. shelves.All.Where(one => replica is null || one.Record.Replica == replica)];
+        FoundSnapshot[] lost =
+            [.. shelves.All.Where(one => replica is null || one.Record.Replica == replica)];
         if (lost.Length > 0)
         {
             throw new CommandException(ExitCode.Busy,

@@ -46,14 +46,16 @@ internal sealed class SnapshotDesk(ClusterAccess cluster, TimeProvider time) : I
         DeleteAsync(volume, name, sparesRead: true, cancellationToken);
 
     /// <inheritdoc/>
-    public async Task<ReadingView> OpenReadingAsync(ReadingRequest request, CancellationToken cancellationToken)
+    public async Task<ReadingView> OpenReadingAsync(
+        ReadingRequest request, CancellationToken cancellationToken)
     {
         if (request.Snapshot is { } name)
         {
             FoundSnapshot found = await FindAsync(request.Volume, name, cancellationToken)
                 .ConfigureAwait(false);
             HoldFacts hold = await cluster.Node.Questions.AskAsync(
-                found.Node, SnapshotQuestions.Open, found.Shelved.Id, cancellationToken).ConfigureAwait(false);
+                found.Node, SnapshotQuestions.Open, found.Shelved.Id, cancellationToken)
+                    .ConfigureAwait(false);
             return ViewOf(request, found.Node, hold, found.Record.TakenAt, found.Record.Consistency);
         }
 
@@ -90,7 +92,8 @@ internal sealed class SnapshotDesk(ClusterAccess cluster, TimeProvider time) : I
     }
 
     /// <inheritdoc/>
-    public Task<RangePage> RangesAsync(string reading, RangeRequest request, CancellationToken cancellationToken)
+    public Task<RangePage> RangesAsync(
+        string reading, RangeRequest request, CancellationToken cancellationToken)
     {
         (NodeRecord node, string hold) = Parse(reading);
         return cluster.Node.Questions.AskAsync(
@@ -130,17 +133,24 @@ internal sealed class SnapshotDesk(ClusterAccess cluster, TimeProvider time) : I
             cancellationToken).ConfigureAwait(false);
     }
 
-    // All nodes are asked: one that was away may have snapshots beside an orphan.
+    // All nodes are asked, because one may have snapshots beside an orphan. But a node without a
+    // replica of the volume must not put its list in doubt.
     private async Task<Shelves> ShelvesAsync(string? volume, CancellationToken cancellationToken)
     {
         (ClusterState state, _) = await cluster.NewestAsync(cancellationToken).ConfigureAwait(false);
-        return await Shelves.AskAsync(
-            cluster, state, volume is null ? null : VolumeIn(state, volume).Id, _ => true, cancellationToken)
+        VolumeRecord? record = volume is null ? null : VolumeIn(state, volume);
+        Shelves shelves = await Shelves.AskAsync(cluster, state, record?.Id, _ => true, cancellationToken)
             .ConfigureAwait(false);
+        return record is null ? shelves : shelves with
+        {
+            Unanswered = [.. shelves.Unanswered.Where(
+                node => record.Replicas.Any(replica => state.Node(replica.Node)?.Name == node))],
+        };
     }
 
     // A name may have been given again while the node of its first snapshot was away. It means the newer.
-    private async Task<FoundSnapshot> FindAsync(string volume, string name, CancellationToken cancellationToken)
+    private async Task<FoundSnapshot> FindAsync(
+        string volume, string name, CancellationToken cancellationToken)
     {
         Shelves shelves = await ShelvesAsync(volume, cancellationToken).ConfigureAwait(false);
         return shelves.All.LastOrDefault(one => one.Record.Name == name) ?? throw (shelves.Unanswered is []

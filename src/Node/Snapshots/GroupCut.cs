@@ -14,7 +14,8 @@ namespace Ublk.Node.Snapshots;
 internal sealed record CutMember(
     VolumeName Volume, NodeRecord Writer, NodeRecord Taker, uint Replica, bool Freezes)
 {
-    public SnapshotConsistency Consistency => Freezes ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash;
+    public SnapshotConsistency Consistency =>
+        Freezes ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash;
 }
 
 /// <summary>

@@ -102,7 +102,8 @@ internal sealed partial class SnapshotShelf
                 "out, or the daemon has restarted; begin again");
             hold.RenewedAt = hold.End is null ? host.Time.GetTimestamp() : throw new CommandException(
                 ExitCode.NotFound,
-                $"the {(hold.Cut is null ? "reading" : "cut")} of volume {hold.Volume} has ended: {hold.End}");
+                $"the {(hold.Cut is null ? "reading" : "cut")} of volume {hold.Volume} has ended: " +
+                hold.End);
             return hold;
         }
     }

@@ -121,7 +121,8 @@ internal sealed partial class SnapshotShelf
                 .. _kept.Values.Select(kept => new RoomUser(
                     kept.Files.Id, UseOf(kept), kept.Record.TakenAt, kept.OwnBytes ?? 0)),
                 .. Lasting.Where(hold => hold.Cut is not null).Select(hold => new RoomUser(
-                    hold.Facts.Id, RoomUse.Cut, hold.Since, hold.Cut!.Problem is null ? hold.Cut.SavedBytes : 0)
+                    hold.Facts.Id, RoomUse.Cut, hold.Since,
+                    hold.Cut!.Problem is null ? hold.Cut.SavedBytes : 0)
                 {
                     SavingBytes = hold.SavingBytes,
                 }),

@@ -32,7 +32,8 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
         routes.Map(SnapshotQuestions.List, (order, ended) => Task.Run(() => ReportOf(order.Volume), ended));
         routes.Map(SnapshotQuestions.Cut, (order, _) => CutAsync(order));
         routes.Map(SnapshotQuestions.Save, SaveAsync);
-        routes.Map(SnapshotQuestions.Keep, (order, _) => _records.RunAsync(() => Task.Run(() => Keep(order))));
+        routes.Map(
+            SnapshotQuestions.Keep, (order, _) => _records.RunAsync(() => Task.Run(() => Keep(order))));
         routes.MapOrder(SnapshotQuestions.Discard, DiscardAsync);
         routes.MapOrder(SnapshotQuestions.Delete, DeleteAsync);
         routes.Map(SnapshotQuestions.Open, (id, ended) => Task.Run(() => OpenAsync(id), ended));
@@ -81,7 +82,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
             catch (IOException failure)
             {
                 host.Tell(NodeName, "snapshot-unreadable",
-                    $"{failure.Message}; the snapshot is not shown, and its files stay until you delete them");
+                    $"{failure.Message}; the snapshot is not shown, and its files stay");
             }
         }
     }

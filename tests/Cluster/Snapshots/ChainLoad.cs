@@ -48,7 +48,8 @@ internal sealed class ChainLoad : IAsyncDisposable
         IReadOnlyList<SnapshotView> taken = await asked.TakeAsync(request);
         long[] after = Counts;
         await GoOnAsync();
-        Check(await Task.WhenAll(taken.Select(one => asked.BytesAsync($"{one.Volume}@{one.Name}"))), before, after);
+        Check(
+            await Task.WhenAll(taken.Select(one => asked.BytesAsync($"{one.Volume}@{one.Name}"))), before, after);
         return taken;
     }
 
@@ -101,7 +102,8 @@ internal sealed class ChainLoad : IAsyncDisposable
                 MemoryMarshal.Cast<byte, long>(block.AsSpan()).Fill(number);
                 try
                 {
-                    clients[volume] ??= await NbdClient.ConnectAsync(host.SocketOf(name), name, _ending.Token);
+                    clients[volume] ??=
+                        await NbdClient.ConnectAsync(host.SocketOf(name), name, _ending.Token);
                     Assert.Equal(
                         0u, await clients[volume]!.WriteAsync(offset, block, false).WaitAsync(_ending.Token));
                     Volatile.Write(ref _acknowledged[chain], number++);

@@ -26,7 +26,8 @@ internal static class Shelved
     public static SnapshotRequest Of(string volume, string? name = null) =>
         new() { Volumes = volume.Split(','), Name = name };
 
-    public static async Task<IReadOnlyList<SnapshotView>> TakeAsync(this TestNode node, SnapshotRequest request)
+    public static async Task<IReadOnlyList<SnapshotView>> TakeAsync(
+        this TestNode node, SnapshotRequest request)
     {
         using AdminClient client = node.Client();
         return await client.CreateSnapshotAsync(request, default);

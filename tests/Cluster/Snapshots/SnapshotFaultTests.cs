@@ -23,7 +23,8 @@ public sealed class SnapshotFaultTests
             set: node => node.Settings["hook"] = hook.Program);
         await cluster.GuardAsync(async () =>
         {
-            (TestNode writer, TestNode taker, TestNode coordinator) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            (TestNode writer, TestNode taker, TestNode coordinator) =
+                (cluster.Alpha, cluster.Beta, cluster.Gamma);
             await writer.ServeAsync(ChainLoad.Volume("db"));
             await using var load = new ChainLoad((writer, "db"));
             async Task KillAsync(TestNode victim, string step, string name)
@@ -35,8 +36,8 @@ public sealed class SnapshotFaultTests
                     () => coordinator.TakeAsync(s_frozen with { Name = name }));
                 _ = await victim.EndedAsync();
                 await victim.StartAsync();
-                await hook.UntilAsync(
-                    victim == writer && step == "thaw" ? "freeze db, thaw db, thaw db" : "freeze db, thaw db");
+                bool thawsAgain = victim == writer && step == "thaw";
+                await hook.UntilAsync($"freeze db, thaw db{(thawsAgain ? ", thaw db" : "")}");
                 await load.GoOnAsync();
                 Assert.Empty(await coordinator.NamesAsync());
             }

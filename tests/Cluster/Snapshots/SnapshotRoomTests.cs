@@ -3,6 +3,7 @@ using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.Shelved;
 
@@ -26,6 +27,7 @@ public sealed class SnapshotRoomTests
             TestNode node = cluster.Alpha;
             await node.KillAsync();
             await cluster.Disks[0].MountXfsAsync(400);
+            await TheShippedHookFreezesAsync(node.Data);
             await node.StartAsync();
             await cluster.JoinAsync(1);
             await node.ServeAsync(Volume(96));
@@ -81,6 +83,21 @@ public sealed class SnapshotRoomTests
             Assert.Empty(node.SnapshotFiles());
             await node.TakeAsync(s_one).IsRefusedAsync(ExitCode.Busy, "has no room");
         });
+    }
+
+    // Only a frozen filesystem can be thawed.
+    private static async Task TheShippedHookFreezesAsync(string mount)
+    {
+        var variables = new Dictionary<string, string>(StringComparer.Ordinal) { ["QUBLK_DEVICE"] = "" };
+        Task<Outcome> HookAsync(string step) => Qublk.ProgramAsync(
+            variables, Path.Combine(Checkout.Root, "deploy", "qublk", "volume-hook"), step, "db");
+
+        _ = (await HookAsync("freeze")).Refused(1, "no filesystem is mounted");
+        variables["QUBLK_DEVICE"] =
+            (await Qublk.ProgramAsync(variables, "findmnt", "-no", "SOURCE", mount)).Done().Output.Trim();
+        _ = (await HookAsync("freeze")).Done();
+        _ = (await HookAsync("thaw")).Done();
+        _ = (await HookAsync("thaw")).Refused(1, "unfreeze failed");
     }
 
     private static VolumeRequest Volume(int mebibytes) => new()

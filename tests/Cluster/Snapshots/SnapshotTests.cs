@@ -65,7 +65,8 @@ public sealed class SnapshotTests
         Assert.Equal((SnapshotConsistency.Crash, ""), (first.Consistency, hook.Calls));
         await alpha.TakeAsync(Of("db", "one")).IsRefusedAsync(ExitCode.Busy, "db@one exists already");
 
-        SnapshotView frozen = (await load.TakeAndCheckAsync(cluster.Beta, Of("db") with { Freeze = true }))[0];
+        SnapshotView frozen =
+            (await load.TakeAndCheckAsync(cluster.Beta, Of("db") with { Freeze = true }))[0];
         Assert.Equal((first.Node, SnapshotConsistency.Frozen), (frozen.Node, frozen.Consistency));
         Assert.Equal("freeze db, thaw db", hook.Calls);
         hook.Forget();
@@ -130,14 +131,16 @@ public sealed class SnapshotTests
             AreSame(written, await cut.BytesAsync());
             AreSame(written, await alpha.BytesAsync("cold@two"));
             Assert.Equal(
-                [new ByteRange(0, Mebibyte)], await cut.ChangedAsync(SnapshotRules.Mark(first.Mark), default));
+                [new ByteRange(0, Mebibyte)],
+                await cut.ChangedAsync(SnapshotRules.Mark(first.Mark), default));
         }
 
         _ = await client.DetachAsync("cold", new DetachRequest(), default);
         await client.DeleteVolumeAsync("cold", default);
         _ = await client.CreateVolumeAsync(volume, default);
         Assert.Empty((await client.SnapshotsAsync("cold", default)).Snapshots);
-        Assert.Empty(Directory.GetFileSystemEntries(Path.Combine(alpha.Data, "replicas"), $"{first.Mark[..32]}*"));
+        Assert.Empty(
+            Directory.GetFileSystemEntries(Path.Combine(alpha.Data, "replicas"), $"{first.Mark[..32]}*"));
     }
 
     private static async Task GuardedAsync(TestCluster cluster)
