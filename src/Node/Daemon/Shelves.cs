@@ -31,11 +31,13 @@ internal sealed record Shelves(
     /// <summary>The snapshots of the volumes that exist: by volume, then oldest first.</summary>
     public IReadOnlyList<FoundSnapshot> All => field ??=
     [
-        .. from report in Reports
-           from shelved in report.Value.Snapshots
-           join volume in Cluster.State.Volumes on shelved.Record.Replica.Volume equals volume.Id
-           orderby volume.Name, shelved.Record.TakenAt
-           select new FoundSnapshot(Cluster.State.Node(report.Key)!, shelved),
+        .. Reports.SelectMany(report => report.Value.Snapshots.Select(
+                shelved => new FoundSnapshot(Cluster.State.Node(report.Key)!, shelved)))
+            .Join(
+                Cluster.State.Volumes, found => found.Record.Replica.Volume, volume => volume.Id,
+                (found, _) => found, StringComparer.Ordinal)
+            .OrderBy(found => found.Record.Volume, StringComparer.Ordinal)
+            .ThenBy(found => found.Record.TakenAt),
     ];
 
     /// <summary>Whether a node's program is from before snapshots.</summary>

@@ -32,7 +32,10 @@ internal sealed class Hold
     /// <summary>The timestamp of the last request.</summary>
     public long RenewedAt { get; set; }
 
-    public Task<SaveMethod>? Saving { get; set; }
+    public Task? Saving { get; set; }
+
+    /// <summary>How its cut was saved; null until then.</summary>
+    public SaveMethod? Method { get; set; }
 
     /// <summary>The room that saving has been granted.</summary>
     public long SavingBytes { get; set; }

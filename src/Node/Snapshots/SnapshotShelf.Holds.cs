@@ -145,7 +145,7 @@ internal sealed partial class SnapshotShelf
 
     private Task<bool> SaveAsync(string id, CancellationToken ended) => UseAsync(id, async hold =>
     {
-        Task<SaveMethod> saving;
+        Task saving;
         lock (_lock)
         {
             saving = hold is { End: null, Name: not null, Cut: { } cut }
@@ -155,7 +155,7 @@ internal sealed partial class SnapshotShelf
 
         try
         {
-            _ = await saving.WaitAsync(s_saveWait, host.Time, ended).ConfigureAwait(false);
+            await saving.WaitAsync(s_saveWait, host.Time, ended).ConfigureAwait(false);
             return true;
         }
         catch (TimeoutException)
@@ -165,7 +165,7 @@ internal sealed partial class SnapshotShelf
     });
 
     // The end of the hold drops the cut, which stops the saving.
-    private async Task<SaveMethod> SaveAsync(Hold hold, ReplicaCut cut)
+    private async Task SaveAsync(Hold hold, ReplicaCut cut)
     {
         RoomLedger? refusing = null;
         long unused = 0;
@@ -190,8 +190,8 @@ internal sealed partial class SnapshotShelf
 
         try
         {
-            return await cut.SaveAsync(hold.Files.Image, hold.Files.Versions, HasRoom, CancellationToken.None)
-                .ConfigureAwait(false);
+            hold.Method = await cut.SaveAsync(
+                hold.Files.Image, hold.Files.Versions, HasRoom, CancellationToken.None).ConfigureAwait(false);
         }
         catch (IOException) when (refusing is { } ledger)
         {
@@ -228,7 +228,7 @@ internal sealed partial class SnapshotShelf
 
     private async Task ReleaseAsync(Hold hold, string why)
     {
-        if (hold.Saving is not Task saving)
+        if (hold.Saving is not { } saving)
         {
             await hold.Image.DisposeAsync().ConfigureAwait(false);
             return;

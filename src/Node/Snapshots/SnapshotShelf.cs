@@ -117,7 +117,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
     private ShelvedSnapshot Keep(KeepOrder order)
     {
         Hold hold = Renewed(order.Id);
-        if (hold is not { Name: { } name, Saving: { IsCompletedSuccessfully: true } saved })
+        if (hold is not { Name: { } name, Method: { } method })
         {
             throw new CommandException(ExitCode.Busy, $"the cut of volume {hold.Volume} is not saved");
         }
@@ -126,7 +126,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
         {
             Format = SnapshotRecord.CurrentFormat, Volume = hold.Volume, Replica = hold.Replica, Name = name,
             TakenAt = order.TakenAt, SizeBytes = hold.Facts.SizeBytes, Mark = hold.Facts.Mark,
-            Method = saved.Result == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
+            Method = method == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
             Consistency = order.Consistency, IsScheduled = order.IsScheduled, Group = order.Group,
         };
         long ownBytes = OwnBytesOf(hold.Files);
