@@ -141,13 +141,13 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Delete()
     {
         Argument<string> name = names.Volume();
-        return new Command("delete", "Delete a detached volume and all of its data")
+        return new Command("delete", "Delete a detached volume with all of its data and snapshots")
         {
             name, AdminVerb.Yes, Repetition.IfExists,
         }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            session.Confirm($"volume {volume} will be deleted, with all of its data", "volume", volume);
+            session.Confirm($"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
             bool isChanged = await session.RemoveAsync(
                 () => session.Cluster.DeleteVolumeAsync(volume, session.Ended),
                 async () => (await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false))

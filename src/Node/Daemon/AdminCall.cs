@@ -200,9 +200,15 @@ internal sealed class AdminCall(
     public Task RecordAsync<T>(T body)
     {
         RemoteCall.Of(context)?.RequireFor(body);
+        string? volume = body switch
+        {
+            ReadingRequest reading => reading.Volume,
+            SnapshotRequest { Volumes: [var one] } => one,
+            _ => null,
+        };
         return audit?.BeginAsync(JsonSerializer.Serialize(
             body is NodeRequest { Token: not null } join ? join with { Token = "TOKEN" } : body,
-            AdminJson.Line.GetTypeInfo(typeof(T))!)) ?? Task.CompletedTask;
+            AdminJson.Line.GetTypeInfo(typeof(T))!), volume) ?? Task.CompletedTask;
     }
 
     private static Task AnswerAsync(HttpResponse response, int status, string type, byte[] json)

@@ -19,6 +19,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
 
     // Read before the request runs: the socket is gone once the client is.
     private Caller? _caller;
+    private string? _volume;
 
     /// <summary>Who sent a request.</summary>
     public static Caller CallerOf(HttpContext context)
@@ -34,9 +35,10 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
 
     /// <summary>Records a valid request before it is carried out.</summary>
     /// <param name="body">Its body without secrets; empty for none.</param>
-    public Task BeginAsync(string body)
+    /// <param name="volume">The volume that it is about, if only the body names it.</param>
+    public Task BeginAsync(string body, string? volume = null)
     {
-        _caller = CallerOf(context);
+        (_caller, _volume) = (CallerOf(context), volume);
         RemoteCall.Of(context)?.IsRecorded = true;
         return RecordAsync("request", body.Length == 0 ? "" : $" {body}");
     }
@@ -64,7 +66,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     private async Task RecordAsync(string kind, string detail)
     {
         HttpRequest request = context.Request;
-        await log.AppendAsync(kind, request.RouteValues["name"] as string ?? "cluster",
+        await log.AppendAsync(kind, request.RouteValues["name"] as string ?? _volume ?? "cluster",
             $"{request.Method} {request.Path}{detail}", drill: null, _caller)
             .WaitAsync(s_limit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -42,6 +43,21 @@ public sealed class SnapshotCommandTests
         Assert.Contains(advice, result.Error);
         Assert.Equal(2, result.Code);
         Assert.Empty(host.Operations.Calls);
+    }
+
+    [Theory]
+    [InlineData("", "}")]
+    [InlineData("--drop-snapshots", ",'dropSnapshots':true}")]
+    public async Task ApplyGivesUpSnapshotsOnlyIfItIsTold(string option, string end)
+    {
+        await using AdminHost host = await AdminHost.StartAsync();
+        host.Operations.Cluster = Samples.Cluster() with
+        {
+            Jobs = [], Volumes = [Samples.Volume() with { Failover = FailoverPolicy.Manual }],
+        };
+        _ = await host.RunAsync($"apply - --yes --no-wait {option}", "volumes: [{name: web, nodes: [a]}]");
+        Assert.Contains(
+            $"give up web 2 {{'writeQuorum':1{end}", host.Operations.Calls, StringComparer.Ordinal);
     }
 
     [Fact]

@@ -133,6 +133,10 @@ internal sealed class RemoteHost : IRemoteNode, IAsyncDisposable
         ];
     }
 
+    /// <summary>What the recorded changes are about; call <see cref="AuditAsync"/> first.</summary>
+    public IEnumerable<string> Subjects() => _audit.Read(new AuditRequest()).Records
+        .Where(record => record.Kind == "request").Select(record => record.Subject);
+
     public async ValueTask DisposeAsync()
     {
         await StopAsync();

@@ -31,7 +31,7 @@ internal sealed class ApplyCommand
         "Bring volumes to the state that a file describes, after showing the difference. Volumes and " +
         "settings that the file does not name stay as they are")
     {
-        _file, _dryRun, _move, AdminVerb.Yes,
+        _file, _dryRun, _move, AdminVerb.DropSnapshots, AdminVerb.Yes,
     }.AsksDaemon().Changes(RunAsync);
 
     private async Task<int> RunAsync(AdminSession session)
@@ -161,7 +161,7 @@ internal sealed class ApplyCommand
         foreach (ApplyStep deletion in steps.Where(step => step.Kind == StepKind.Delete))
         {
             string volume = deletion.Wanted.Name;
-            session.Confirm($"volume {volume} will be deleted, with all of its data", "volume", volume);
+            session.Confirm($"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
         }
     }
 

@@ -150,10 +150,10 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 },
                 ended),
             StepKind.ReplaceReplica =>
-                FinishAsync(() => cluster.ReplaceReplicaAsync(name, step.Leaving, step.Replica, ended)),
+                FinishAsync(() => cluster.ReplaceReplicaAsync(name, step.Leaving, Leaving(step), ended)),
             StepKind.AddReplica => FinishAsync(() => cluster.AddReplicaAsync(name, step.Replica, ended)),
             StepKind.RemoveReplica =>
-                FinishAsync(() => cluster.RemoveReplicaAsync(name, step.Leaving, step.Replica, ended)),
+                FinishAsync(() => cluster.RemoveReplicaAsync(name, step.Leaving, Leaving(step), ended)),
             StepKind.SetQuorum =>
                 cluster.SetAsync(name, new VolumeSettings { WriteQuorum = wanted.WriteQuorum }, ended),
             StepKind.Resize => cluster.ResizeAsync(name, new ResizeRequest(wanted.SizeBytes!.Value), ended),
@@ -203,4 +203,7 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 $"{failure.Message}; the volume is {(isBack ? "attached as before" : "detached")}");
         }
     }
+
+    private ReplicaRequest Leaving(ApplyStep step) =>
+        step.Replica with { DropSnapshots = session.Value(AdminVerb.DropSnapshots) };
 }
