@@ -35,7 +35,8 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
         Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
         Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim, Mistake.JoinForgetsOutOfOrder,
-        Mistake.LearnerNeedNotSync,
+        Mistake.LearnerNeedNotSync, Mistake.PositionWithoutLease, Mistake.HoldIgnored,
+        Mistake.GhostHidesWrite,
     ];
 
     private readonly WorldPools _pools = new();

@@ -1,10 +1,13 @@
+using Ublk.Replication.Store;
+
 namespace Ublk.Node.Metadata;
 
 /// <content>Commands for replicas and nodes that are lost for good.</content>
 internal static partial class ClusterMachine
 {
-    // Recovered metadata may have forgotten configurations and epochs that replicas have promised.
-    private const ulong ForgottenNumbers = 1000;
+    // Recovered metadata may have forgotten configurations and epochs that replicas have promised. The
+    // skipped epochs also tell snapshots that older marks are void.
+    private const ulong ForgottenNumbers = EpochHistory.SkippedAtLoss;
 
     private static Change Apply(ClusterState state, AcceptLoss loss)
     {

@@ -28,21 +28,11 @@ internal sealed partial class Overlay
     /// <summary>
     /// The grains of written regions in which the image may no longer be as it was at the cut.
     /// </summary>
-    public List<ByteRange> Changed()
-    {
-        List<ByteRange> changed = [];
-        foreach (ByteRange range in Table.Written())
-        {
-            int grain = (int)(range.OffsetBytes / Grain), end = EndGrainOf(range.EndBytes);
-            for (; _saved.ContainsAny(grain, end - grain); grain++)
-            {
-                grain = _saved.NextIn(grain);
-                ByteRange.Append(changed, new ByteRange((long)grain * Grain, LengthOf(grain)));
-            }
-        }
-
-        return changed;
-    }
+    public List<ByteRange> Changed() =>
+    [
+        .. _saved.EachRun().Select(run => new ByteRange(
+            (long)run.First * Grain, (long)(run.Count - 1) * Grain + LengthOf(run.First + run.Count - 1))),
+    ];
 
     private void ReadSaved(long offsetBytes, IoBuffer buffer, Action<bool> ended)
     {
@@ -56,7 +46,7 @@ internal sealed partial class Overlay
                 _cut.Effects.ReadSide(
                     (long)place * Grain, buffer.Slice(at, Grain), Track("read the side file", 0, OnPart));
             }
-            else if (_saved.Contains(grain))
+            else if (_saved.Contains(grain) || WasNeverWritten(grain))
             {
                 buffer.Span.Slice(at, Grain).Clear();
             }

@@ -12,18 +12,15 @@ namespace Ublk.Replication.Replica;
 internal sealed partial class Overlay
 {
     private const int Grain = StoreFormat.GrainBytes;
-    private const long StallLimitNs = 10_000_000_000;
 
     private readonly Cut _cut;
     private readonly OverlayAccess _image;
     private readonly Stack<IoBuffer> _scratch = new();
 
-    // Grains that may change. Those without a place in the side file were zeros.
+    // Grains of written regions that may change. Those without a place in the side file were zeros.
     private readonly GrainMap _saved;
     private readonly Dictionary<int, int> _places = [];
-
-    // Grains that are being saved, each with the time when that began.
-    private readonly Dictionary<int, long> _saving = [];
+    private readonly HashSet<int> _saving = [];
     private int _nextPlace;
     private int _inFlight;
 
@@ -39,14 +36,7 @@ internal sealed partial class Overlay
             _scratch.Push(cut.Scratch.Slice(at, Grain));
         }
 
-        // A region that was never written is zeros, so writing it needs no read first.
         _saved = new GrainMap(EndGrainOf(table.SizeBytes));
-        _saved.Add(0, _saved.Grains);
-        foreach (ByteRange range in table.Written())
-        {
-            int first = (int)(range.OffsetBytes / Grain);
-            _saved.Remove(first, EndGrainOf(range.EndBytes) - first);
-        }
     }
 
     /// <summary>The versions at the cut.</summary>
@@ -65,23 +55,18 @@ internal sealed partial class Overlay
     public bool TrySave(long offsetBytes, long lengthBytes)
     {
         // The volume may have grown since the cut.
-        int first = (int)(offsetBytes / Grain);
         int end = Math.Min(EndGrainOf(offsetBytes + lengthBytes), _saved.Grains);
-        if (!IsOpen || _saved.ContainsAll(first, end - first))
+        int grain = IsOpen ? NextUnsaved((int)(offsetBytes / Grain), end) : end;
+        bool isSaved = grain >= end;
+        for (; grain < end && _scratch.Count > 0; grain = NextUnsaved(grain + 1, end))
         {
-            return true;
-        }
-
-        for (int grain = first; _scratch.Count > 0 && !_saved.ContainsAll(grain, end - grain); grain++)
-        {
-            grain = _saved.NextOut(grain);
-            if (_saving.TryAdd(grain, _image.Now))
+            if (_saving.Add(grain))
             {
                 Save(grain, _scratch.Pop());
             }
         }
 
-        return false;
+        return isSaved;
     }
 
     /// <summary>Gives the cut up, unless that has happened, and lets all changes go on.</summary>
@@ -97,18 +82,28 @@ internal sealed partial class Overlay
         }
     }
 
-    /// <summary>Drops the cut if a change has waited too long for it.</summary>
-    public void DropIfStalled()
-    {
-        if (_saving.Count > 0 && _image.Now - _saving.Values.Min() > StallLimitNs)
-        {
-            Drop("the disk was too slow to keep the old contents of changed blocks");
-        }
-    }
-
     private static int EndGrainOf(long endBytes) => (int)((endBytes + Grain - 1) / Grain);
 
     private int LengthOf(int grain) => (int)Math.Min(Grain, Table.SizeBytes - (long)grain * Grain);
+
+    // A region that was never written is zeros, so writing it needs no read first.
+    private bool WasNeverWritten(int grain) => Table.Versions[grain / StoreFormat.GrainsPerRegion] == 0;
+
+    private int NextUnsaved(int grain, int end)
+    {
+        while (grain < end && !_saved.ContainsAll(grain, end - grain))
+        {
+            grain = _saved.NextOut(grain);
+            if (!WasNeverWritten(grain))
+            {
+                return grain;
+            }
+
+            grain = (grain / StoreFormat.GrainsPerRegion + 1) * StoreFormat.GrainsPerRegion;
+        }
+
+        return end;
+    }
 
     private void Save(int grain, IoBuffer scratch)
     {

@@ -11,6 +11,8 @@ namespace Ublk.Replication.Replica;
 /// <param name="inner">The image, with or without checksums.</param>
 internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) : ImageAccess
 {
+    private const long WaitLimitNs = 10_000_000_000;
+
     private readonly List<Overlay> _overlays = [];
     private readonly List<Change> _waiting = [];
     private readonly Dictionary<ulong, Action<int>> _reads = [];
@@ -26,9 +28,6 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
 
     /// <summary>The image below the overlays.</summary>
     public ImageAccess Inner => inner;
-
-    /// <summary>The clock.</summary>
-    public long Now => context.Now;
 
     public override bool HasChecksums => inner.HasChecksums;
 
@@ -47,12 +46,16 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
     /// <param name="overlay">The overlay.</param>
     public void Remove(Overlay overlay) => _overlays.Remove(overlay);
 
-    /// <summary>Drops the overlays whose side files keep changes waiting.</summary>
+    /// <summary>Drops all overlays.</summary>
+    /// <param name="why">The cause, for their readers.</param>
+    public void DropAll(string why) => Array.ForEach([.. _overlays], overlay => overlay.Drop(why));
+
+    /// <summary>Drops the overlays if they keep a change waiting too long.</summary>
     public void OnTick()
     {
-        for (int at = _overlays.Count - 1; at >= 0; at--)
+        if (_waiting.Count > 0 && context.Now - _waiting[0].WaitsSince > WaitLimitNs)
         {
-            _overlays[at].DropIfStalled();
+            DropAll("the disk was too slow to keep the old contents of changed blocks");
         }
     }
 
@@ -111,7 +114,7 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
     {
         if (!TryIssue(change))
         {
-            _waiting.Add(change);
+            _waiting.Add(change with { WaitsSince = context.Now });
         }
     }
 
@@ -145,5 +148,6 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
     }
 
     private readonly record struct Change(
-        Verb Verb, ulong Io, long OffsetBytes, long LengthBytes, IoBuffer Bytes = default, uint Checksum = 0);
+        Verb Verb, ulong Io, long OffsetBytes, long LengthBytes, IoBuffer Bytes = default, uint Checksum = 0,
+        long WaitsSince = 0);
 }

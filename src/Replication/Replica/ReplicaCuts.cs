@@ -14,6 +14,9 @@ namespace Ublk.Replication.Replica;
 internal sealed class ReplicaCuts(
     ReplicaContext context, ReplicaProgress progress, ReplicaWrites writes, OverlayAccess image)
 {
+    /// <summary>Why a failed replica gives its cuts up.</summary>
+    public const string DiskFailed = "the replica's disk has failed";
+
     // Draining takes as long as the disk needs for the writes that it has; this ends it on a stalled one.
     private const long DrainLimitNs = 2_000_000_000;
 
@@ -76,7 +79,7 @@ internal sealed class ReplicaCuts(
         writes.PauseAbove(_draining.Count == 0 ? ulong.MaxValue : _draining.Min(cut => cut.Point.Sequence));
 
     private string? ObstacleTo(Cut cut, bool isInStream) =>
-        context.IsFailed || context.Breaking.Count > 0 ? "the replica's disk has failed" :
+        context.IsFailed || context.Breaking.Count > 0 ? DiskFailed :
         !isInStream || context.State.EpochStart.Epoch != cut.Point.Epoch
             ? "the replica does not follow the volume's writer now" :
         context.State.Missing.Count > 0 || context.State.Condition != ReplicaCondition.Sound

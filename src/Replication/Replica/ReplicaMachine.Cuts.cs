@@ -26,6 +26,12 @@ public sealed partial class ReplicaMachine
 
     private void StepCuts()
     {
+        // After a failure, the page cache may show older bytes than were written (rule 14).
+        if (_context.IsFailed || _context.Breaking.Count > 0)
+        {
+            _image.DropAll(ReplicaCuts.DiskFailed);
+        }
+
         if (_cuts.IsDraining)
         {
             _cuts.Step(isInStream: !_isDead && IsStarted && _sessions.Writer >= 0 && _resync.Count == 0);

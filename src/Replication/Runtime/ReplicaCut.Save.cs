@@ -18,6 +18,10 @@ public sealed partial class ReplicaCut
 
     private const int Grain = StoreFormat.GrainBytes;
 
+    // Once a file shares blocks, XFS takes direct writes only in whole blocks of its own.
+    private bool MayClone =>
+        !_driver.Replica.Image.IsDirect || BlockBytes >= _driver.Replica.Image.PhysicalBlockBytes;
+
     /// <summary>
     /// Saves the cut, for <see cref="SavedImage"/>. The files are synced, or deleted on failure.
     /// </summary>
@@ -34,7 +38,12 @@ public sealed partial class ReplicaCut
             Store(imagePath, []);
             using FileHandle file = FileHandle.Open(imagePath, FileAccess.ReadWrite);
             Check(file.Truncate(SizeBytes), "extend");
-            long cloned = await CloneAsync(file, cancellationToken).ConfigureAwait(false);
+            long cloned = MayClone ? await CloneAsync(file, cancellationToken).ConfigureAwait(false) : 0;
+            if (cloned > 0 && _driver.Replica.Files.HasChecksums)
+            {
+                await VerifyAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             IReadOnlyList<ByteRange> rest = cloned == 0
                 ? await DataAsync(cancellationToken).ConfigureAwait(false)
                 : DataRanges.Union(
@@ -93,6 +102,18 @@ public sealed partial class ReplicaCut
         }
 
         return isPossible ? end : 0;
+    }
+
+    // A clone shares corrupt blocks like any others; only a read compares them with their checksums.
+    private async Task VerifyAsync(CancellationToken cancellationToken)
+    {
+        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
+        IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
+        foreach (ByteRange piece in DataRanges.Pieces(data, buffer.Length))
+        {
+            await ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), cancellationToken)
+                .ConfigureAwait(false);
+        }
     }
 
     private async Task CopyAsync(

@@ -28,13 +28,17 @@ internal sealed record ChangeTable(
     public List<ByteRange>? ChangedSince(ChangeMark since) =>
         IsInPast(since) ? NewerThan(since.Sequence) : null;
 
-    // An import begins epochs anew, and an accepted loss ends an epoch before what was once durable.
+    // An import begins epochs anew, and a loss ends an epoch before what was once durable.
     private bool IsInPast(ChangeMark mark)
     {
         int at = Array.IndexOf(History, new HistoryPoint(mark.Epoch, mark.First));
-        return mark.Volume == Volume && at >= 0 &&
+        return mark.Volume == Volume && at >= 0 && !MayHaveLostSince(at) &&
             mark.Sequence <= (at == History.Length - 1 ? Sequence : EpochHistory.EndBefore(History[at + 1]));
     }
+
+    // Half, because the cluster counts the skip from the last epoch that its recovered metadata remembers.
+    private bool MayHaveLostSince(int at) => History.Skip(at).Zip(History.Skip(at + 1))
+        .Any(pair => pair.Second.Epoch - pair.First.Epoch >= EpochHistory.SkippedAtLoss / 2);
 
     private List<ByteRange> NewerThan(ulong sequence)
     {

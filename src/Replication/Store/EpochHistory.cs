@@ -6,6 +6,9 @@ namespace Ublk.Replication.Store;
 /// </summary>
 public sealed class EpochHistory
 {
+    /// <summary>Epochs that the cluster skips when an operator accepts a loss of data.</summary>
+    public const ulong SkippedAtLoss = 1000;
+
     private HistoryPoint[] _points = new HistoryPoint[8];
     private int _count;
 

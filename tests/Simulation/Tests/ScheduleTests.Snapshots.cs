@@ -30,6 +30,7 @@ public sealed partial class ScheduleTests
             new("section 11", AFullOverlayStopsNoWrite) { World = s_two },
             new("section 11", AStalledOverlayStopsNoWrite) { World = s_two },
             new("section 11", ACorruptBlockIsNotGivenOut) { World = s_checked },
+            new("section 11", AFailedReplicaGivesNothingOut),
             new("section 11", AGroupIsHeldTogether),
             new("section 11", ACutOutlastsAChangeOfMembersAndSize) { World = s_spareHost },
             new("section 11", AGhostVersionHidesNoWrite),
@@ -214,6 +215,20 @@ public sealed partial class ScheduleTests
         history.ReadAll(cut);
         Expect(!cut.IsOpen, "the cut is dropped");
         history.Scrub();
+    }
+
+    private static void AFailedReplicaGivesNothingOut(ClusterHistory history)
+    {
+        ServeWritten(history);
+        SimulatedCut cut = history.Snapshot(2);
+        history.FailSyncs(2);
+        history.Write(One);
+        history.Flush();
+        history.Until(() => history[2].Machine!.HasFailed);
+        Expect(!cut.IsOpen, "the cut is dropped at once");
+        history.Done();
+        history.Mend(2);
+        history.Kill(2);
     }
 
     private static void AGroupIsHeldTogether(ClusterHistory history)

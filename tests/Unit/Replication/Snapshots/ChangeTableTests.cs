@@ -34,6 +34,18 @@ public sealed class ChangeTableTests
     public void AMarkThatIsNotInThePastIsRefused(ulong epoch, ulong first, ulong sequence) =>
         Assert.Null(Since(epoch, first, sequence));
 
+    // A failed attempt after the loss has raised the numbers, so the epoch seems to have lasted.
+    [Fact]
+    public void AMarkFromBeforeAnAcceptedLossIsRefused()
+    {
+        ChangeTable table = Table() with
+        {
+            History = [new(3, 100), new(5 + EpochHistory.SkippedAtLoss, 122 + 2 * EpochHistory.Gap)],
+        };
+        Assert.Null(table.ChangedSince(new ChangeMark(s_volume, 3, 100, 150)));
+        Assert.NotNull(table.ChangedSince(table.Mark));
+    }
+
     [Fact]
     public void AMarkOfAnotherVolumeIsRefused() =>
         Assert.Null(Table().ChangedSince(Table().Mark with { Volume = new VolumeId(5) }));
