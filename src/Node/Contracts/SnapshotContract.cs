@@ -67,7 +67,7 @@ internal sealed record SnapshotView
 
     public required SnapshotConsistency Consistency { get; init; }
 
-    /// <summary>Room on the node's disk that it shares with no other file.</summary>
+    /// <summary>Room on the node's disk that neither the volume nor a newer snapshot has.</summary>
     public required long OwnBytes { get; init; }
 
     /// <summary>Whether a schedule took it, so that it expires.</summary>

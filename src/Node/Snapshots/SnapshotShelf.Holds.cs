@@ -244,14 +244,14 @@ internal sealed partial class SnapshotShelf
     // Ends the holds whose lease has run out, and those whose overlay has given up.
     private void EndLost()
     {
-        List<(string Volume, string Kind, string What)> news = [];
+        List<(string Volume, string? Problem)> news = [];
         lock (_lock)
         {
             foreach (Hold hold in _holds.Values.ToArray())
             {
                 if (hold is { End: null, Saving: null, Cut.Problem: { } problem })
                 {
-                    news.Add((hold.Volume, "snapshot-dropped", $"was dropped: {problem}"));
+                    news.Add((hold.Volume, problem));
                     _ = End(hold, problem);
                 }
 
@@ -262,7 +262,7 @@ internal sealed partial class SnapshotShelf
 
                 if (hold is { End: null, Cut: not null })
                 {
-                    news.Add((hold.Volume, "snapshot-abandoned", "has ended, because its command has gone"));
+                    news.Add((hold.Volume, null));
                 }
 
                 if (End(hold, "its lease ran out").IsCompleted)
@@ -272,9 +272,11 @@ internal sealed partial class SnapshotShelf
             }
         }
 
-        news.ForEach(one => TellOfCut(one.Volume, one.Kind, one.What));
+        news.ForEach(one => TellOfCut(one.Volume, one.Problem));
     }
 
-    private void TellOfCut(string volume, string kind, string what) =>
-        host.Tell(volume, kind, $"a cut of volume {volume} on node {NodeName} {what}");
+    private void TellOfCut(string volume, string? problem) => host.Tell(
+        volume, problem is null ? "snapshot-abandoned" : "snapshot-dropped",
+        $"a cut of volume {volume} on node {NodeName} " +
+        (problem is null ? "has ended, because its command has gone" : $"was dropped: {problem}"));
 }

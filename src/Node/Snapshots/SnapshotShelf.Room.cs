@@ -74,7 +74,7 @@ internal sealed partial class SnapshotShelf
             : $"snapshots took more than their {Sizes.Format(ledger.LimitBytes)} ('serve --snapshot-room')";
         if (victim.Use != RoomUse.Cut)
         {
-            await DropAsync(victim.Id, "snapshot-dropped", $"was dropped: {why}").ConfigureAwait(false);
+            await DropAsync(victim.Id, $"was dropped: {why}", isAsked: false).ConfigureAwait(false);
             return TimeSpan.Zero;
         }
 
@@ -87,7 +87,7 @@ internal sealed partial class SnapshotShelf
         if (hold is not null)
         {
             await EndAsync(victim.Id, why).ConfigureAwait(false);
-            TellOfCut(hold.Volume, "snapshot-dropped", $"was dropped: {why}");
+            TellOfCut(hold.Volume, why);
         }
 
         return TimeSpan.Zero;
@@ -97,13 +97,21 @@ internal sealed partial class SnapshotShelf
     private TimeSpan Count()
     {
         long start = host.Time.GetTimestamp();
-        foreach (Kept kept in AllKept().Where(
-            one => one.OwnBytes is null || one.Record.Method == SnapshotMethod.Reflink))
+        foreach (IGrouping<ReplicaName, Kept> chain in AllKept().GroupBy(one => one.Record.Replica))
         {
-            long bytes = OwnBytesOf(kept.Files);
-            lock (_lock)
+            Kept? next = null;
+            foreach (Kept kept in chain.OrderByDescending(one => one.Record.TakenAt)
+                .Where(one => one.OwnBytes is null || one.Record.Method == SnapshotMethod.Reflink))
             {
-                kept.OwnBytes = bytes;
+                long bytes = OwnBytesOf(kept.Files, next?.Files.Image ?? host.Replicas.ImageOf(chain.Key));
+                lock (_lock)
+                {
+                    // Beside a snapshot that is being deleted, it would seem to share nothing.
+                    bool isSound = next is null || _kept.ContainsKey(next.Files.Id);
+                    kept.OwnBytes = isSound ? bytes : kept.OwnBytes;
+                }
+
+                next = kept.Record.Method == SnapshotMethod.Reflink ? kept : next;
             }
         }
 

@@ -43,11 +43,12 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
         routes.MapBytes(SnapshotQuestions.Read, ReadAsync);
     }
 
-    private static long OwnBytesOf(SnapshotFiles files)
+    // A block that has left the image never returns, so only the next newer file can share it.
+    private static long OwnBytesOf(SnapshotFiles files, string newer)
     {
         try
         {
-            return FileExtents.OwnBytes(files.Image) + new FileInfo(files.Versions).Length;
+            return FileExtents.BytesBeyond(files.Image, newer) + new FileInfo(files.Versions).Length;
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
@@ -129,7 +130,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
             Method = method == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
             Consistency = order.Consistency, IsScheduled = order.IsScheduled, Group = order.Group,
         };
-        long ownBytes = OwnBytesOf(hold.Files);
+        long ownBytes = OwnBytesOf(hold.Files, host.Replicas.ImageOf(hold.Replica));
         hold.Files.Write(record);
         lock (_lock)
         {
@@ -145,8 +146,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
     private async Task DiscardAsync(string id)
     {
         await EndAsync(id, "its coordinator gave it up").ConfigureAwait(false);
-        await DropAsync(id, "snapshot-deleted", "was deleted, because its command failed")
-            .ConfigureAwait(false);
+        await DropAsync(id, "was deleted, because its command failed").ConfigureAwait(false);
     }
 
     private Task DeleteAsync(DeleteOrder order)
@@ -156,12 +156,12 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
             SnapshotRecord record = Required(order.Id).Record;
             return order.SparesRead && ReadersOf(order.Id).Any()
                 ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
-                : DropAsync(order.Id, "snapshot-deleted", "was deleted");
+                : DropAsync(order.Id, "was deleted");
         }
     }
 
     // Its readings end before its image shrinks.
-    private async Task DropAsync(string id, string kind, string what)
+    private async Task DropAsync(string id, string what, bool isAsked = true)
     {
         Kept? kept;
         Task readers;
@@ -177,7 +177,8 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
 
         await readers.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         kept.Files.Delete();
-        host.Tell(kept.Record.Volume, kind, $"snapshot {kept.Record} on node {NodeName} {what}");
+        host.Tell(kept.Record.Volume, isAsked ? "snapshot-deleted" : "snapshot-dropped",
+            $"snapshot {kept.Record} on node {NodeName} {what}");
     }
 
     private async Task RemoveAllAsync(ReplicaName replica)
@@ -192,8 +193,7 @@ internal sealed partial class SnapshotShelf(VolumeServices host, string folder, 
         await holds.ConfigureAwait(false);
         foreach (Kept kept in AllKept().Where(one => one.Record.Replica == replica))
         {
-            await DropAsync(kept.Files.Id, "snapshot-deleted", "was deleted with its replica")
-                .ConfigureAwait(false);
+            await DropAsync(kept.Files.Id, "was deleted with its replica").ConfigureAwait(false);
         }
 
         await Task.Run(() => SnapshotFiles.DeleteAll(FolderOf(replica))).ConfigureAwait(false);

@@ -11,7 +11,7 @@ public static class FileExtents
 
     // struct fiemap and struct fiemap_extent, in words of 64 bits.
     private const int HeadWords = 4, ExtentWords = 7, ExtentsAtOnce = 1024;
-    private const int LengthAt = 2, FlagsAt = 5;
+    private const int PhysicalAt = 1, LengthAt = 2, FlagsAt = 5;
     private const uint Shared = 0x2000;
 
     /// <summary>Makes a range share its blocks with the same range of another file.</summary>
@@ -34,36 +34,65 @@ public static class FileExtents
     public static bool IsNotSupported(int result) =>
         -result is Errno.EOPNOTSUPP or Errno.EXDEV or Errno.EINVAL or Errno.ENOTTY or Errno.ENOSYS;
 
-    /// <summary>The room that a file shares with no other, and that deleting it would free.</summary>
+    /// <summary>
+    /// The room that a file takes beyond what another has at the same offsets. Over a chain of clones, each
+    /// compared with the next, this counts every block once.
+    /// </summary>
     /// <param name="path">The file.</param>
-    /// <exception cref="IOException">It cannot be opened.</exception>
-    public static unsafe long OwnBytes(string path)
+    /// <param name="otherPath">The other file; it need not exist.</param>
+    /// <exception cref="IOException">A file cannot be opened.</exception>
+    public static long BytesBeyond(string path, string otherPath)
     {
         using FileHandle file = FileHandle.Open(path, FileAccess.Read);
-        long own = 0;
-        fixed (long* map = new long[HeadWords + ExtentsAtOnce * ExtentWords])
+        using FileHandle? other = File.Exists(otherPath) ? FileHandle.Open(otherPath, FileAccess.Read) : null;
+        using IEnumerator<Extent> theirs = (other is null ? [] : SharedIn(other)).GetEnumerator();
+        long common = 0;
+        bool hasMore = theirs.MoveNext();
+        foreach (Extent own in SharedIn(file))
         {
-            for (long from = 0; ;)
+            for (; hasMore && theirs.Current.Start < own.End; hasMore = theirs.MoveNext())
             {
-                (map[0], map[1], map[2], map[3]) = (from, long.MaxValue - from, 0, ExtentsAtOnce);
-                if (Libc.Ioctl(file.Fd, MapExtents, map) < 0)
+                (long start, long end, long shift) = theirs.Current;
+                long overlap = Math.Min(end, own.End) - Math.Max(start, own.Start);
+                common += shift == own.Shift ? Math.Max(0, overlap) : 0;
+                if (end > own.End)
                 {
-                    return BlockImage.AllocatedBytesOf(path);
+                    break;
                 }
+            }
+        }
 
-                int count = (int)(map[2] >> 32);
-                for (long* extent = map + HeadWords; extent < map + HeadWords + count * ExtentWords;)
-                {
-                    own += (extent[FlagsAt] & Shared) == 0 ? extent[LengthAt] : 0;
-                    from = extent[0] + extent[LengthAt];
-                    extent += ExtentWords;
-                }
+        return Math.Max(0, BlockImage.AllocatedBytesOf(path) - common);
+    }
 
-                if (count < ExtentsAtOnce)
+    // Ascending. A filesystem that has no map shares nothing.
+    private static IEnumerable<Extent> SharedIn(FileHandle file)
+    {
+        long[] map = new long[HeadWords + ExtentsAtOnce * ExtentWords];
+        long from = 0;
+        for (int count = ExtentsAtOnce; count == ExtentsAtOnce;)
+        {
+            count = Map(file, from, map);
+            for (int at = HeadWords; at < HeadWords + count * ExtentWords; at += ExtentWords)
+            {
+                from = map[at] + map[at + LengthAt];
+                if ((map[at + FlagsAt] & Shared) != 0)
                 {
-                    return own;
+                    yield return new Extent(map[at], from, map[at + PhysicalAt] - map[at]);
                 }
             }
         }
     }
+
+    private static unsafe int Map(FileHandle file, long fromBytes, long[] map)
+    {
+        (map[0], map[1], map[2], map[3]) = (fromBytes, long.MaxValue - fromBytes, 0, ExtentsAtOnce);
+        fixed (long* words = map)
+        {
+            return Libc.Ioctl(file.Fd, MapExtents, words) < 0 ? 0 : (int)(map[2] >> 32);
+        }
+    }
+
+    // A range of a file, and its offset on the disk minus that in the file.
+    private readonly record struct Extent(long Start, long End, long Shift);
 }

@@ -49,7 +49,8 @@ internal sealed class ChainLoad : IAsyncDisposable
         long[] after = Counts;
         await GoOnAsync();
         Check(
-            await Task.WhenAll(taken.Select(one => asked.BytesAsync($"{one.Volume}@{one.Name}"))), before, after);
+            await Task.WhenAll(taken.Select(one => asked.BytesAsync($"{one.Volume}@{one.Name}"))),
+            before, after);
         return taken;
     }
 

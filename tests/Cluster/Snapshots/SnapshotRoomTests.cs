@@ -35,7 +35,17 @@ public sealed class SnapshotRoomTests
             SnapshotView taken = (await node.TakeAsync(s_one))[0];
             Assert.Equal(SnapshotMethod.Reflink, taken.Method);
             Assert.InRange(taken.OwnBytes, 0, Mebibyte);
-            _ = await node.FillAsync("db", 8, seed: 2);
+
+            // What only the two snapshots share is counted once, for the newer.
+            _ = await node.FillAsync("db", 4, seed: 2);
+            _ = await node.TakeAsync(s_one with { Name = "two" });
+            _ = await node.FillAsync("db", 12, seed: 4);
+            using AdminClient client = node.Client();
+            string own = "";
+            await Wait.UntilAsync(
+                async () => (own = string.Join(' ', (await client.SnapshotsAsync("db", default)).Snapshots
+                    .Select(one => (one.OwnBytes + (Mebibyte / 2)) / Mebibyte))) == "4 12",
+                () => $"their own room is {own} MiB", TimeSpan.FromSeconds(60));
             AreSame(written, await node.BytesAsync("db@one"));
 
             await node.ServeAsync(ChainLoad.Volume("busy"));

@@ -16,7 +16,7 @@ public sealed class RoomLedgerTests
 
     [Theory]
     [InlineData("20%", 20 * GiB)]
-    [InlineData("0%", 0)]
+    [InlineData("0%", 0L)]
     [InlineData("100%", 100 * GiB)]
     [InlineData("1.5G", 3 * GiB / 2)]
     [InlineData("101%", null)]
