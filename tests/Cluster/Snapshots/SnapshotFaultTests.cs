@@ -44,10 +44,12 @@ public sealed class SnapshotFaultTests
 
             // The lease of the first cut runs out during the next steps.
             await KillAsync(coordinator, "thaw", "abandoned");
-            await KillAsync(writer, "freeze", "lost");
-            await KillAsync(writer, "thaw", "lost");
+            await ACutOutlivesAsync(cluster, load, async () =>
+            {
+                await KillAsync(writer, "freeze", "lost");
+                await KillAsync(writer, "thaw", "lost");
+            });
             await KillAsync(coordinator, "freeze", "lost");
-            await ACutOutlivesItsWriterAsync(cluster, load);
             await taker.UntilLoggedAsync("snapshot-abandoned");
             await KillAsync(taker, "freeze", "lost");
             await KillAsync(taker, "thaw", "lost");
@@ -56,15 +58,13 @@ public sealed class SnapshotFaultTests
         });
     }
 
-    private static async Task ACutOutlivesItsWriterAsync(TestCluster cluster, ChainLoad load)
+    private static async Task ACutOutlivesAsync(TestCluster cluster, ChainLoad load, Func<Task> faults)
     {
         using AdminClient client = cluster.Gamma.Client();
         long[] before = load.Counts;
         await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "db", Node = "beta" });
         long[] after = load.Counts;
-        await cluster.Alpha.KillAsync();
-        await cluster.Alpha.StartAsync();
-        await load.GoOnAsync();
+        await faults();
         load.Check([await cut.BytesAsync()], before, after);
     }
 
