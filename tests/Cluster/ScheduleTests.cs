@@ -21,16 +21,19 @@ public sealed class ScheduleTests
         await cluster.GuardAsync(async () =>
         {
             TestNode beta = cluster.Beta;
-            (string repo, string key, string naming) = ($"{beta.Run}/repo", $"{beta.Run}/key", $"{beta.Run}/name");
+            (string repo, string key, string naming) =
+                ($"{beta.Run}/repo", $"{beta.Run}/key", $"{beta.Run}/name");
             byte[] written = [.. Enumerable.Range(0, 8192).Select(i => (byte)(i % 251))];
             await cluster.Alpha.ServeAsync("db");
-            using (NbdClient client = await NbdClient.ConnectAsync(cluster.Alpha.SocketOf("db"), "db", default))
+            using (NbdClient client =
+                await NbdClient.ConnectAsync(cluster.Alpha.SocketOf("db"), "db", default))
             {
                 Assert.Equal(0u, await client.WriteAsync(0, written, isFua: false));
             }
 
             string check = await ScriptAsync(beta, $"head -c 8192 \"$1\" >{beta.Run}/seen");
-            string set = $"backup schedule set {repo} db --at 2:30 --keep-last 1 --trial-restore --check {check}";
+            string set =
+                $"backup schedule set {repo} db --at 2:30 --keep-last 1 --trial-restore --check {check}";
             (await beta.TypeAsync(set)).Refused(NotFound, "qublk backup init");
 
             await beta.DoAsync("backup", "init", repo, "--key-file", key, "--naming-key-file", naming);
@@ -42,7 +45,8 @@ public sealed class ScheduleTests
 
             Assert.Null(view.LastTrialRestore!.Problem);
             Assert.Equal(written, await File.ReadAllBytesAsync($"{beta.Run}/seen"));
-            Assert.Matches($"db +{view.LastBackup!.At:u} +{view.LastTrialRestore.At:u} +02:30 UTC on beta", status);
+            Assert.Matches(
+                $"db +{view.LastBackup!.At:u} +{view.LastTrialRestore.At:u} +02:30 UTC on beta", status);
             await AFailureShowsUntilItIsMendedAsync(cluster, repo);
         });
     }
@@ -56,17 +60,19 @@ public sealed class ScheduleTests
             TestNode node = cluster.Alpha;
             string waiting = $"{node.Run}/waiting";
             string check = await ScriptAsync(node,
-                $"[ -e {node.Run}/pass ] && exit; echo $$ $PPID >{waiting}.new; mv {waiting}.new {waiting}; " +
-                "exec sleep 600");
+                $"[ -e {node.Run}/pass ] && exit; echo $$ $PPID >{waiting}.new; " +
+                $"mv {waiting}.new {waiting}; exec sleep 600");
             await node.CreateAsync("db", "--replicas", "1");
             await node.DoAsync("backup", "init", $"{node.Run}/repo");
-            (await node.TypeAsync($"backup schedule set {node.Run}/repo db --trial-restore --check {check}")).Done();
+            (await node.TypeAsync($"backup schedule set {node.Run}/repo db --trial-restore --check {check}"))
+                .Done();
             foreach (Func<Task> end in (Func<Task>[])[node.KillAsync, node.TerminateAsync])
             {
                 await Wait.UntilAsync(() => Task.FromResult(File.Exists(waiting)), () => "no trial restore");
                 string[] processes = (await File.ReadAllTextAsync(waiting)).Trim().Split(' ');
                 File.Delete(waiting);
-                Assert.All(processes, one => Assert.Equal("0\n", File.ReadAllText($"/proc/{one}/oom_score_adj")));
+                Assert.All(
+                    processes, one => Assert.Equal("0\n", File.ReadAllText($"/proc/{one}/oom_score_adj")));
                 await end();
                 await Wait.UntilAsync(() => Task.FromResult(!processes.Any(Runs)), () => "a child is left");
                 if (end == node.TerminateAsync)
@@ -132,7 +138,8 @@ public sealed class ScheduleTests
             // A backup by hand needs no new metadata; only its result is not kept.
             Assert.Contains("older program", (await alpha.DoAsync("backup", "run", repo, "db")).Error);
             await cluster.Gamma.RestartAsync(Qublk.Command);
-            await TestCluster.UntilAsync(cluster.Gamma, status => status.Member("leader") is not null, "is led");
+            await TestCluster.UntilAsync(
+                cluster.Gamma, status => status.Member("leader") is not null, "is led");
             (await alpha.TypeAsync("snapshot schedule clear db")).Done();
             (await alpha.TypeAsync("backup schedule clear db")).Done();
             Assert.Equal(0, (await alpha.StatusAsync()).Member("level")?.GetInt32() ?? 0);
@@ -146,14 +153,16 @@ public sealed class ScheduleTests
         TestNode beta = cluster.Beta;
         using var client = new AdminClient(Path.Combine(beta.Run, "admin.sock"));
         VolumeView before = await client.VolumeAsync("db", default);
-        string line = (await cluster.Gamma.TypeAsync("backup schedule show db")).Output.Split("  qublk ")[1].Trim();
+        string line =
+            (await cluster.Gamma.TypeAsync("backup schedule show db")).Output.Split("  qublk ")[1].Trim();
 
         // As if the disk of the repository were not mounted when the next run is due.
         Directory.Move(repo, $"{repo}.away");
         await ChangesOnceAsync(cluster.Gamma, "backup schedule clear db");
         await client.ScheduleBackupsAsync("db", before.BackupSchedule, default);
         await Wait.UntilAsync(
-            async () => (await cluster.Gamma.TypeAsync("volume explain db")).Output.Contains("no repository at"),
+            async () =>
+                (await cluster.Gamma.TypeAsync("volume explain db")).Output.Contains("no repository at"),
             () => "the failure is not explained");
         Assert.Contains("no repository at", (await cluster.Gamma.TypeAsync("status")).Output);
 

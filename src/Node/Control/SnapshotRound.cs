@@ -4,7 +4,7 @@ namespace Ublk.Node.Control;
 
 /// <summary>
 /// What the scheduler remembers of one volume between two rounds. A round lists the snapshots, takes one if
-/// it is due, and deletes the expired ones. A new scheduler remembers nothing, and finds the rest in the list.
+/// it is due, and deletes the expired ones. A new scheduler knows only what the list tells it.
 /// </summary>
 /// <param name="Schedule">The schedule at the last round.</param>
 /// <param name="At">When that round began.</param>
@@ -27,8 +27,7 @@ internal sealed record SnapshotRound(
         schedule, at, isServed ? SnapshotTimetable.PeriodOf(schedule, at) : null,
         hasFailed ? (last?.Failures ?? 0) + 1 : 0);
 
-    /// <summary>Whether a round is due: once an hour, after a change, and three times more after a failure.
-    /// </summary>
+    /// <summary>Whether a round is due: each hour, after a change, and thrice after a failure.</summary>
     public bool IsOver(SnapshotScheduleRecord schedule, DateTimeOffset now) =>
         schedule != Schedule || now.UtcTicks / TimeSpan.TicksPerHour != At.UtcTicks / TimeSpan.TicksPerHour ||
         (Failures > 0 && Failures <= s_retryMinutes.Length &&

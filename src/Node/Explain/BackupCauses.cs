@@ -19,7 +19,8 @@ internal static class BackupCauses
         }
 
         string last = ScheduleRules.Believed(s.Facts.Record.Backups?.LastGood, nowMs) is { } good
-            ? $"its last good one is {Durations.Format((nowMs - good.AtMs) / 1000)} old" : "it has no good one";
+            ? $"its last good one is {Durations.Format((nowMs - good.AtMs) / 1000)} old"
+            : "it has no good one";
         NodeView? node = s.Facts.Nodes.FirstOrDefault(
             one => one.Id == schedule.Node && one.Standing != NodeStanding.Removed);
         (string why, Advice advice) = node is null
@@ -51,9 +52,9 @@ internal static class BackupCauses
             s.Facts.Record.Backups?.LastTrial is { Problem: { } problem })
         {
             yield return Findings.Of(FindingCode.TrialRestoreFailed, Severity.Warning,
-                $"the last trial restore of volume {s.Volume} failed{Phrase.InParentheses(problem)}, so its " +
-                "backups may be useless. It is tried again after a week; to do so now, mend the cause and " +
-                "set the schedule again.", OperatorCommand.ShowBackups(s.Volume));
+                $"the last trial restore of volume {s.Volume} failed{Phrase.InParentheses(problem)}, so " +
+                "its backups may be useless. It is tried again after a week; to do so now, mend the cause " +
+                "and set the schedule again.", OperatorCommand.ShowBackups(s.Volume));
         }
     }
 

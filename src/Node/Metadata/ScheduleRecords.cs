@@ -8,7 +8,7 @@ namespace Ublk.Node.Metadata;
 /// <param name="Weekly">Weeks; 0 for none.</param>
 internal sealed record SnapshotScheduleRecord(int Hourly, int Daily, int Weekly);
 
-/// <summary>The backups that are kept: the newest, and the newest of so many days, weeks and months.</summary>
+/// <summary>The backups that are kept: the newest, and one for so many days, weeks and months.</summary>
 /// <param name="Last">The newest backups.</param>
 /// <param name="Daily">Days.</param>
 /// <param name="Weekly">Weeks.</param>

@@ -15,7 +15,7 @@ internal static class ScheduleRules
     /// <summary>The minutes of a day.</summary>
     public const int DayMinutes = 24 * 60;
 
-    /// <summary>The age at which the last good backup is overdue: a day, and half a day for the next.</summary>
+    /// <summary>The age beyond which a backup is overdue: a day, and half a day to make the next.</summary>
     public const long OverdueMs = 36 * HourMs;
 
     private const long HourMs = 3_600_000;

@@ -123,7 +123,8 @@ public sealed class AlertTests
             "web", new BackupOutcome { Repository = gone, At = DateTimeOffset.UtcNow.AddDays(-2) }, default);
         await CauseAsync(
             () => client.ScheduleBackupsAsync("web", new() { Repository = gone, At = "02:00" }, default),
-            ("QublkBackupOverdue", "volume='web'"), ("QublkBackupFailed", "volume='web', code='backup-failed'"));
+            ("QublkBackupOverdue", "volume='web'"),
+            ("QublkBackupFailed", "volume='web', code='backup-failed'"));
         await Wait.UntilAsync(
             () => Task.FromResult(_cluster.Nodes.Any(node => node.ReadLog().Contains("web: backup-overdue"))),
             () => "no event tells of it");

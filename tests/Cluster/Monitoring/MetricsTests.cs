@@ -11,6 +11,7 @@ namespace Ublk.Tests.Cluster.Monitoring;
 public sealed class MetricsTests : IDisposable
 {
     private const string Scrubbed = "qublk_scrub_last_success_timestamp_seconds{volume=db}";
+    private const string BackedUp = "qublk_backup_last_success_timestamp_seconds{volume=db}";
     private const string Drilled = "qublk_drill_last_success_timestamp_seconds{scenario=metadata-restore}";
 
     private readonly HttpClient _web = new(new SocketsHttpHandler { UseProxy = false });
@@ -82,7 +83,7 @@ public sealed class MetricsTests : IDisposable
             "db", new() { Repository = "/repo", At = DateTimeOffset.FromUnixTimeSeconds(1000) }, default);
         await Wait.UntilAsync(
             async () => (await Task.WhenAll(cluster.Nodes.Select(node => ScrapeAsync(node)))).Any(text =>
-                Parse(text).GetValueOrDefault("qublk_backup_last_success_timestamp_seconds{volume=db}") == 1000),
+                Parse(text).GetValueOrDefault(BackedUp) == 1000),
             () => "no node has the time of the backup");
     }
 

@@ -40,7 +40,8 @@ internal static class ClusterScenarios
         new("backup-node-silent", "degraded", BackedUp(hours: 80).Away("gamma")),
         new("backup-node-gone", "healthy", BackedUp(hours: 80, node: 9)),
         new("trial-restore-failed", "healthy", BackedUp(hours: 2, trial: "fsck ended with exit code 4")),
-        new("filling", "detached", Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
+        new("filling", "detached",
+            Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),
@@ -50,7 +51,8 @@ internal static class ClusterScenarios
             .With(facts => facts with { AskedNode = "beta" })),
     ];
 
-    private static VolumeStory BackedUp(int hours, uint node = 3, string? failure = null, string? trial = null)
+    private static VolumeStory BackedUp(
+        int hours, uint node = 3, string? failure = null, string? trial = null)
     {
         var good = new BackupResultRecord(Now.AddHours(-hours).ToUnixTimeMilliseconds(), "/repo");
         return Healthy.Record(record => record with

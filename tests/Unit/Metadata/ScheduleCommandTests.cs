@@ -40,9 +40,11 @@ public sealed class ScheduleCommandTests
         Record(BackupWork.Backup, 10);
         Record(BackupWork.Run, 11, "no room");
         Record(BackupWork.Trial, 12);
-        VolumeRecord read = JsonSerializer.Deserialize(Stored, MetadataJson.Default.ClusterState)!.Volume("v")!;
+        VolumeRecord read =
+            JsonSerializer.Deserialize(Stored, MetadataJson.Default.ClusterState)!.Volume("v")!;
         Assert.Equal(
-            (full, new(24, 7, 4), Volume.Backups), (read.BackupSchedule, read.SnapshotSchedule, read.Backups));
+            (full, new(24, 7, 4), Volume.Backups),
+            (read.BackupSchedule, read.SnapshotSchedule, read.Backups));
         Assert.Equal(ClusterRules.BackupsLevel, _world.State.Level);
     }
 
@@ -71,7 +73,8 @@ public sealed class ScheduleCommandTests
             _world.Not(CommandStatus.Invalid, problem, new ScheduleBackups("v", schedule));
         }
 
-        _world.Not(CommandStatus.NotFound, "no node 9", new ScheduleBackups("v", s_nightly with { Node = 9 }));
+        _world.Not(
+            CommandStatus.NotFound, "no node 9", new ScheduleBackups("v", s_nightly with { Node = 9 }));
         _world.Not(CommandStatus.NotFound, "no volume w", new ScheduleBackups("w", s_nightly));
     }
 
@@ -105,7 +108,8 @@ public sealed class ScheduleCommandTests
         })
         {
             Record(BackupWork.Run, 10, problem);
-            Assert.Equal(problem is null, ScheduleRules.IsSettled(Volume, Volume.BackupSchedule! with { SinceMs = 9 }));
+            Assert.Equal(problem is null,
+                ScheduleRules.IsSettled(Volume, Volume.BackupSchedule! with { SinceMs = 9 }));
             _world.Done(new ScheduleBackups("v", next));
             Assert.Equal((isKept, 0), (Volume.Backups!.LastRun is not null, Volume.Backups.FailedRuns));
         }

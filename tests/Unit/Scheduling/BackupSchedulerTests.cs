@@ -30,7 +30,8 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     public BackupSchedulerTests()
     {
         _scheduler = new BackupScheduler(
-            this, new BackupMeans("/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind)),
+            this,
+            new BackupMeans("/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind)),
             _clock);
         Set(schedule => schedule);
     }
@@ -50,7 +51,8 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     {
         await PassAsync(s_start.AddYears(3) - s_start, s_hour);
         DateTimeOffset night = s_start.AddHours(16);
-        Assert.Equal([s_start, .. Enumerable.Range(0, 1096).Select(day => night.AddDays(day))], TimesOf("run"));
+        Assert.Equal(
+            [s_start, .. Enumerable.Range(0, 1096).Select(day => night.AddDays(day))], TimesOf("run"));
         Assert.Equal(TimesOf("run"), TimesOf("prune"));
         Assert.Equal(
             [s_start, .. Enumerable.Range(1, 36).Select(month => night.AddDays(-20).AddMonths(month))],
@@ -229,7 +231,8 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _world.State.Revision > revision ? Task.FromResult(_world.State)
             : _changed.Task.WaitAsync(cancellationToken);
 
-    Task<CommandAnswer> IClusterMetadata.ExecuteAsync(ClusterCommand command, CancellationToken cancellationToken)
+    Task<CommandAnswer> IClusterMetadata.ExecuteAsync(
+        ClusterCommand command, CancellationToken cancellationToken)
     {
         if (_refusals > 0)
         {

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Scheduling;
 
-/// <summary>The snapshot scheduler through years of simulated time, with silent nodes and wrong clocks.</summary>
+/// <summary>The snapshot scheduler through simulated years, with silent nodes and wrong clocks.</summary>
 public sealed class SnapshotSchedulerTests
 {
     // A Thursday.
@@ -43,8 +43,9 @@ public sealed class SnapshotSchedulerTests
         await PassAsync(new DateTimeOffset(2029, 1, 4, 5, 30, 0, TimeSpan.Zero) - s_start, s_hour / 2);
         Assert.Equal(
             [
-                "auto-20200101-000000", "auto-20281225-000000", "auto-20290101-000000", "auto-20290103-000000",
-                "auto-20290104-000000", "auto-20290104-030000", "auto-20290104-040000", "auto-20290104-050000",
+                "auto-20200101-000000", "auto-20281225-000000", "auto-20290101-000000",
+                "auto-20290103-000000", "auto-20290104-000000", "auto-20290104-030000",
+                "auto-20290104-040000", "auto-20290104-050000",
             ],
             Names);
         Assert.Equal((int)(_clock.Now - s_start).TotalHours + 1, _attempts.Count);
@@ -187,7 +188,8 @@ public sealed class SnapshotSchedulerTests
                 SnapshotTimetable.Expired(
                     schedule,
                     part.Select(one => Snapshot(
-                        SnapshotTimetable.NameAt(s_start.AddMinutes(one.Minute)) + (one.IsScheduled ? "" : "m"),
+                        SnapshotTimetable.NameAt(s_start.AddMinutes(one.Minute)) +
+                            (one.IsScheduled ? "" : "m"),
                         "b", s_start) with { IsScheduled = one.IsScheduled }),
                     s_start).Select(one => one.Name),
                 StringComparer.Ordinal);
@@ -227,7 +229,8 @@ public sealed class SnapshotSchedulerTests
                     : Snapshot(request.Name!, _taker, _clock.Now.AddSeconds(-5)));
                 return Task.FromResult<IReadOnlyList<SnapshotView>>([_shelf[^1]]);
             },
-            (_, name, _) => _read.Contains(name) ? throw new CommandException(ExitCode.Busy, "it is being read")
+            (_, name, _) => _read.Contains(name)
+                ? throw new CommandException(ExitCode.Busy, "it is being read")
                 : Task.FromResult(_shelf.RemoveAll(one => one.Name == name)),
             note => _events.Add(note.Kind)),
         _clock);

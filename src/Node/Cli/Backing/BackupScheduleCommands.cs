@@ -19,7 +19,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
     private static async Task<int> ChangeAsync(
         AdminSession session, string volume, BackupScheduleSettings? schedule)
     {
-        VolumeView? before = await session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended))
+        VolumeView? before =
+            await session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended))
             .ConfigureAwait(false);
         VolumeView after = await session.Cluster.ScheduleBackupsAsync(volume, schedule, session.Ended)
             .ConfigureAwait(false);

@@ -18,7 +18,8 @@ internal sealed class BackupScheduleOptions
 
     private readonly Option<int> _daily = Count("--keep-daily", "one backup for each of the last N days");
     private readonly Option<int> _weekly = Count("--keep-weekly", "one backup for each of the last N weeks");
-    private readonly Option<int> _monthly = Count("--keep-monthly", "one backup for each of the last N months");
+    private readonly Option<int> _monthly =
+        Count("--keep-monthly", "one backup for each of the last N months");
 
     private readonly Option<bool> _freeze = new("--freeze")
     {
@@ -45,8 +46,10 @@ internal sealed class BackupScheduleOptions
     public static string LineOf(string volume, BackupScheduleSettings schedule)
     {
         static string Count(string name, int count) => count > 0 ? $" {name} {count}" : "";
-        static string File(string name, string? path) => path is null ? "" : $" {name} {ShellWord.Quote(path)}";
-        return $"qublk backup schedule set {ShellWord.Quote(schedule.Repository)} {volume} --at {schedule.At}" +
+        static string File(string name, string? path) =>
+            path is null ? "" : $" {name} {ShellWord.Quote(path)}";
+        return $"qublk backup schedule set {ShellWord.Quote(schedule.Repository)} {volume}" +
+            $" --at {schedule.At}" +
             Count("--keep-last", schedule.KeepLast) + Count("--keep-daily", schedule.KeepDaily) +
             Count("--keep-weekly", schedule.KeepWeekly) + Count("--keep-monthly", schedule.KeepMonthly) +
             (schedule.Freeze ? " --freeze" : "") + (schedule.TrialRestore ? " --trial-restore" : "") +
@@ -58,8 +61,8 @@ internal sealed class BackupScheduleOptions
     public void AddTo(Command command) => Array.ForEach(
         (Option[])
         [
-            _at, _last, _daily, _weekly, _monthly, _freeze, _trial, _check, _scratch, RepositoryOptions.KeyFile,
-            RepositoryOptions.NamingKeyFile, RepositoryOptions.CredentialsFile,
+            _at, _last, _daily, _weekly, _monthly, _freeze, _trial, _check, _scratch,
+            RepositoryOptions.KeyFile, RepositoryOptions.NamingKeyFile, RepositoryOptions.CredentialsFile,
         ],
         command.Options.Add);
 
@@ -69,7 +72,8 @@ internal sealed class BackupScheduleOptions
         string? PathOf(Option<string?> option) =>
             session.Value(option) is { } path ? Path.GetFullPath(path) : null;
         using IObjectStore store = ObjectStores.Open(
-            session.Value(RepositoryOptions.Repository), session.Value(RepositoryOptions.CredentialsFile), session.Around.Time);
+            session.Value(RepositoryOptions.Repository), session.Value(RepositoryOptions.CredentialsFile),
+            session.Around.Time);
         BackupScheduleSettings schedule = SnapshotRules.Checked(new BackupScheduleSettings
         {
             Repository = store.Address, At = session.Value(_at)!, Freeze = session.Value(_freeze),
@@ -77,7 +81,8 @@ internal sealed class BackupScheduleOptions
             KeepWeekly = session.Value(_weekly), KeepMonthly = session.Value(_monthly),
             TrialRestore = session.Value(_trial), Scratch = PathOf(_scratch),
             CheckProgram = session.Value(_check) is { } check ? TrialRestore.FindProgram(check) : null,
-            KeyFile = PathOf(RepositoryOptions.KeyFile), NamingKeyFile = PathOf(RepositoryOptions.NamingKeyFile),
+            KeyFile = PathOf(RepositoryOptions.KeyFile),
+            NamingKeyFile = PathOf(RepositoryOptions.NamingKeyFile),
             CredentialsFile = PathOf(RepositoryOptions.CredentialsFile),
         });
         using BackupRepository repository =

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 
 namespace Ublk.Node.Cli.Snapshotting;
@@ -23,14 +22,16 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
     private static async Task<int> ChangeAsync(
         AdminSession session, string volume, SnapshotScheduleSettings? schedule)
     {
-        VolumeView? before = await session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended))
+        VolumeView? before =
+            await session.BeforeAsync(() => session.Cluster.VolumeAsync(volume, session.Ended))
             .ConfigureAwait(false);
         VolumeView after = await session.Cluster.ScheduleSnapshotsAsync(volume, schedule, session.Ended)
             .ConfigureAwait(false);
         return session.Answer(
             before?.SnapshotSchedule != after.SnapshotSchedule, after, AdminJson.Default.VolumeView,
             (view, output) => output.Say(Describe(view) + (schedule is null
-                ? "; the snapshots that it has stay until they are deleted" : "; see 'qublk snapshot list'")));
+                ? "; the snapshots that it has stay until they are deleted"
+                : "; see 'qublk snapshot list'")));
     }
 
     private static string Describe(VolumeView volume) => volume.SnapshotSchedule is { } schedule
@@ -46,15 +47,17 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         {
             volume, hourly, daily, weekly,
         }.Runs(session => ChangeAsync(session, session.Value(volume), SnapshotRules.Checked(
-            new SnapshotScheduleSettings(session.Value(hourly), session.Value(daily), session.Value(weekly)))));
+            new SnapshotScheduleSettings(
+                session.Value(hourly), session.Value(daily), session.Value(weekly)))));
     }
 
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedule") { volume }.Runs(async session => session.Answer(
-            await session.Cluster.VolumeAsync(session.Value(volume), session.Ended).ConfigureAwait(false),
-            AdminJson.Default.VolumeView, (view, output) => output.Say(Describe(view))));
+        return new Command("show", "Show a volume's schedule") { volume }
+            .Runs(async session => session.Answer(
+                await session.Cluster.VolumeAsync(session.Value(volume), session.Ended).ConfigureAwait(false),
+                AdminJson.Default.VolumeView, (view, output) => output.Say(Describe(view))));
     }
 
     private Command Clear()

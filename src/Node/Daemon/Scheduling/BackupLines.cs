@@ -19,7 +19,8 @@ internal static class BackupLines
     public static string[]? Prune(VolumeRecord volume, BackupScheduleRecord schedule) =>
         schedule.Keep is not { } keep ? null :
         [
-            .. Verb("prune", volume, schedule), "--keep-last", $"{keep.Last}", "--keep-daily", $"{keep.Daily}",
+            .. Verb("prune", volume, schedule),
+            "--keep-last", $"{keep.Last}", "--keep-daily", $"{keep.Daily}",
             "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}", "--yes",
         ];
 
@@ -35,7 +36,10 @@ internal static class BackupLines
     ];
 
     private static string[] Verb(string verb, VolumeRecord volume, BackupScheduleRecord schedule) =>
-        ["backup", verb, schedule.Repository, volume.Name, .. Option("--credentials-file", schedule.CredentialsFile)];
+    [
+        "backup", verb, schedule.Repository, volume.Name,
+        .. Option("--credentials-file", schedule.CredentialsFile),
+    ];
 
     private static string[] Option(string name, string? value) => value is null ? [] : [name, value];
 

@@ -7,8 +7,8 @@ namespace Ublk.Node.Daemon.Scheduling;
 
 /// <summary>What scheduled backups need of their node.</summary>
 /// <param name="Socket">The daemon's admin socket.</param>
-/// <param name="Scratch">The directory for trial restores whose schedule names none. It may be deleted.</param>
-/// <param name="SpareBytes">How much a trial restore may take there, and leave the replicas their room.</param>
+/// <param name="Scratch">The directory of a trial restore that names none; deleted afterwards.</param>
+/// <param name="SpareBytes">How much room the replicas can spare there.</param>
 /// <param name="RunAsync">Runs a command line of this program; returns why it failed, or null.</param>
 /// <param name="Tell">Publishes an event.</param>
 internal sealed record BackupMeans(
@@ -27,7 +27,7 @@ internal sealed class BackupScheduler(IClusterMetadata metadata, BackupMeans mea
 
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>The work that is due next: backups before trial restores, and the longest wait first.</summary>
+    /// <summary>The next work: backups before trial restores, and the longest wait first.</summary>
     /// <param name="volumes">The volumes whose schedules this node runs.</param>
     public (VolumeRecord Volume, BackupWork Work)? NextOf(IEnumerable<VolumeRecord> volumes)
     {
@@ -39,7 +39,7 @@ internal sealed class BackupScheduler(IClusterMetadata metadata, BackupMeans mea
                 select ((VolumeRecord, BackupWork)?)(volume, work.Value)).FirstOrDefault();
     }
 
-    /// <summary>Does one piece of work. It records nothing if the schedule changes or the daemon stops.</summary>
+    /// <summary>Does one piece of work; a change of the schedule or a stop leaves it due.</summary>
     public async Task WorkAsync(VolumeRecord volume, BackupWork work, CancellationToken ending)
     {
         BackupScheduleRecord schedule = volume.BackupSchedule!;
@@ -65,7 +65,8 @@ internal sealed class BackupScheduler(IClusterMetadata metadata, BackupMeans mea
             Problem = problem is null ? null : ScheduleRules.Fitted(problem),
         };
         means.Tell(work == BackupWork.Trial ? NoteOfTrial(volume, result) : NoteOfRun(volume, result));
-        await RecordAsync(new RecordBackup(volume.Name, volume.Id, work, result), ending).ConfigureAwait(false);
+        await RecordAsync(new RecordBackup(volume.Name, volume.Id, work, result), ending)
+            .ConfigureAwait(false);
     }
 
     private static ControlNote NoteOfRun(VolumeRecord volume, BackupResultRecord result)
@@ -110,9 +111,9 @@ internal sealed class BackupScheduler(IClusterMetadata metadata, BackupMeans mea
         string? named = schedule.Trial!.Scratch;
         if (named is null && means.SpareBytes() is var spare && spare < volume.Configuration.SizeBytes)
         {
-            return $"the image may take {Sizes.Format(volume.Configuration.SizeBytes)}, but the disk of the " +
-                $"replicas can spare only {Sizes.Format(Math.Max(0, spare))}; set the schedule again with " +
-                "--scratch and a directory on another disk";
+            return $"the image may take {Sizes.Format(volume.Configuration.SizeBytes)}, but the disk of " +
+                $"the replicas can spare only {Sizes.Format(Math.Max(0, spare))}; set the schedule again " +
+                "with --scratch and a directory on another disk";
         }
 
         try

@@ -40,7 +40,8 @@ internal static class ChildCommand
         }
         catch (Win32Exception failure)
         {
-            return $"{child.StartInfo.FileName} cannot be run: {new Win32Exception(failure.NativeErrorCode).Message}";
+            return $"{child.StartInfo.FileName} cannot be run: " +
+                new Win32Exception(failure.NativeErrorCode).Message;
         }
 
         using var gone = new CancellationTokenSource();
@@ -70,8 +71,7 @@ internal static class ChildCommand
         return ProblemOf(child.ExitCode, await error.ConfigureAwait(false));
     }
 
-    /// <summary>Why a command failed, from its exit code and the end of its standard error; null for success.
-    /// </summary>
+    /// <summary>Why a command failed, from its exit code and standard error; null for success.</summary>
     public static string? ProblemOf(int exitCode, string said)
     {
         int message = $"\n{said}".LastIndexOf($"\n{Prefix}", StringComparison.Ordinal);
@@ -84,7 +84,7 @@ internal static class ChildCommand
         };
     }
 
-    /// <summary>Called by the child as it starts: ties its life, and its own children's, to the daemon.</summary>
+    /// <summary>Called by a child as it starts: it and its own children end with the daemon.</summary>
     public static void Follow()
     {
         // It has inherited the daemon's protection, but is the first that should go when memory runs out.

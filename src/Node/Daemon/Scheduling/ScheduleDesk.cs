@@ -16,7 +16,8 @@ internal sealed class ScheduleDesk(ClusterAccess cluster, TimeProvider time) : I
         SnapshotScheduleRecord? wanted =
             schedule is null ? null : new(schedule.Hourly, schedule.Daily, schedule.Weekly);
         return ChangeAsync(
-            volume, record => record.SnapshotSchedule == wanted ? null : new ScheduleSnapshots(volume, wanted),
+            volume,
+            record => record.SnapshotSchedule == wanted ? null : new ScheduleSnapshots(volume, wanted),
             cancellationToken);
     }
 
@@ -35,7 +36,8 @@ internal sealed class ScheduleDesk(ClusterAccess cluster, TimeProvider time) : I
         BackupScheduleRecord? wanted =
             schedule is null ? null : SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
         return ChangeAsync(
-            volume, record => ScheduleRules.IsSettled(record, wanted) ? null : new ScheduleBackups(volume, wanted),
+            volume,
+            record => ScheduleRules.IsSettled(record, wanted) ? null : new ScheduleBackups(volume, wanted),
             cancellationToken);
     }
 

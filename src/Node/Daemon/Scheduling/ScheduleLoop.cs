@@ -21,7 +21,8 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     /// <param name="time">Clock.</param>
     /// <param name="ending">Stops the work, and ends the child processes.</param>
     public static async Task RunAsync(
-        NodeLifecycle host, SnapshotDesk snapshots, string socket, TimeProvider time, CancellationToken ending)
+        NodeLifecycle host, SnapshotDesk snapshots, string socket, TimeProvider time,
+        CancellationToken ending)
     {
         await host.Started.WaitAsync(ending).ConfigureAwait(false);
         RunningNode node = host.Required;

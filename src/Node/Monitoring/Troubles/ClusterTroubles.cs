@@ -32,7 +32,7 @@ internal static class ClusterTroubles
         }
     }
 
-    /// <summary>Overdue backups. The leader tells, because the node that makes them may be the cause.</summary>
+    /// <summary>Overdue backups. The leader tells, because the node that makes them may be lost.</summary>
     /// <param name="state">The cluster.</param>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     /// <param name="open">The troubles that this node has told.</param>
@@ -48,7 +48,8 @@ internal static class ClusterTroubles
             }
             else if (open.Contains(trouble))
             {
-                yield return new Sighting(trouble, false, $"the backup of volume {volume.Name} is not overdue");
+                yield return new Sighting(
+                    trouble, false, $"the backup of volume {volume.Name} is not overdue");
             }
         }
     }
