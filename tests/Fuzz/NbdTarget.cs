@@ -23,7 +23,10 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
         MaxDiscardBytes = 64 << 10, MaxWriteZeroesBytes = 64 << 10, HasVolatileCache = true,
     };
 
-    private static readonly NbdExport s_export = new("disk", "", new ModelTarget(DiskBytes, s_limits), 4);
+    private static readonly NbdExport s_export = new("disk", "", new ModelTarget(DiskBytes, s_limits), 4)
+    {
+        Bitmap = new NbdBitmap("m", at => (DiskBytes - at, true)),
+    };
 
     private readonly PayloadPool _pool = new(4 << 20, table: null);
 
@@ -51,6 +54,11 @@ internal sealed class NbdTarget : IFuzzTarget, IDisposable
             .. NbdClientBytes.Option(NbdOption.StructuredReply), .. NbdClientBytes.Option(NbdOption.List),
             .. NbdClientBytes.Contexts(NbdOption.SetMetaContext, "disk", "base:allocation"),
             .. NbdClientBytes.Info(NbdOption.Go, "disk", NbdInfo.BlockSize)]);
+        yield return ("handshake bitmap", [3, .. NbdClientBytes.Flags(3),
+            .. NbdClientBytes.Option(NbdOption.StructuredReply),
+            .. NbdClientBytes.Contexts(NbdOption.ListMetaContext, "disk", "qemu:"),
+            .. NbdClientBytes.Contexts(NbdOption.SetMetaContext, "disk", "qemu:dirty-bitmap:m"),
+            .. NbdClientBytes.Info(NbdOption.Go, "disk")]);
         yield return ("handshake name", [3, .. NbdClientBytes.Flags(1),
             .. NbdClientBytes.Option(NbdOption.ExtendedHeaders, new byte[1]),
             .. NbdClientBytes.Option(NbdOption.StartTls), .. NbdClientBytes.Option(77, new byte[20]),

@@ -33,7 +33,7 @@ internal sealed class Workbench : IDisposable
     {
         var start = new ProcessStartInfo("env", ["--default-signal=INT", .. Qublk.Command, .. verb])
         {
-            RedirectStandardOutput = true, RedirectStandardError = true,
+            UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true,
         };
         start.Environment["QUBLK_RUN_DIR"] = node.Run;
         start.Environment["PATH"] = $"{_directory.FullName}:{start.Environment["PATH"]}";

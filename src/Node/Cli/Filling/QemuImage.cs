@@ -189,7 +189,7 @@ internal sealed class QemuImage : IFrozenImage
         {
             return Process.Start(new ProcessStartInfo(program, [.. arguments, "-f", driver, path])
             {
-                RedirectStandardOutput = true, RedirectStandardError = true,
+                UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true,
             })!;
         }
         catch (Win32Exception missing)

@@ -67,8 +67,10 @@ internal static class FrozenExport
         finally
         {
             // A loop that has failed does nothing more.
-            await (fault.Task.IsCompleted ? ValueTask.CompletedTask : loops.DisposeAsync())
-                .ConfigureAwait(false);
+            if (!fault.Task.IsCompleted)
+            {
+                await loops.DisposeAsync().ConfigureAwait(false);
+            }
         }
     }
 }
