@@ -101,6 +101,7 @@ public sealed class S3TestServer : IDisposable
     private static Process Start(string[] command) => Process.Start(
         new ProcessStartInfo(command[0], command[1..])
         {
+            UseShellExecute = false,
             RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
         })!;
 }

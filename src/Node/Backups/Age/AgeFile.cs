@@ -16,7 +16,7 @@ internal static class AgeFile
     /// <summary>Makes a file that the identity of each recipient opens.</summary>
     public static byte[] Encrypt(ReadOnlySpan<byte> plain, IReadOnlyList<AgeRecipient> recipients)
     {
-        ArgumentOutOfRangeException.ThrowIfZero(recipients.Count);
+        ArgumentOutOfRangeException.ThrowIfZero(recipients.Count, nameof(recipients));
         byte[] fileKey = RandomNumberGenerator.GetBytes(AgeStanza.FileKeyBytes);
         byte[] salt = RandomNumberGenerator.GetBytes(SaltBytes);
         byte[] start = [.. AgeHeader.Write(fileKey, recipients), .. salt];

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Ublk.Node.Common;
+using Ublk.Uring.Native;
 
 namespace Ublk.Node.Backups.Age;
 
@@ -57,7 +58,14 @@ internal sealed class AgeIdentity
         try
         {
             file.Write(Encoding.ASCII.GetBytes(text));
-            file.Flush(flushToDisk: true);
+
+            // The runtime's flush does not report every failure, and nobody can make this file again.
+            using FileHandle again = FileHandle.Open(file.Name, FileAccess.Read);
+            if (again.Sync() is < 0 and int result)
+            {
+                throw new SystemCallException($"sync {path}", result);
+            }
+
             DurableFile.SyncDirectory(Path.GetDirectoryName(file.Name)!);
         }
         catch (IOException)

@@ -28,7 +28,7 @@ internal static class SecretFile
                 UnauthorizedAccessException when Directory.Exists(path) => "it is a directory",
                 UnauthorizedAccessException => "permission denied",
                 _ => e.Message,
-            });
+            }, e);
         }
 
         if (length == MaxBytes)
