@@ -50,8 +50,9 @@ internal sealed class BackupImage : IFrozenImage
             held = await RepositoryLock.TakeAsync(
                 repository.Store, LockKind.Read, new Attendance(time, Attendance.UsualWait), ended)
                 .ConfigureAwait(false);
-            string name = await repository.FindAsync(backup, ended).ConfigureAwait(false);
-            return new BackupImage(repository, held, await repository.ReadAsync(name, ended).ConfigureAwait(false));
+            string name = await repository.FindAsync(backup, time, ended).ConfigureAwait(false);
+            return new BackupImage(
+                repository, held, await repository.ReadAsync(name, ended).ConfigureAwait(false));
         }
         catch
         {
@@ -65,7 +66,8 @@ internal sealed class BackupImage : IFrozenImage
         }
     }
 
-    public async ValueTask ReadAsync(long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
+    public async ValueTask ReadAsync(
+        long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offsetBytes);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(offsetBytes, SizeBytes - buffer.Length);
@@ -111,7 +113,8 @@ internal sealed class BackupImage : IFrozenImage
     }
 
     /// <summary>A backup knows no moment but its own.</summary>
-    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken cancellationToken) =>
+    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
+        ChangeMark since, CancellationToken cancellationToken) =>
         Task.FromResult<IReadOnlyList<ByteRange>?>(since == Mark ? [] : null);
 
     public async ValueTask DisposeAsync()

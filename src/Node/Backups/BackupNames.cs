@@ -15,7 +15,8 @@ internal static class BackupNames
         time.UtcDateTime.ToString(TimeForm, CultureInfo.InvariantCulture);
 
     public static DateTimeOffset? ParseTime(string text) => DateTimeOffset.TryParseExact(
-        text, TimeForm, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time) ? time : null;
+        text, TimeForm, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+            ? time : null;
 
     public static string VolumeOf(string backup) => backup.Split('/')[0];
 
@@ -23,12 +24,17 @@ internal static class BackupNames
     public static DateTimeOffset? TimeOf(string backup) =>
         backup.Split('/') is [_, string time] ? ParseTime(time) : null;
 
+    /// <summary>Whether a backup is dated so far ahead that a clock is or was wrong.</summary>
+    public static bool IsAhead(string backup, DateTimeOffset now) =>
+        TimeOf(backup) - now > TimeSpan.FromHours(1);
+
     /// <summary>The backup that an operator means.</summary>
     /// <param name="all">All names, in order.</param>
     /// <param name="wanted">A name, a beginning that only one has, or a volume for its newest backup.</param>
     /// <param name="address">The repository, for messages.</param>
+    /// <param name="now">The time.</param>
     /// <exception cref="CommandException">There is none, or several.</exception>
-    public static string Find(IReadOnlyList<string> all, string wanted, string address)
+    public static string Find(IReadOnlyList<string> all, string wanted, string address, DateTimeOffset now)
     {
         string text = wanted.Trim().TrimEnd('/');
         string[] found = all.Contains(text, StringComparer.Ordinal) ? [text]
@@ -37,14 +43,21 @@ internal static class BackupNames
                 : [.. all.Where(name => VolumeOf(name) == text && TimeOf(name) is not null).TakeLast(1)];
         return found switch
         {
+            [string one] when text == VolumeOf(one) && IsAhead(one, now) => throw new CommandException(
+                ExitCode.Usage, $"{one} is dated after now, so a clock is or was wrong, and it may not be " +
+                $"the newest backup; give a full name, see: qublk backup list {WordOf(address)}"),
             [string one] => one,
             [] => throw Missing(text, address),
             _ => throw new CommandException(ExitCode.Usage,
-                $"{found.Length} backups begin with {text}, from {found[0]} to {found[^1]}; name one of them"),
+                $"{found.Length} backups begin with {text}, from {found[0]} to {found[^1]}; name one"),
         };
     }
 
     public static CommandException Missing(string wanted, string address) => new(ExitCode.NotFound,
         $"{address} has no backup {(wanted.Contains('/', StringComparison.Ordinal) ? "" : "of a volume ")}" +
-        $"'{wanted}'; see: qublk backup list {ShellWord.Quote(address)}");
+        $"'{wanted}'; see: qublk backup list {WordOf(address)}");
+
+    /// <summary>A repository's address as words of a command in a message.</summary>
+    public static string WordOf(string address) =>
+        ShellWord.Quote(address) + (address.StartsWith('/') ? "" : " --credentials-file FILE");
 }

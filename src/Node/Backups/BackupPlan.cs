@@ -4,13 +4,17 @@ namespace Ublk.Node.Backups;
 
 /// <summary>Which chunks a run takes over from an earlier backup, and what it reads.</summary>
 /// <param name="Kept">The chunks that have not changed.</param>
-/// <param name="Reads">For each other chunk that may hold data, the part from its first data to its last.</param>
+/// <param name="Reads">
+/// For each other chunk that may hold data, the part from its first data to its last.
+/// </param>
 internal sealed record BackupPlan(IReadOnlyList<ChunkEntry> Kept, IReadOnlyList<ByteRange> Reads)
 {
     /// <summary>Reads all data.</summary>
     public static BackupPlan Full(IReadOnlyList<ByteRange> data) => new([], [.. ByChunk(data)]);
 
-    /// <summary>Reads what has changed since a backup, and what the repository has lost of that backup.</summary>
+    /// <summary>
+    /// Reads what has changed since a backup, and what the repository has lost of that backup.
+    /// </summary>
     /// <param name="sizeBytes">The image's size, which is at least the parent's.</param>
     /// <param name="data">Where the image may hold data.</param>
     /// <param name="parent">The earlier backup.</param>
@@ -25,7 +29,8 @@ internal sealed record BackupPlan(IReadOnlyList<ChunkEntry> Kept, IReadOnlyList<
         foreach (ChunkEntry chunk in parent.Chunks.Where(chunk => !stale.Contains(chunk.Number)))
         {
             // Growth makes a short last chunk longer, and so another chunk, although nobody wrote to it.
-            if (isStored(chunk.Name) && parent.LengthOf(chunk.Number) == Manifest.LengthOf(chunk.Number, sizeBytes))
+            if (isStored(chunk.Name) &&
+                parent.LengthOf(chunk.Number) == Manifest.LengthOf(chunk.Number, sizeBytes))
             {
                 kept.Add(chunk);
             }
@@ -35,7 +40,8 @@ internal sealed record BackupPlan(IReadOnlyList<ChunkEntry> Kept, IReadOnlyList<
             }
         }
 
-        return new BackupPlan(kept, [.. ByChunk(data).Where(part => stale.Contains(NumberOf(part)))]);
+        return new BackupPlan(kept, [.. ByChunk(data)
+            .Where(part => stale.Contains(NumberOf(part)) || part.EndBytes > parent.SizeBytes)]);
     }
 
     /// <summary>The chunk in which a range begins.</summary>

@@ -1,6 +1,5 @@
 using Ublk.Node.Backups.Age;
 using Ublk.Node.Common;
-using Ublk.Uring;
 
 namespace Ublk.Node.Backups;
 
@@ -19,7 +18,9 @@ internal sealed partial class BackupRepository
     /// <summary>The files of which only the spare copy was usable.</summary>
     public IReadOnlyList<string> Flaws => _flaws;
 
-    /// <summary>Opens a repository, which then owns the store. Chunks need a key; nothing else does.</summary>
+    /// <summary>
+    /// Opens a repository, which then owns the store. Chunks need a key; nothing else does.
+    /// </summary>
     /// <exception cref="CommandException">The store holds none.</exception>
     public static async Task<BackupRepository> OpenAsync(IObjectStore store, CancellationToken ended)
     {
@@ -29,7 +30,7 @@ internal sealed partial class BackupRepository
             RepositoryConfig config = await ReadEitherAsync(store, ConfigKey, ParseConfig, flaws, ended)
                 .ConfigureAwait(false) ?? throw new CommandException(ExitCode.NotFound,
                     $"there is no repository at {store.Address}; if its disk is mounted and the address is " +
-                    $"right, make one: qublk backup init {ShellWord.Quote(store.Address)}");
+                    $"right, make one: qublk backup init {BackupNames.WordOf(store.Address)}");
             var repository = new BackupRepository(store, config);
             repository._flaws.AddRange(flaws);
             return repository;
@@ -45,7 +46,8 @@ internal sealed partial class BackupRepository
     /// <exception cref="CommandException">The store holds something else.</exception>
     public static async Task<RepositoryConfig?> LookAsync(IObjectStore store, CancellationToken ended)
     {
-        if (await ReadEitherAsync(store, ConfigKey, ParseConfig, [], ended).ConfigureAwait(false) is { } config)
+        if (await ReadEitherAsync(store, ConfigKey, ParseConfig, [], ended)
+            .ConfigureAwait(false) is { } config)
         {
             return config;
         }
@@ -57,7 +59,7 @@ internal sealed partial class BackupRepository
                 !DirectoryStore.IsUnfinished(found.Key))
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"{store.Address} is not empty: it has {found.Key}; name a new or empty directory or prefix");
+                    $"{store.Address} is not empty: it has {found.Key}; name a new or empty place");
             }
         }
 

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Text;
 using Ublk.Node.Backups.Age;
 using Ublk.Node.Common;
-using Ublk.Uring;
 
 namespace Ublk.Node.Backups;
 
@@ -17,6 +16,7 @@ internal sealed partial class BackupRepository : IDisposable
     private const string Damaged = "damaged/";
 
     private ChunkCodec _codec;
+    private NamingKey? _namingKey;
 
     private BackupRepository(IObjectStore store, RepositoryConfig config)
     {
@@ -31,7 +31,7 @@ internal sealed partial class BackupRepository : IDisposable
     public string Address => Store.Address;
 
     /// <summary>The address as a word of a command in a message.</summary>
-    public string Word => ShellWord.Quote(Address);
+    public string Word => BackupNames.WordOf(Address);
 
     /// <summary>Works on many chunks, each with a buffer of its own; the first failure ends all.</summary>
     public static Task ForEachAsync<T>(
@@ -55,7 +55,7 @@ internal sealed partial class BackupRepository : IDisposable
 
         NamingKey key = ReadKeys(() => NamingKey.ReadFile(namingKeyFile!));
         Use(Config.IsSignedBy(key) ? key : throw new CommandException(ExitCode.Usage,
-            $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed that repository's " +
+            $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed its " +
             "public keys; give the file that 'qublk backup init' wrote for it"), []);
     }
 
@@ -71,7 +71,8 @@ internal sealed partial class BackupRepository : IDisposable
         IReadOnlyList<AgeIdentity> identities = ReadKeys(() => AgeIdentity.ReadFile(keyFile!));
         if (!identities.Any(identity => Config.Recipients.Contains(identity.Recipient)))
         {
-            throw new CommandException(ExitCode.Usage, $"{keyFile} is not a restore key of {Address}, which " +
+            throw new CommandException(
+                ExitCode.Usage, $"{keyFile} is not a restore key of {Address}, which " +
                 $"is encrypted to {string.Join(", ", Config.Recipients)}");
         }
 
@@ -79,7 +80,8 @@ internal sealed partial class BackupRepository : IDisposable
             NamingKey.Parse(Encoding.ASCII.GetString(AgeFile.Decrypt(file, identities))) is { } key &&
             Config.IsSignedBy(key) ? key : throw new DamageException("it is another repository's");
         Use(await ReadEitherAsync(Store, SealedKey, Unseal, _flaws, ended).ConfigureAwait(false) ??
-            throw new DamageException($"{Address}/{SealedKey} is missing, and so is its spare copy"), identities);
+            throw new DamageException($"{Address}/{SealedKey} is missing, and so is its spare copy"),
+                identities);
     }
 
     /// <summary>The names of all backups, by volume, then oldest first.</summary>
@@ -89,18 +91,22 @@ internal sealed partial class BackupRepository : IDisposable
             .ToListAsync(ended).ConfigureAwait(false);
 
     /// <summary>See <see cref="BackupNames.Find"/>.</summary>
-    public async Task<string> FindAsync(string wanted, CancellationToken ended) =>
-        BackupNames.Find(await BackupsAsync(ended).ConfigureAwait(false), wanted, Address);
+    public async Task<string> FindAsync(string wanted, TimeProvider time, CancellationToken ended) =>
+        BackupNames.Find(await BackupsAsync(ended).ConfigureAwait(false), wanted, Address, time.GetUtcNow());
 
     /// <summary>Reads a manifest, or says what is wrong with it. Both are null if it is gone.</summary>
-    public async Task<(Manifest? Manifest, string? Problem)> TryReadAsync(string backup, CancellationToken ended)
+    public async Task<(Manifest? Manifest, string? Problem)> TryReadAsync(
+        string backup, CancellationToken ended)
     {
         try
         {
             byte[]? file = await Store.GetAsync(Backups + backup, ended).ConfigureAwait(false);
             Manifest? manifest = file is null ? null : Manifest.Parse(file);
-            return manifest is null || manifest.Id == backup ? (manifest, null)
-                : (null, $"its manifest is that of {manifest.Id}, under another name");
+            string? problem = manifest is null ? null
+                : manifest.Id != backup ? $"its manifest is that of {manifest.Id}, under another name"
+                : _namingKey is not null && !CheckedText.IsSigned(file, _namingKey)
+                    ? "its manifest was not written with this repository's naming key" : null;
+            return (problem is null ? manifest : null, problem);
         }
         catch (DamageException damage)
         {
@@ -123,10 +129,11 @@ internal sealed partial class BackupRepository : IDisposable
         };
 
     public DamageException NotWhole(string backup, string problem) =>
-        new($"backup {backup} is not whole: {problem}; to see which are: qublk backup verify {Word}");
+        new($"backup {backup} is not whole: {problem}; to see which are: qublk backup verify {Word}" +
+            (Config.IsEncrypted ? " --key-file FILE" : ""));
 
     public Task PutAsync(Manifest manifest, CancellationToken ended) =>
-        Store.PutAsync(Backups + manifest.Id, manifest.ToFile(), ended);
+        Store.PutAsync(Backups + manifest.Id, manifest.ToFile(_namingKey), ended);
 
     public Task DeleteBackupAsync(string backup, CancellationToken ended) =>
         Store.DeleteAsync(Backups + backup, ended);
@@ -140,7 +147,7 @@ internal sealed partial class BackupRepository : IDisposable
             if (ChunkName.TryParse(Path.GetFileName(found.Key).Split('.')[0], out ChunkName name) &&
                 found.Key == KeyOf(name))
             {
-                stock.Sizes[name] = found.SizeBytes;
+                stock.Objects[name] = (found.SizeBytes, found.Written);
             }
         }
 
@@ -211,7 +218,7 @@ internal sealed partial class BackupRepository : IDisposable
     private void Use(NamingKey key, IReadOnlyList<AgeIdentity> identities)
     {
         _codec.Dispose();
-        _codec = new ChunkCodec(Config.Recipients, key, identities);
+        (_codec, _namingKey) = (new ChunkCodec(Config.Recipients, key, identities), key);
     }
 
     // A needless key is refused: its owner believes that the backups are encrypted.
@@ -228,18 +235,17 @@ internal sealed partial class BackupRepository : IDisposable
 /// <summary>The chunks that a repository lists.</summary>
 internal sealed class ChunkStock
 {
-    /// <summary>The size of each object.</summary>
-    public Dictionary<ChunkName, long> Sizes { get; } = [];
+    public Dictionary<ChunkName, (long SizeBytes, DateTimeOffset Written)> Objects { get; } = [];
 
     /// <summary>Those that a verification has found damaged.</summary>
     public HashSet<ChunkName> Damaged { get; } = [];
 
     /// <summary>Whether a chunk is there, and nothing is known against it.</summary>
-    public bool Has(ChunkName name) => Sizes.GetValueOrDefault(name) > 0 && !Damaged.Contains(name);
+    public bool Has(ChunkName name) =>
+        Objects.GetValueOrDefault(name).SizeBytes > 0 && !Damaged.Contains(name);
 
     /// <summary>What a backup lacks; null if nothing.</summary>
     public string? ProblemOf(Manifest manifest) =>
         manifest.Chunks.Count(chunk => !Has(chunk.Name)) is > 0 and int count
-            ? $"{count} of its {manifest.Chunks.Count} chunks {(count == 1 ? "is" : "are")} missing or damaged"
-            : null;
+            ? $"it lacks {count} of its {manifest.Chunks.Count} chunks" : null;
 }

@@ -38,7 +38,9 @@ internal sealed record RunReport
     public required double Seconds { get; init; }
 }
 
-/// <summary>Stores one backup. Its manifest is written last, so a run that ends early leaves only chunks.</summary>
+/// <summary>
+/// Stores one backup. Its manifest is written last, so a run that ends early leaves only chunks.
+/// </summary>
 internal sealed class BackupRun(BackupRepository repository, RepositoryLock held, Attendance attendance)
 {
     // The newest backup nearly always serves. Each try reads a whole manifest.
@@ -68,7 +70,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             : await PlanAsync(image, source, data, stock, ended).ConfigureAwait(false);
         if (plan.Kept.Count + plan.Reads.Count > Manifest.MaxChunks)
         {
-            throw new CommandException(ExitCode.Unsupported, $"volume {source.Volume} has more data than the " +
+            throw new CommandException(
+                ExitCode.Unsupported, $"volume {source.Volume} has more data than the " +
                 $"{Sizes.Format((long)Manifest.MaxChunks * Manifest.ChunkBytes)} that a backup can hold");
         }
 
@@ -97,12 +100,14 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     {
         // Later backups come last: they serve only if a clock was wrong.
         IEnumerable<string> candidates = (await repository.BackupsAsync(ended).ConfigureAwait(false))
-            .Where(name => BackupNames.VolumeOf(name) == source.Volume && BackupNames.TimeOf(name) is not null)
+            .Where(name =>
+                BackupNames.VolumeOf(name) == source.Volume && BackupNames.TimeOf(name) is not null)
             .Reverse().OrderBy(name => BackupNames.TimeOf(name) > source.TakenAt).Take(MostParents);
         string? whyFull = null;
         foreach (string name in candidates)
         {
-            (Manifest? parent, string? problem) = await repository.TryReadAsync(name, ended).ConfigureAwait(false);
+            (Manifest? parent, string? problem) = await repository.TryReadAsync(name, ended)
+                .ConfigureAwait(false);
             if (parent is not null && parent.SizeBytes <= image.SizeBytes &&
                 await image.ChangedAsync(parent.Mark, ended).ConfigureAwait(false) is { } changed)
             {
@@ -117,7 +122,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         return (BackupPlan.Full(data), null, whyFull ?? "it is the first backup of this volume here");
     }
 
-    private async Task StoreAsync(IFrozenImage image, BackupPlan plan, ChunkStock stock, CancellationToken ended)
+    private async Task StoreAsync(
+        IFrozenImage image, BackupPlan plan, ChunkStock stock, CancellationToken ended)
     {
         double totalBytes = plan.Reads.Sum(part => part.LengthBytes);
         try
@@ -133,7 +139,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         {
             // So that the next run finds them.
             using var limit = new CancellationTokenSource(s_savingLimit, attendance.Time);
-            await repository.Store.FlushAsync(limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await repository.Store.FlushAsync(limit.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
 
@@ -151,7 +158,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         }
 
         await image.ReadAsync(
-            part.OffsetBytes, plain.Slice((int)(part.OffsetBytes % Manifest.ChunkBytes), (int)part.LengthBytes),
+            part.OffsetBytes,
+            plain.Slice((int)(part.OffsetBytes % Manifest.ChunkBytes), (int)part.LengthBytes),
             ended).ConfigureAwait(false);
         if (!plain.Span.ContainsAnyExcept((byte)0))
         {

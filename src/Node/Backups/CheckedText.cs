@@ -16,7 +16,7 @@ internal delegate void LineReader(ReadOnlySpan<char> key, ReadOnlySpan<char> val
 
 /// <summary>
 /// The form of a repository's own files: a line with their kind and format, lines of "KEY VALUE", and a last
-/// line with the SHA-256 of all before it.
+/// line with the SHA-256 of all before it. With a naming key, a signature stands before that line.
 /// </summary>
 internal static class CheckedText
 {
@@ -24,9 +24,10 @@ internal static class CheckedText
     public const int Format = 1;
 
     private const string SumKey = "sha256 ";
+    private const string SignatureKey = "signature ";
     private const int MaxLineBytes = 1024;
 
-    public static ReadOnlyMemory<byte> Write(string kind, IEnumerable<string> lines)
+    public static ReadOnlyMemory<byte> Write(string kind, IEnumerable<string> lines, NamingKey? key = null)
     {
         var text = new ArrayBufferWriter<byte>();
         foreach (string line in lines.Prepend($"{kind} {Format}"))
@@ -35,12 +36,13 @@ internal static class CheckedText
             text.Write("\n"u8);
         }
 
+        text.Write(key is null ? [] : SignatureOf(text.WrittenSpan, key));
         text.Write(SumLineOf(text.WrittenSpan));
         return text.WrittenMemory;
     }
 
     /// <summary>Checks a file, and hands over the lines between its first and its last.</summary>
-    /// <exception cref="DamageException">It is damaged; the message continues "it" with a reason.</exception>
+    /// <exception cref="DamageException">It is damaged; the message says how.</exception>
     /// <exception cref="CommandException">It has a later format.</exception>
     public static void Read(ReadOnlySpan<byte> file, string kind, LineReader take)
     {
@@ -70,11 +72,21 @@ internal static class CheckedText
             else if (!line[(space + 1)..].SequenceEqual($"{Format}"))
             {
                 throw new CommandException(ExitCode.Unsupported,
-                    $"the repository has a file of format '{line}', and this qublk knows only format {Format}; " +
-                    "use the release that wrote it, or a later one");
+                    $"the repository has a file of format '{line}', and this qublk knows only " +
+                    $"format {Format}; use the release that wrote it, or a later one");
             }
         }
     }
+
+    /// <summary>Whether a file that <see cref="Read"/> has accepted was written with this key.</summary>
+    public static bool IsSigned(ReadOnlySpan<byte> file, NamingKey key)
+    {
+        int signedBytes = file.Length - (SumKey.Length + SignatureKey.Length + (2 * (ChunkName.Digits + 1)));
+        return signedBytes > 0 && file[signedBytes..].StartsWith(SignatureOf(file[..signedBytes], key));
+    }
+
+    private static byte[] SignatureOf(ReadOnlySpan<byte> body, NamingKey key) => Encoding.ASCII.GetBytes(
+        $"{SignatureKey}{key.Sign(Convert.ToHexStringLower(SHA256.HashData(body)))}\n");
 
     private static byte[] SumLineOf(ReadOnlySpan<byte> body) =>
         Encoding.ASCII.GetBytes($"{SumKey}{Convert.ToHexStringLower(SHA256.HashData(body))}\n");

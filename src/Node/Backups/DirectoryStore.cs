@@ -20,7 +20,8 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
     private const UnixFileMode Search =
         UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
-    private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+    private const UnixFileMode Owner =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
     private const UnixFileMode Group =
         UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
 
@@ -81,7 +82,8 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         while (folders.TryPop(out string? next))
         {
             foreach (StoredObject found in await Task.Run(
-                () => Guard("list", next, () => List(next, folders)), cancellationToken).ConfigureAwait(false))
+                () => Guard("list", next, () => List(next, folders)), cancellationToken)
+                    .ConfigureAwait(false))
             {
                 yield return found;
             }
@@ -128,7 +130,10 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
                 PathOf(folder),
                 (ref entry) => (entry.IsDirectory,
                     new StoredObject($"{folder}{entry.FileName}", entry.Length, entry.LastWriteTimeUtc)),
-                new EnumerationOptions { IgnoreInaccessible = false, AttributesToSkip = FileAttributes.None }))
+                new EnumerationOptions
+                {
+                    IgnoreInaccessible = false, AttributesToSkip = FileAttributes.None,
+                }))
             {
                 if (!isFolder)
                 {
@@ -323,12 +328,14 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         catch (UnauthorizedAccessException refusal)
         {
             throw new StoreRefusedException(
-                $"cannot {verb} {PathOf(key)}: permission denied; run this as the repository's owner", refusal);
+                $"cannot {verb} {PathOf(key)}: permission denied; run this as the repository's owner",
+                refusal);
         }
         catch (IOException failure)
         {
+            int number = failure is SystemCallException call ? call.Number : failure.HResult;
             throw new IOException(
-                (failure is SystemCallException call ? call.Number : failure.HResult) is Errno.ENOSPC or Errno.EDQUOT
+                number is Errno.ENOSPC or Errno.EDQUOT
                     ? $"the disk of {Address} is full; free some room, for example with 'qublk backup prune'"
                     : $"cannot {verb} {PathOf(key)}: {failure.Message}",
                 failure);

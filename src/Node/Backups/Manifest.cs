@@ -82,13 +82,13 @@ internal sealed record Manifest(
 
     public int LengthOf(long number) => LengthOf(number, SizeBytes);
 
-    public ReadOnlyMemory<byte> ToFile() => CheckedText.Write(Kind, ((string[])
+    public ReadOnlyMemory<byte> ToFile(NamingKey? key = null) => CheckedText.Write(Kind, ((string[])
     [
         $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
         .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
         $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
         $"mark {Mark}",
-    ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")));
+    ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")), key);
 
     private static DamageException Bad(string key) => new($"its line '{key}' is missing or not valid");
 }

@@ -24,7 +24,8 @@ internal sealed class NamingKey
 
     /// <summary>Reads one key; null if the text is something else.</summary>
     public static NamingKey? Parse(string text) =>
-        AgeKeyText.Bare(text).ToLowerInvariant() is var bare && bare.StartsWith(Prefix, StringComparison.Ordinal) &&
+        AgeKeyText.Bare(text).ToLowerInvariant() is var bare &&
+            bare.StartsWith(Prefix, StringComparison.Ordinal) &&
         ChunkName.TryParse(bare.AsSpan(Prefix.Length), out _)
             ? new NamingKey(Convert.FromHexString(bare.AsSpan(Prefix.Length))) : null;
 

@@ -21,8 +21,8 @@ internal sealed class PartialFile : IDisposable
         Name = prefix + HexIds.NextText()[..NonceDigits];
         _file = new FileStream(Name, new FileStreamOptions
         {
-            Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.ReadWrite, BufferSize = 0,
-            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.ReadWrite,
+            BufferSize = 0, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
         });
         try
         {
@@ -49,7 +49,8 @@ internal sealed class PartialFile : IDisposable
     {
         for (int start = 0, at = 0; start < bytes.Length; at += PageBytes)
         {
-            if (at < bytes.Length && bytes[at..Math.Min(at + PageBytes, bytes.Length)].ContainsAnyExcept((byte)0))
+            if (at < bytes.Length &&
+                bytes[at..Math.Min(at + PageBytes, bytes.Length)].ContainsAnyExcept((byte)0))
             {
                 continue;
             }
@@ -60,7 +61,8 @@ internal sealed class PartialFile : IDisposable
             }
             catch (IOException full) when (full.HResult is Errno.ENOSPC or Errno.EDQUOT)
             {
-                throw new IOException($"the disk of {Folder} is full; free some room, or name another place", full);
+                throw new IOException(
+                    $"the disk of {Folder} is full; free some room, or name another place", full);
             }
 
             start = at + PageBytes;

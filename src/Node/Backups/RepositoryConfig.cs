@@ -3,7 +3,9 @@ using Ublk.Node.Backups.Age;
 namespace Ublk.Node.Backups;
 
 /// <summary>What is fixed when a repository is made.</summary>
-/// <param name="Recipients">The public keys that chunks are encrypted to; none for a plain repository.</param>
+/// <param name="Recipients">
+/// The public keys that chunks are encrypted to; none for a plain repository.
+/// </param>
 /// <param name="Signature">
 /// The recipients, signed with the naming key: who can write to the store cannot add a key of their own.
 /// </param>

@@ -22,7 +22,8 @@ internal sealed record Attendance(TimeProvider Time, TimeSpan Wait)
 
 /// <summary>
 /// Keeps a prune apart from everybody else. Each writes its lock and then lists the others', so of two that
-/// begin together at least one sees the other. A prune that sees anybody steps back, so none waits in a circle.
+/// begin together at least one sees the other. A prune that sees anybody steps back, so none waits
+/// in a circle.
 /// </summary>
 internal sealed class RepositoryLock : IAsyncDisposable
 {
@@ -41,10 +42,14 @@ internal sealed class RepositoryLock : IAsyncDisposable
 
     private RepositoryLock(IObjectStore store, LockKind kind, TimeProvider time)
     {
-        string host = string.Concat(Environment.MachineName.Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'));
+        string host =
+            string.Concat(Environment.MachineName.Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'));
         (_store, _time) = (store, time);
         _name = new LockName(kind, host, s_space.Value, Environment.ProcessId, HexIds.NextText()[..12]);
     }
+
+    /// <summary>When it was taken, by the store's clock; null if a reader goes without.</summary>
+    public DateTimeOffset? TakenAt { get; private set; }
 
     /// <summary>Takes a lock. A reader that cannot write to the store goes without one.</summary>
     /// <exception cref="CommandException">Somebody else is still there after the wait.</exception>
@@ -70,14 +75,16 @@ internal sealed class RepositoryLock : IAsyncDisposable
         return taken;
     }
 
-    /// <summary>Fails if others may have taken the lock for dead; it leaves half its life as a margin.</summary>
+    /// <summary>
+    /// Fails if others may have taken the lock for dead; it leaves half its life as a margin.
+    /// </summary>
     public void Require()
     {
         if (HasLapsed())
         {
             throw new IOException($"the lock on {_store.Address} was not renewed for " +
-                $"{LockName.Life.TotalMinutes / 2} minutes, as this host slept or the store did not answer; " +
-                "repeat the command");
+                $"{LockName.Life.TotalMinutes / 2} minutes, as this host slept or the store did not " +
+                "answer; repeat the command");
         }
     }
 
@@ -87,7 +94,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
         await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _releasing.Dispose();
         using var limit = new CancellationTokenSource(s_releaseLimit, _time);
-        await _store.DeleteAsync(_name.Key, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _store.DeleteAsync(_name.Key, limit.Token)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private static string SpaceOfThisProcess()
@@ -123,7 +131,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
         lock (_gate)
         {
             return _hasLapsed |= _renewed is var (stamp, at) &&
-                (_time.GetElapsedTime(stamp) > LockName.Life / 2 || _time.GetUtcNow() - at > LockName.Life / 2);
+                (_time.GetElapsedTime(stamp) > LockName.Life / 2 ||
+                    _time.GetUtcNow() - at > LockName.Life / 2);
         }
     }
 
@@ -156,9 +165,10 @@ internal sealed class RepositoryLock : IAsyncDisposable
 
             if (_time.GetElapsedTime(began) >= attendance.Wait)
             {
-                throw new CommandException(ExitCode.Busy, $"{_store.Address} is in use by {other}; repeat this " +
-                    $"later, or with a longer --wait. If that process has crashed, its lock {other.Key} ends " +
-                    $"within {LockName.Life.TotalMinutes} minutes");
+                throw new CommandException(
+                    ExitCode.Busy, $"{_store.Address} is in use by {other}; repeat this later, or with a " +
+                    $"longer --wait. If that process has crashed, its lock {other.Key} ends within " +
+                    $"{LockName.Life.TotalMinutes} minutes");
             }
 
             if (round == 0)
@@ -185,6 +195,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
                 "repository needs a store that does");
         }
 
+        TakenAt = all[own].Written;
         foreach (StoredObject found in all)
         {
             if (found.Key == _name.Key || LockName.Parse(found.Key) is not { } other)
@@ -194,7 +205,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
 
             if (_name.Outlives(other, all[own].Written - found.Written, IsRunning))
             {
-                await _store.DeleteAsync(found.Key, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await _store.DeleteAsync(found.Key, ended)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             else if (_name.Excludes(other))
             {
@@ -210,7 +222,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
         using var timer = new PeriodicTimer(s_renewal, _time);
         while (await timer.WaitForNextTickAsync(_releasing.Token).ConfigureAwait(false) && !HasLapsed())
         {
-            await WriteAsync(isNew: false, _releasing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await WriteAsync(isNew: false, _releasing.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 }

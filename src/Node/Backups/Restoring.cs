@@ -10,7 +10,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
     // Some devices write their zeros slowly; a signal is noticed between two steps.
     private const long ZeroStepBytes = 256 << 20;
 
-    /// <summary>Restores to a sparse file, which gets its name only when it is whole, or to a device.</summary>
+    /// <summary>
+    /// Restores to a sparse file, which gets its name only when it is whole, or to a device.
+    /// </summary>
     /// <param name="path">A full path, and no symbolic link.</param>
     /// <param name="overwrites">Whether what is there may be lost.</param>
     /// <param name="ended">Ends it.</param>
@@ -20,7 +22,8 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         {
             throw Directory.Exists(path)
                 ? new CommandException(ExitCode.Usage, $"{path} is a directory; name a file in it")
-                : new CommandException(ExitCode.NotFound, $"there is no directory {Path.GetDirectoryName(path)}");
+                : new CommandException(
+                    ExitCode.NotFound, $"there is no directory {Path.GetDirectoryName(path)}");
         }
 
         bool exists = Path.Exists(path);
@@ -43,7 +46,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         file.Finish(path, overwrites);
     }
 
-    /// <summary>Restores to a scratch file, and compares what that file then holds with the manifest.</summary>
+    /// <summary>
+    /// Restores to a scratch file, and compares what that file then holds with the manifest.
+    /// </summary>
     /// <param name="file">A new file.</param>
     /// <param name="ended">Ends it.</param>
     public async Task TryAsync(PartialFile file, CancellationToken ended)
@@ -56,7 +61,8 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
                 .ConfigureAwait(false);
             if (repository.NameOf(buffer.Span[..length]) != chunk.Name)
             {
-                throw new IOException($"{file.Name} does not hold what was written to it at {chunk.Number} MiB; " +
+                throw new IOException(
+                    $"{file.Name} does not hold what was written to it at {chunk.Number} MiB; " +
                     "check that disk, and this host's memory");
             }
         }, ended).ConfigureAwait(false);

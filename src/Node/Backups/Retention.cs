@@ -1,6 +1,13 @@
 using System.Globalization;
+using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Backups;
+
+/// <summary>A backup that may expire.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Volume">The ID of its volume.</param>
+/// <param name="IsWhole">Whether nothing is known against it.</param>
+internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole);
 
 /// <summary>
 /// Which backups of a volume stay: the newest ones, and the newest of each of the last days, ISO weeks and
@@ -8,12 +15,19 @@ namespace Ublk.Node.Backups;
 /// </summary>
 internal sealed record Retention(int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0)
 {
-    /// <summary>The backups that stay. One that is not whole never takes the place of a whole one.</summary>
-    /// <param name="backups">Names of backups of any volumes, each with a time.</param>
-    /// <param name="isWhole">Whether nothing is known against a backup.</param>
-    public HashSet<string> Kept(IEnumerable<string> backups, Func<string, bool> isWhole) => new(
-        backups.OrderDescending(StringComparer.Ordinal).GroupBy(BackupNames.VolumeOf, StringComparer.Ordinal)
-            .SelectMany(volume => Among([.. volume]).Concat(Among([.. volume.Where(isWhole)]))),
+    /// <summary>
+    /// The backups that stay. None takes the place of a good one if it is not whole, is dated ahead, or is of
+    /// a later volume with the same name.
+    /// </summary>
+    /// <param name="backups">Backups of any volumes.</param>
+    /// <param name="now">The time.</param>
+    public HashSet<string> Kept(IReadOnlyList<Candidate> backups, DateTimeOffset now) => new(
+        backups.Where(one => !BackupNames.IsAhead(one.Name, now))
+            .OrderByDescending(one => one.Name, StringComparer.Ordinal)
+            .GroupBy(one => (BackupNames.VolumeOf(one.Name), one.Volume))
+            .SelectMany(volume => Among([.. volume.Select(one => one.Name)])
+                .Concat(Among([.. volume.Where(one => one.IsWhole).Select(one => one.Name)])))
+            .Concat(backups.Select(one => one.Name).Where(name => BackupNames.IsAhead(name, now))),
         StringComparer.Ordinal);
 
     private IEnumerable<string> Among(string[] newestFirst)

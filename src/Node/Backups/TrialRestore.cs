@@ -18,18 +18,21 @@ internal sealed class TrialRestore(
     /// <exception cref="CommandException">There is none.</exception>
     public static string FindProgram(string name) =>
         (name.Contains('/', StringComparison.Ordinal) ? [Path.GetFullPath(name)]
-            : (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':', StringSplitOptions.RemoveEmptyEntries)
+            : (Environment.GetEnvironmentVariable("PATH") ?? "")
+                .Split(':', StringSplitOptions.RemoveEmptyEntries)
                 .Select(folder => Path.GetFullPath(Path.Join(folder, name))))
         .FirstOrDefault(path => File.Exists(path) && (File.GetUnixFileMode(path) &
             (UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) != 0)
-        ?? throw new CommandException(ExitCode.Usage, $"--check: '{name}' is not an executable file; it gets " +
+        ?? throw new CommandException(
+            ExitCode.Usage, $"--check: '{name}' is not an executable file; it gets " +
             "the image as its only argument, so put a command with options into a script");
 
     /// <summary>Tries one backup.</summary>
     /// <returns>Its state, and why the check program has refused it, if it has.</returns>
     public async Task<(BackupState State, string? Refusal)> RunAsync(string name, CancellationToken ended)
     {
-        (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended).ConfigureAwait(false);
+        (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended)
+            .ConfigureAwait(false);
         if (manifest is null)
         {
             return (BackupState.Of(name, null, problem ?? "it is gone"), null);
@@ -46,7 +49,8 @@ internal sealed class TrialRestore(
             // Finds all damage, and notes it for the next run.
             IReadOnlyList<BackupState> states =
                 await new Verification(repository, attendance).ReadAsync([name], ended).ConfigureAwait(false);
-            return (states is [{ IsWhole: false } state] ? state : BackupState.Of(name, manifest, damage.Message),
+            return (states is [{ IsWhole: false } state]
+                ? state : BackupState.Of(name, manifest, damage.Message),
                 null);
         }
 

@@ -31,7 +31,8 @@ internal sealed record BackupState
 
     public static BackupState Of(string name, Manifest? manifest, string? problem) => new()
     {
-        Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem, TakenAt = BackupNames.TimeOf(name),
+        Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem,
+        TakenAt = BackupNames.TimeOf(name),
         Snapshot = manifest?.Source.Snapshot, Consistency = manifest?.Source.Consistency,
         SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.DataBytes, Mark = manifest?.Mark.ToString(),
     };
@@ -47,7 +48,8 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     private int _failures;
 
     /// <summary>Judges backups by their manifests and by the list of chunks; needs no key.</summary>
-    public async Task<IReadOnlyList<BackupState>> ListAsync(IReadOnlyList<string> names, CancellationToken ended)
+    public async Task<IReadOnlyList<BackupState>> ListAsync(
+        IReadOnlyList<string> names, CancellationToken ended)
     {
         ChunkStock stock = await repository.StockAsync(ended).ConfigureAwait(false);
         return await JudgeAsync(names, (manifest, _) => Task.FromResult(stock.ProblemOf(manifest)), ended)
@@ -55,7 +57,8 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     }
 
     /// <summary>Reads every chunk of some backups, and notes the damaged ones for the next run.</summary>
-    public async Task<IReadOnlyList<BackupState>> ReadAsync(IReadOnlyList<string> names, CancellationToken ended)
+    public async Task<IReadOnlyList<BackupState>> ReadAsync(
+        IReadOnlyList<string> names, CancellationToken ended)
     {
         ChunkStock stock = await repository.StockAsync(ended).ConfigureAwait(false);
         IReadOnlyList<BackupState> states = await JudgeAsync(names, async (manifest, place) =>
@@ -76,7 +79,8 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         List<BackupState> states = [];
         foreach ((int place, string name) in names.Index())
         {
-            (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended).ConfigureAwait(false);
+            (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended)
+                .ConfigureAwait(false);
             if (manifest is not null || problem is not null)
             {
                 states.Add(BackupState.Of(
@@ -90,11 +94,13 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     private Task ReadAsync(Manifest manifest, Action<double> progress, CancellationToken ended)
     {
         ChunkEntry[] unread =
-            [.. manifest.Chunks.Where(chunk => !_problems.ContainsKey(chunk.Name)).DistinctBy(chunk => chunk.Name)];
+            [.. manifest.Chunks.Where(chunk => !_problems.ContainsKey(chunk.Name))
+                .DistinctBy(chunk => chunk.Name)];
         int done = 0;
         return BackupRepository.ForEachAsync(unread, async (chunk, buffer, token) =>
         {
-            _problems[chunk.Name] = await ProblemOfAsync(chunk.Name, buffer[..manifest.LengthOf(chunk.Number)], token)
+            _problems[chunk.Name] =
+                await ProblemOfAsync(chunk.Name, buffer[..manifest.LengthOf(chunk.Number)], token)
                 .ConfigureAwait(false);
             progress((double)Interlocked.Increment(ref done) / unread.Length);
         }, ended);
@@ -127,7 +133,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     private async Task NoteAsync(ChunkStock stock, CancellationToken ended)
     {
         KeyValuePair<ChunkName, string?>[] news =
-            [.. _problems.Where(chunk => chunk.Value is not null != stock.Damaged.Contains(chunk.Key))];
+            [.. _problems.Where(chunk => (chunk.Value is not null) != stock.Damaged.Contains(chunk.Key))];
         if (news.Length == 0)
         {
             return;
@@ -136,13 +142,14 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         try
         {
             await BackupRepository.ForEachAsync(
-                news, (chunk, _, token) => repository.NoteAsync(chunk.Key, chunk.Value is not null, token), ended)
-                .ConfigureAwait(false);
+                news, (chunk, _, token) => repository.NoteAsync(chunk.Key, chunk.Value is not null, token),
+                ended).ConfigureAwait(false);
             await repository.Store.FlushAsync(ended).ConfigureAwait(false);
         }
         catch (IOException failure)
         {
-            attendance.Remark($"the result is not noted, so no run will mend these chunks: {failure.Message}");
+            attendance.Remark(
+                $"the result is not noted, so no run will mend these chunks: {failure.Message}");
         }
     }
 }

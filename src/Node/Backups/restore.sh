@@ -78,10 +78,12 @@ if [ -n "$key" ]; then
     bytes "$secret" 92 && outer=$escapes
 fi
 
-size='' expected=''
+size='' expected='' volume='' taken=''
 while read -r word value; do
     case $word in
     qublk-backup) [ "$value" = 1 ] || fail "$manifest is damaged, or has a later format than this script" ;;
+    volume) volume=$value ;;
+    taken) taken=$value ;;
     size) size=$value ;;
     sha256) expected=$value ;;
     esac
@@ -90,6 +92,7 @@ sum=$(while IFS= read -r line; do
     [ "$line" = "sha256 $expected" ] || printf '%s\n' "$line"
 done <"$manifest" | sha256sum)
 [ "${sum%% *}" = "$expected" ] || fail "$manifest is damaged: its checksum does not match"
+[ "${manifest##*/}" = "$taken" ] || fail "$manifest is the backup $volume/$taken under another name"
 
 partial=$image.partial-$$ piece=$image.piece-$$
 trap 'rm -f "$partial" "$piece"' EXIT
@@ -106,4 +109,4 @@ while read -r number name; do
 done <"$manifest"
 dd if=/dev/null of="$partial" conv=notrunc,fsync 2>/dev/null || fail "cannot sync $partial"
 mv "$partial" "$image"
-printf '%s is restored to %s\n' "${manifest#"$here"/backups/}" "$2"
+printf '%s is restored to %s\n' "$volume/$taken" "$2"

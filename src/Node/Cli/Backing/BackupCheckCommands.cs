@@ -60,7 +60,8 @@ internal sealed class BackupCheckCommands
                 string[] all =
                 [
                     .. (await repository.BackupsAsync(session.Ended).ConfigureAwait(false))
-                        .Where(name => wanted is null || name == wanted || BackupNames.VolumeOf(name) == wanted),
+                        .Where(name =>
+                            wanted is null || name == wanted || BackupNames.VolumeOf(name) == wanted),
                 ];
                 return Answer(session, repository, Listed, await session.AttendAsync("listing", repository,
                     attendance => new Verification(repository, attendance).ListAsync(all, session.Ended))
@@ -76,9 +77,11 @@ internal sealed class BackupCheckCommands
         "the verification is not complete", VerifyAsync);
 
     private static int Answer(
-        RepositorySession session, BackupRepository repository, string depth, IReadOnlyList<BackupState> states) =>
+        RepositorySession session, BackupRepository repository, string depth,
+        IReadOnlyList<BackupState> states) =>
         session.Output.Answer(
-            new BackupsReport(repository.Address, depth, states, repository.Flaws), BackupJson.Default.BackupsReport,
+            new BackupsReport(repository.Address, depth, states, repository.Flaws),
+            BackupJson.Default.BackupsReport,
             (report, output) =>
             {
                 if (states.Count == 0)
@@ -89,7 +92,8 @@ internal sealed class BackupCheckCommands
 
                 static string Size(long? bytes) => bytes is { } known ? Sizes.Format(known) : "-";
                 string good = depth switch { Listed => "present", Read => "whole", _ => Restored };
-                output.Table(["BACKUP", "SIZE", "DATA", "CONSISTENCY", "SNAPSHOT", "STATE"], states.Select(one =>
+                output.Table(
+                    ["BACKUP", "SIZE", "DATA", "CONSISTENCY", "SNAPSHOT", "STATE"], states.Select(one =>
                     new[]
                     {
                         one.Backup, Size(one.SizeBytes), Size(one.DataBytes), one.Consistency ?? "-",
@@ -105,8 +109,9 @@ internal sealed class BackupCheckCommands
     {
         bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
         RefuseIf(isQuick && isTrial, "--quick and --restore exclude each other");
-        RefuseIf(!isTrial && (session.Value(_check) ?? session.Value(_scratch)) is not null ||
-            !isTrial && session.Value(_record), "--check, --scratch and --record are for a trial; add --restore");
+        bool hasPath = (session.Value(_check) ?? session.Value(_scratch)) is not null;
+        RefuseIf(!isTrial && (session.Value(_record) || hasPath),
+            "--check, --scratch and --record are for a trial; add --restore");
         string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
         using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
         if (!isQuick || session.Value(KeyFile) is not null)
@@ -135,19 +140,22 @@ internal sealed class BackupCheckCommands
             : (int)ExitCode.Success;
     }
 
-    private async Task<IReadOnlyList<string>> ChooseAsync(RepositorySession session, BackupRepository repository)
+    private async Task<IReadOnlyList<string>> ChooseAsync(
+        RepositorySession session, BackupRepository repository)
     {
         IReadOnlyList<string> all = await repository.BackupsAsync(session.Ended).ConfigureAwait(false);
-        if (session.Parse.GetValue(_backup) is { } wanted)
+        string Find(string wanted) =>
+            BackupNames.Find(all, wanted, repository.Address, session.Around.Time.GetUtcNow());
+        if (session.Parse.GetValue(_backup) is { } named)
         {
-            return [BackupNames.Find(all, wanted, repository.Address)];
+            return [Find(named)];
         }
 
         // A script that verifies must not hear "good" of a repository that has lost all its backups.
         IReadOnlyList<string> names = !session.Value(_restore) ? all :
         [
             .. all.Where(name => BackupNames.TimeOf(name) is not null)
-                .GroupBy(BackupNames.VolumeOf, StringComparer.Ordinal).Select(volume => volume.Last()),
+                .Select(BackupNames.VolumeOf).Distinct(StringComparer.Ordinal).Select(Find),
         ];
         return names.Count > 0 ? names : throw new CommandException(ExitCode.NotFound,
             $"{repository.Address} has no backups; make one with: qublk backup run {repository.Word} VOLUME");
@@ -165,7 +173,8 @@ internal sealed class BackupCheckCommands
         List<BackupState> states = [];
         foreach (string name in names)
         {
-            (BackupState state, string? refusal) = await trial.RunAsync(name, session.Ended).ConfigureAwait(false);
+            (BackupState state, string? refusal) = await trial.RunAsync(name, session.Ended)
+                .ConfigureAwait(false);
             if (refusal is not null)
             {
                 state = state with { Problem = $"it was restored, but its check failed: {refusal}" };

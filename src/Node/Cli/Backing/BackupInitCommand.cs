@@ -12,13 +12,15 @@ internal sealed class BackupInitCommand
 {
     private readonly Option<string?> _keyFile = new("--key-file")
     {
-        Description = "Encrypt, and write a new restore key to this file; if the file exists, its key is used",
+        Description =
+            "Encrypt, and write a new restore key to this file; if the file exists, its key is used",
         HelpName = "FILE",
     };
 
     private readonly Option<string[]> _recipients = new("--recipient")
     {
-        Description = "Encrypt to this public key of age (age1...), or to those in this file; may be repeated",
+        Description =
+            "Encrypt to this public key of age (age1...), or to those in this file; may be repeated",
         HelpName = "KEY",
     };
 
@@ -37,7 +39,7 @@ internal sealed class BackupInitCommand
         "no repository was made", RunAsync);
 
     private static IReadOnlyList<AgeRecipient> RecipientsOf(string text) => BackupRepository.ReadKeys(() =>
-        Path.Exists(text) || text.Contains('/', StringComparison.Ordinal) && !text.Contains(' ', StringComparison.Ordinal)
+        Path.Exists(text) || text is ['/' or '.', ..]
             ? AgeRecipient.ReadFile(text) : [AgeRecipient.Parse(text)]);
 
     private static void RequirePlace(string? path, IObjectStore store)
@@ -54,13 +56,16 @@ internal sealed class BackupInitCommand
             $"there is no directory {Path.GetDirectoryName(full)} for the key; make it first");
     }
 
-    private static int Answer(RepositorySession session, bool isNew, IObjectStore store, RepositoryConfig config,
+    private static int Answer(
+        RepositorySession session, bool isNew, IObjectStore store, RepositoryConfig config,
         params string[] advice) => session.Output.Answer(
-        isNew, new InitReport(store.Address, config.IsEncrypted, [.. config.Recipients.Select(key => $"{key}")]),
+        isNew, new InitReport(
+            store.Address, config.IsEncrypted, [.. config.Recipients.Select(key => $"{key}")]),
         BackupJson.Default.InitReport, (report, output) =>
         {
             output.Say($"repository {report.Repository} {(isNew ? "is ready" : "exists already")}; it is " +
-                (report.IsEncrypted ? $"encrypted to {string.Join(", ", report.Recipients)}" : "not encrypted"));
+                (report.IsEncrypted
+                    ? $"encrypted to {string.Join(", ", report.Recipients)}" : "not encrypted"));
             Array.ForEach(advice, output.Say);
         });
 
@@ -85,7 +90,8 @@ internal sealed class BackupInitCommand
         recipients = [.. recipients.Distinct()];
         bool hasNaming = Path.Exists(namingFile);
         NamingKey? naming = namingFile is null ? null
-            : hasNaming ? BackupRepository.ReadKeys(() => NamingKey.ReadFile(namingFile)) : NamingKey.Generate();
+            : hasNaming
+                ? BackupRepository.ReadKeys(() => NamingKey.ReadFile(namingFile)) : NamingKey.Generate();
         if (await BackupRepository.LookAsync(store, session.Ended).ConfigureAwait(false) is { } found)
         {
             bool isSame = found.Recipients.ToHashSet().SetEquals(recipients) &&
@@ -103,9 +109,11 @@ internal sealed class BackupInitCommand
             naming?.WriteFile(namingFile!);
         }
 
-        RepositoryConfig config = await BackupRepository.CreateAsync(store, recipients, naming).ConfigureAwait(false);
+        RepositoryConfig config = await BackupRepository.CreateAsync(store, recipients, naming)
+            .ConfigureAwait(false);
         string next = $"back up with: qublk backup run {ShellWord.Quote(store.Address)} VOLUME" +
-            (session.Value(CredentialsFile) is { } file ? $" --credentials-file {ShellWord.Quote(file)}" : "") +
+            (session.Value(CredentialsFile) is { } file
+                ? $" --credentials-file {ShellWord.Quote(file)}" : "") +
             (namingFile is null ? "" : $" --naming-key-file {ShellWord.Quote(namingFile)}");
         return Answer(session, true, store, config, keyFile is null ? [next]
             : [$"keep a copy of {keyFile} away from the cluster: without it nothing can be restored", next]);

@@ -30,16 +30,24 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         HelpName = "BACKUP",
     };
 
-    private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Only say what would be deleted" };
+    private readonly Option<bool> _unfinished = new("--unfinished")
+    {
+        Description = "Also delete what unfinished runs have stored in the last two days",
+    };
+
+    private readonly Option<bool> _dryRun =
+        new("--dry-run") { Description = "Only say what would be deleted" };
 
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
         return RepositorySession.Of(
-            new Command("prune", "Delete the backups that no --keep option keeps (without one, all are kept), " +
+            new Command(
+                "prune", "Delete the backups that no --keep option keeps (without one, all are kept), " +
                 "and the chunks that no backup needs")
             {
-                _volume, _counts[0], _counts[1], _counts[2], _counts[3], _delete, _dryRun, Wait, AdminVerb.Yes,
+                _volume, _counts[0], _counts[1], _counts[2], _counts[3], _delete, _unfinished, _dryRun,
+                Wait, AdminVerb.Yes,
             },
             "the backups that are left have all their chunks; repeat the command to finish", RunAsync);
     }
@@ -49,9 +57,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         Description = description, HelpName = "N",
         CustomParser = result =>
         {
-            if (!int.TryParse(result.Tokens[0].Value, out int count) || count is < 0 or > ScheduleRules.MaxKept)
+            if (!int.TryParse(result.Tokens[0].Value, out int count) ||
+                count is < 0 or > ScheduleRules.MaxKept)
             {
-                result.AddError($"{name}: '{result.Tokens[0].Value}' is not a count from 0 to {ScheduleRules.MaxKept}");
+                result.AddError(
+                    $"{name}: '{result.Tokens[0].Value}' is not a count from 0 to {ScheduleRules.MaxKept}");
             }
 
             return count;
@@ -66,8 +76,14 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             output.Say($"{verb} {name}");
         }
 
-        output.Say($"{verb} {report.Deleted.Count} of {report.Deleted.Count + report.Kept.Count} backups, and " +
+        output.Say(
+            $"{verb} {report.Deleted.Count} of {report.Deleted.Count + report.Kept.Count} backups, and " +
             $"{report.DeletedChunks} chunks of {Sizes.Format(report.FreedBytes)}");
+        if (report.UnfinishedBytes > 0)
+        {
+            output.Say($"{Sizes.Format(report.UnfinishedBytes)} that no backup needs are kept for the next " +
+                "run; --unfinished deletes them");
+        }
     }
 
     private async Task<int> RunAsync(RepositorySession session)
@@ -77,15 +93,18 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0);
         RefuseIf(keep == new Retention(), "that would keep no backup; give a count above 0, or use --delete");
         var request = new PruneRequest(
-            session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? []);
+            session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],
+            session.Value(_unfinished));
         bool isDryRun = session.Value(_dryRun);
-        bool asks = !isDryRun && !session.Value(AdminVerb.Yes) && (keep is not null || request.Delete.Count > 0);
+        bool asks =
+            !isDryRun && !session.Value(AdminVerb.Yes) && (keep is not null || request.Delete.Count > 0);
         RefuseIf(asks && (!session.Around.HasOperator || session.Output.IsJson),
             "backups will be deleted; this command cannot ask for confirmation here, so it needs --yes; " +
             "--dry-run shows which");
         using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
-        Task<PruneReport> PruneAsync(PruneRequest what, bool onlySays) => session.AttendAsync("pruning", repository,
-            attendance => new Pruning(repository, attendance).RunAsync(what, onlySays, session.Ended));
+        Task<PruneReport> PruneAsync(PruneRequest what, bool onlySays) =>
+            session.AttendAsync("pruning", repository,
+                attendance => new Pruning(repository, attendance).RunAsync(what, onlySays, session.Ended));
         if (asks)
         {
             PruneReport plan = await PruneAsync(request, onlySays: true).ConfigureAwait(false);
@@ -102,11 +121,12 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             }
 
             // Exactly what was shown, whatever has been backed up meanwhile.
-            request = new PruneRequest(null, null, plan.Deleted);
+            request = request with { Volume = null, Keep = null, Delete = plan.Deleted };
         }
 
         PruneReport report = await PruneAsync(request, isDryRun).ConfigureAwait(false);
         return session.Output.Answer(
-            !isDryRun && report.Deleted.Count + report.DeletedChunks > 0, report, BackupJson.Default.PruneReport, Show);
+            !isDryRun && report.Deleted.Count + report.DeletedChunks > 0, report,
+            BackupJson.Default.PruneReport, Show);
     }
 }

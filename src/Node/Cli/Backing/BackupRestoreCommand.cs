@@ -28,6 +28,21 @@ internal sealed class BackupRestoreCommand
         },
         "the backup is not restored", RunAsync);
 
+    // A mistyped device would become a file in memory.
+    private static void RequireFreeDevice(string path)
+    {
+        if (!Path.Exists(path))
+        {
+            throw new CommandException(ExitCode.NotFound, $"there is no device {path}");
+        }
+
+        if (Directory.Exists($"/sys/class/block/{Path.GetFileName(path)}") &&
+            DeviceUsers.Find(path) is { } user)
+        {
+            throw new CommandException(ExitCode.Busy, $"{path} is in use by {user}; stop that first");
+        }
+    }
+
     private async Task<int> RunAsync(RepositorySession session)
     {
         string word = session.Parse.GetRequiredValue(_target);
@@ -36,33 +51,28 @@ internal sealed class BackupRestoreCommand
         path = new FileInfo(path).LinkTarget is null ? path
             : File.ResolveLinkTarget(path, returnFinalTarget: true)!.FullName;
         bool overwrites = session.Value(_overwrite);
-        if (path.StartsWith("/dev/", StringComparison.Ordinal) && Path.GetDirectoryName(path) is { } folder)
+        if (path.StartsWith("/dev/", StringComparison.Ordinal) &&
+            PathStatus.DeviceOf(Path.GetDirectoryName(path)!) == PathStatus.DeviceOf("/dev"))
         {
-            // A mistyped device would become a file in memory.
-            if (!Path.Exists(path) && PathStatus.DeviceOf(folder) == PathStatus.DeviceOf("/dev"))
-            {
-                throw new CommandException(ExitCode.NotFound, $"there is no device {path}");
-            }
-
-            if (overwrites && File.Exists(path) && new FileInfo(path).Length == 0 &&
-                Directory.Exists($"/sys/class/block/{Path.GetFileName(path)}") && DeviceUsers.Find(path) is { } user)
-            {
-                throw new CommandException(ExitCode.Busy, $"{path} is in use by {user}; stop that first");
-            }
+            RequireFreeDevice(path);
         }
 
         using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
         await repository.UnlockReadingAsync(session.Value(RepositoryOptions.KeyFile), session.Ended)
             .ConfigureAwait(false);
-        Manifest restored = await session.AttendAsync("restoring", repository, LockKind.Read, async (attendance, _) =>
+        async Task<Manifest> RestoreAsync(Attendance attendance, RepositoryLock held)
         {
-            string name = await repository.FindAsync(session.Parse.GetRequiredValue(_backup), session.Ended)
-                .ConfigureAwait(false);
+            string name = await repository.FindAsync(
+                session.Parse.GetRequiredValue(_backup), attendance.Time, session.Ended)
+                    .ConfigureAwait(false);
             Manifest manifest = await repository.ReadAsync(name, session.Ended).ConfigureAwait(false);
             await new Restoring(repository, manifest, attendance).ToPathAsync(path, overwrites, session.Ended)
                 .ConfigureAwait(false);
             return manifest;
-        }).ConfigureAwait(false);
+        }
+
+        Manifest restored = await session.AttendAsync("restoring", repository, LockKind.Read, RestoreAsync)
+            .ConfigureAwait(false);
         return session.Output.Answer(
             new RestoreReport(restored.Id, path, restored.SizeBytes, restored.DataBytes),
             BackupJson.Default.RestoreReport, (report, output) => output.Say(

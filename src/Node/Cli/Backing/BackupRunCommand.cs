@@ -17,8 +17,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _freeze = new("--freeze")
     {
-        Description = "Have the volume hook freeze the filesystem around the cut (default: the backup is as " +
-            "after a power cut)",
+        Description = "Have the volume hook freeze the filesystem around the cut (default: the backup is " +
+            "as after a power cut)",
     };
 
     private readonly Option<bool> _local = new("--local")
@@ -38,9 +38,11 @@ internal sealed class BackupRunCommand(CompletionNames names)
     {
         _source.CompletionSources.Add(_ => names.Volumes.Concat(names.Snapshots));
         return RepositorySession.Of(
-            new Command("run", "Back up a volume, which stays in use; reads what has changed since its last backup")
+            new Command(
+                "run", "Back up a volume, which stays in use; reads what has changed since its last backup")
             {
-                _source, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, RepositoryOptions.Wait,
+                _source, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full,
+                RepositoryOptions.Wait,
             }.AsksDaemon(),
             "there is no new backup; the next run does not store again what this one has stored", RunAsync);
     }
@@ -48,8 +50,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private static void Show(RunReport report, Output output)
     {
         output.Say($"backup {report.Backup} is in {report.Repository}");
-        output.Row("read", $"{Sizes.Format(report.ReadBytes)} in {report.Seconds:0.0} s: " + (report.Parent is null
-            ? $"all data, as {report.WhyFull}" : $"the increment since {report.Parent}"));
+        output.Row("read", $"{Sizes.Format(report.ReadBytes)} in {report.Seconds:0.0} s: " +
+            (report.Parent is { } since ? $"the increment since {since}" : $"all data, as {report.WhyFull}"));
         output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new chunks" +
             (report.MendedChunks > 0 ? $", {report.MendedChunks} of them in place of damaged ones" : ""));
         output.Row("holds", $"{Sizes.Format(report.DataBytes)} of data in {Sizes.Format(report.SizeBytes)}");
@@ -63,7 +65,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 Freeze = session.Value(_freeze), Local = session.Value(_local), Node = session.Value(_node),
             });
         using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Around.Time);
-        var outcome = new BackupOutcome { Repository = session.Parse.GetRequiredValue(RepositoryOptions.Repository) };
+        var outcome =
+            new BackupOutcome { Repository = session.Parse.GetRequiredValue(RepositoryOptions.Repository) };
         RunReport report;
         try
         {
@@ -73,7 +76,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 await BackupRepository.OpenAsync(store, session.Ended).ConfigureAwait(false);
             report = await BackUpAsync(session, repository, cluster, request).ConfigureAwait(false);
         }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
+        catch (Exception failure)
+            when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
         {
             _ = await session.RecordAsync(cluster, request.Volume, outcome with { Problem = failure.Message })
                 .ConfigureAwait(false);
@@ -96,13 +100,15 @@ internal sealed class BackupRunCommand(CompletionNames names)
         repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
         return session.AttendAsync("backing up", repository, LockKind.Run, async (attendance, held) =>
         {
-            SnapshotReading reading = await SnapshotReading.OpenAsync(cluster, request, attendance.Time, session.Ended)
+            SnapshotReading reading =
+                await SnapshotReading.OpenAsync(cluster, request, attendance.Time, session.Ended)
                 .ConfigureAwait(false);
             await using (reading.ConfigureAwait(false))
             {
                 ReadingView view = reading.View;
                 var source = new BackupSource(
-                    request.Volume, view.TakenAt, view.Consistency == SnapshotConsistency.Frozen, request.Snapshot);
+                    request.Volume, view.TakenAt, view.Consistency == SnapshotConsistency.Frozen,
+                    request.Snapshot);
                 return await new BackupRun(repository, held, attendance)
                     .RunAsync(reading, source, session.Value(_full), session.Ended).ConfigureAwait(false);
             }

@@ -59,7 +59,8 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
     }
 
     /// <summary>Does work, with a progress bar on a terminal.</summary>
-    public async Task<T> AttendAsync<T>(string title, BackupRepository repository, Func<Attendance, Task<T>> work)
+    public async Task<T> AttendAsync<T>(
+        string title, BackupRepository repository, Func<Attendance, Task<T>> work)
     {
         foreach (string flaw in repository.Flaws)
         {
@@ -67,7 +68,8 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         }
 
         var attendance = new Attendance(Around.Time,
-            Value(RepositoryOptions.Wait) is { } seconds ? TimeSpan.FromSeconds(seconds) : Attendance.UsualWait);
+            Value(RepositoryOptions.Wait) is { } seconds
+                ? TimeSpan.FromSeconds(seconds) : Attendance.UsualWait);
         if (Output.Progress(Around.Time) is not { } progress)
         {
             return await work(attendance with { Remark = Remark }).ConfigureAwait(false);
@@ -101,18 +103,22 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
 
     /// <summary>Does work under a lock, with a progress bar on a terminal.</summary>
     public Task<T> AttendAsync<T>(
-        string title, BackupRepository repository, LockKind kind, Func<Attendance, RepositoryLock, Task<T>> work) =>
+        string title, BackupRepository repository, LockKind kind,
+        Func<Attendance, RepositoryLock, Task<T>> work) =>
         AttendAsync(title, repository, async attendance =>
         {
             RepositoryLock held =
-                await RepositoryLock.TakeAsync(repository.Store, kind, attendance, Ended).ConfigureAwait(false);
+                await RepositoryLock.TakeAsync(repository.Store, kind, attendance, Ended)
+                    .ConfigureAwait(false);
             await using (held.ConfigureAwait(false))
             {
                 return await work(attendance, held).ConfigureAwait(false);
             }
         });
 
-    /// <summary>Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.</summary>
+    /// <summary>
+    /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
+    /// </summary>
     public async Task<string?> RecordAsync(AdminClient cluster, string volume, BackupOutcome outcome)
     {
         using var limit = new CancellationTokenSource(s_recordLimit, Around.Time);
@@ -125,7 +131,8 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
             }, limit.Token).ConfigureAwait(false);
             return null;
         }
-        catch (Exception failure) when (failure is CommandException or IOException or OperationCanceledException)
+        catch (Exception failure)
+            when (failure is CommandException or IOException or OperationCanceledException)
         {
             return failure is OperationCanceledException ? "the daemon did not answer" : failure.Message;
         }

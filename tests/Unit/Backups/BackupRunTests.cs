@@ -1,0 +1,175 @@
+using Ublk.Node.Backups;
+using Ublk.Replication.Snapshots;
+using Xunit;
+using static Ublk.Tests.Unit.Backups.ChangingVolume;
+
+namespace Ublk.Tests.Unit.Backups;
+
+/// <summary>What a run reads and stores.</summary>
+public sealed class BackupRunTests
+{
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task AnIncrementReadsWhatChangedAndStoresWhatIsNew(bool isEncrypted)
+    {
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
+        ChangingVolume volume = new ChangingVolume(8 * Mebibyte).Write(0, Mebibyte, seed: 1)
+            .Write(Mebibyte, Mebibyte, seed: 1).Write(2 * Mebibyte, Mebibyte, seed: 0)
+            .Write(3 * Mebibyte, Mebibyte, seed: 2).Write((5 * Mebibyte) + 512, 4096, seed: 3);
+        byte[] before = [.. volume.Bytes];
+        RunReport first = await repository.RunAsync(volume);
+        Assert.Equal(
+            ((4 * Mebibyte) + 4096, 3, 4 * Mebibyte), (first.ReadBytes, first.StoredChunks, first.DataBytes));
+        Assert.Contains("first backup", first.WhyFull, StringComparison.Ordinal);
+
+        volume.Write(512, 512, seed: 4).Write(7 * Mebibyte, Mebibyte, seed: 2)
+            .Discard(3 * Mebibyte, Mebibyte);
+        RunReport second = await repository.RunAsync(volume);
+        Assert.Equal((first.Backup, 2 * Mebibyte, 1), (second.Parent, second.ReadBytes, second.StoredChunks));
+        Assert.Equal(0, (await repository.RunAsync(volume)).ReadBytes);
+        RunReport full = await repository.RunAsync(volume, readsAll: true);
+        Assert.Equal(((4 * Mebibyte) + 4096, 0), (full.ReadBytes, full.StoredChunks));
+
+        Assert.Equal(4, repository.Chunks.Length);
+        await repository.HoldsAsync(first.Backup, before);
+        await repository.HoldsAsync(second.Backup, volume.Bytes);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public async Task EveryBackupIsItsMomentWhateverHappenedBefore(int seed)
+    {
+        var random = new Random(seed);
+        using TestRepository repository = await TestRepository.MakeAsync();
+        var volume = new ChangingVolume((2 * Mebibyte) + 1536);
+        for (int round = 0; round < 15; round++)
+        {
+            int blocks = (int)volume.SizeBytes / 512, start = random.Next(blocks);
+            (int offset, int length) =
+                (start * 512, random.Next(1, Math.Min(3000, blocks - start) + 1) * 512);
+            Action step = random.Next(8) switch
+            {
+                0 => () => volume.Discard(offset, length),
+                1 => () => volume.Grow(length),
+                2 => () => Array.ForEach([.. repository.Chunks.Take(2)], File.Delete),
+                3 => () => volume.History++,
+                _ => () => volume.Write(offset, length, random.Next(4)),
+            };
+            step();
+            await repository.HoldsAsync((await repository.RunAsync(volume)).Backup, volume.Bytes);
+        }
+    }
+
+    [Fact]
+    public async Task GrowthLengthensTheLastChunk()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(Mebibyte + 512).Write(0, Mebibyte + 512, seed: 1);
+        await repository.RunAsync(volume);
+        volume.Grow(2 * Mebibyte);
+        Assert.Equal(512, (await repository.RunAsync(volume)).ReadBytes);
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
+    public async Task AnUnknownMarkHasAllDataReadAndSaysSo()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        RunReport first =
+            await repository.RunAsync(new ChangingVolume(2 * Mebibyte).Write(0, Mebibyte, seed: 1));
+        ChangingVolume imported =
+            new ChangingVolume(2 * Mebibyte) { History = 2 }.Write(0, Mebibyte, seed: 2);
+        RunReport second = await repository.RunAsync(imported);
+        Assert.Equal($"the volume cannot tell what has changed since {first.Backup}", second.WhyFull);
+        await repository.HoldsAsync("db", imported.Bytes);
+    }
+
+    [Fact]
+    public async Task AParentIsNotTrustedForWhatIsGone()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(4 * Mebibyte).Write(0, 4 * Mebibyte, seed: 1);
+        RunReport first = await repository.RunAsync(volume), second = await repository.RunAsync(volume);
+        await File.WriteAllBytesAsync(repository.ChunkOf(first, 2), []);
+        File.Delete(repository.ChunkOf(first, 1));
+        await File.AppendAllTextAsync($"{repository.Root}/backups/{second.Backup}", "x");
+        RunReport third = await repository.RunAsync(volume);
+        Assert.Equal((first.Backup, 2 * Mebibyte, 2), (third.Parent, third.ReadBytes, third.StoredChunks));
+        await repository.HoldsAsync(first.Backup, volume.Bytes);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task ARunThatWasCutOffLeavesNoBackupAndGoesOn(bool isSignal)
+    {
+        const int Regions = 3 * BackupRepository.InFlight;
+        using TestRepository repository = await TestRepository.MakeAsync();
+        using var signal = new CancellationTokenSource();
+        ChangingVolume volume = new ChangingVolume(Regions * Mebibyte).Write(0, Regions * Mebibyte, seed: 1);
+        volume.BeforeRead = offset => offset < (Regions - 1) * Mebibyte ? Task.CompletedTask
+            : isSignal ? signal.CancelAsync() : throw new IOException("the cut was dropped");
+        await Assert.ThrowsAnyAsync<SystemException>(() => repository.RunAsync(volume, ended: signal.Token));
+        Assert.Empty((string[])[.. repository.Files("backups"), .. repository.Files("locks"),
+            .. repository.Files("tmp")]);
+
+        int saved = repository.Chunks.Length;
+        Assert.InRange(saved, Regions - BackupRepository.InFlight, Regions);
+        volume.BeforeRead = _ => Task.CompletedTask;
+        Assert.Equal(Regions - saved, (await repository.RunAsync(volume)).StoredChunks);
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
+    public async Task ABackupIsAnImage()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume =
+            new ChangingVolume((2 * Mebibyte) + 512).Write(Mebibyte, Mebibyte + 512, seed: 1);
+        await repository.RunAsync(volume);
+        await using BackupImage image =
+            await BackupImage.OpenAsync(repository.Root, "db", null, null, TimeProvider.System, default);
+        Assert.Equal([new ByteRange(Mebibyte, Mebibyte + 512)], await image.DataAsync(default));
+        byte[] buffer = new byte[Mebibyte];
+        foreach (int offset in (int[])[Mebibyte + 512, 4096, 0])
+        {
+            await image.ReadAsync(offset, buffer, default);
+            Assert.True(volume.Bytes.AsSpan(offset, Mebibyte).SequenceEqual(buffer));
+        }
+
+        (await repository.AskAsync("prune", "--wait", "0")).Is(6, "a reader");
+    }
+
+    [Fact]
+    public async Task AnObjectGetsItsNameOnlyWithItsBatch()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        using (var store = new DirectoryStore(repository.Root))
+        {
+            await store.PutAsync("chunks/a", "a"u8.ToArray(), default);
+            Assert.Empty(repository.Chunks);
+            await store.FlushAsync(default);
+            await store.PutAsync("chunks/b", "b"u8.ToArray(), default);
+        }
+
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            File.GetUnixFileMode(Assert.Single(repository.Chunks)));
+        Assert.Empty(repository.Files("tmp"));
+    }
+
+    [Fact]
+    public async Task ALostBatchFailsEveryLaterFlush()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        using var store = new DirectoryStore(repository.Root);
+        await store.PutAsync("chunks/a", "a"u8.ToArray(), default);
+        File.Delete(Assert.Single(repository.Files("tmp")));
+
+        // As the renewal of a lock does, which tells nobody.
+        await Assert.ThrowsAsync<IOException>(() => store.PutAsync("locks/a", default, default));
+        await Assert.ThrowsAsync<IOException>(() => store.FlushAsync(default));
+    }
+}

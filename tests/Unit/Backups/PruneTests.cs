@@ -1,0 +1,193 @@
+using Microsoft.Extensions.Time.Testing;
+using Ublk.Node.Backups;
+using Ublk.Node.Common;
+using Xunit;
+using static Ublk.Tests.Unit.Backups.ChangingVolume;
+
+namespace Ublk.Tests.Unit.Backups;
+
+/// <summary>What a prune deletes, and how it is kept apart from a run.</summary>
+public sealed class PruneTests
+{
+    [Theory]
+    [InlineData(2, 0, 0, 0, "0105T14 0105T02")]
+    [InlineData(0, 3, 0, 0, "0105T14 0104T02 0101T02")]
+    [InlineData(0, 0, 3, 0, "0105T14 0104T02 1228T02")]
+    [InlineData(0, 0, 0, 9, "0105T14 1231T02 1015T02")]
+    [InlineData(2, 0, 0, 2, "0105T14 0105T02 1231T02")]
+    public void EachRuleKeepsTheNewestOfItsPeriods(
+        int last, int daily, int weekly, int monthly, string expected)
+    {
+        // The ISO week of 29 December 2025 lasts until 4 January.
+        string[] times = ["20251015T02", "20251228T02", "20251231T02", "20260101T02", "20260104T02",
+            "20260105T02", "20260105T14"];
+        HashSet<string> kept = new Retention(last, daily, weekly, monthly).Kept(
+            [.. times.Select(time => $"db/{time}0000.000Z").Append("web/20200101T000000.000Z")
+                .Select(name => new Candidate(name, default, IsWhole: true))],
+            new DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero));
+        Assert.True(kept.Remove("web/20200101T000000.000Z"));
+        Assert.Equal(expected,
+            string.Join(' ', kept.OrderDescending(StringComparer.Ordinal).Select(name => name[7..14])));
+    }
+
+    [Fact]
+    public async Task OnlyWhatNoKeptBackupNeedsIsDeleted()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(2 * Mebibyte).Write(0, 2 * Mebibyte, seed: 1);
+        byte[] shared = [.. volume.Bytes];
+        await repository.RunAsync(volume, "web");
+        await repository.RunAsync(volume, "web");
+        RunReport first = await repository.RunAsync(volume);
+        await repository.RunAsync(volume.Write(0, 512, seed: 2));
+        await repository.RunAsync(volume.Write(0, 512, seed: 3));
+        await File.WriteAllTextAsync($"{repository.Root}/tmp/{new string('a', 32)}", "left by a crash");
+        string[] prune = ["prune", repository.Root, "db", "--keep-last", "1"], before = repository.Files("");
+
+        (await TestRepository.QublkAsync(prune)).Is(2, "--yes");
+        (await TestRepository.QublkAsync(prune, typed: "no")).Is(1, "nothing was done");
+        (await TestRepository.QublkAsync([.. prune, "--dry-run"])).Is(0, $"would delete {first.Backup}");
+        Assert.Equal(before, repository.Files(""));
+
+        (await TestRepository.QublkAsync(prune, typed: "yes")).Is(0, "deleted 2 of 5 backups, and 1 chunks");
+        Assert.False((await TestRepository.QublkAsync([.. prune, "--yes", "--json"]))
+            .Json.GetProperty("changed").GetBoolean());
+        Assert.Equal(3, repository.Chunks.Length);
+        Assert.Empty(repository.Files("tmp"));
+        await repository.HoldsAsync("web", shared);
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
+    public async Task ADamagedBackupNeverDisplacesAWholeOne()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
+        await repository.RunAsync(volume);
+        RunReport whole = await repository.RunAsync(volume.Write(0, 512, seed: 2));
+        byte[] bytes = [.. volume.Bytes];
+        RunReport newest = await repository.RunAsync(volume.Write(0, 512, seed: 3));
+        File.Delete(repository.ChunkOf(newest, 0));
+        (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(0, "deleted 1 of 3");
+
+        await File.WriteAllTextAsync($"{repository.Root}/backups/{newest.Backup}", "rubbish");
+        (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(7, $"--delete {newest.Backup}");
+        (await repository.AskAsync("prune", "--delete", newest.Backup, "--yes")).Is(0);
+        await repository.HoldsAsync(whole.Backup, bytes);
+    }
+
+    [Fact]
+    public async Task NeitherAWrongClockNorAReusedNameDisplacesABackup()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        await repository.RunAsync(new ChangingVolume(Mebibyte));
+        var again = new ChangingVolume(Mebibyte) { Id = 8, History = 2 };
+        Assert.Contains(
+            "another volume", (await repository.RunAsync(again)).WhyFull, StringComparison.Ordinal);
+        repository.Next = repository.Next.AddYears(500);
+        await repository.RunAsync(again);
+        (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(0, "deleted 0 of 3");
+        (await repository.AskAsync("restore", "db", repository.PathOf("out"))).Is(2, "dated after now");
+    }
+
+    [Fact]
+    public async Task ChunksOfUnfinishedRunsWaitForTheNextRun()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        RunReport lost =
+            await repository.RunAsync(new ChangingVolume(2 * Mebibyte).Write(0, 2 * Mebibyte, 1));
+        File.Delete($"{repository.Root}/backups/{lost.Backup}");
+        string old = repository.Chunks[0], young = repository.Chunks[1];
+        File.SetLastWriteTimeUtc(old, File.GetLastWriteTimeUtc(old).AddDays(-3));
+
+        // Without any manifest, it may be a copy that is not complete.
+        (await repository.AskAsync("prune")).Is(0, "and 0 chunks", "--unfinished");
+        await repository.RunAsync(new ChangingVolume(Mebibyte), "web");
+        (await repository.AskAsync("prune")).Is(0);
+        Assert.Equal([young], repository.Chunks);
+        (await repository.AskAsync("prune", "--unfinished")).Is(0);
+        Assert.Empty(repository.Chunks);
+    }
+
+    [Fact]
+    public async Task APruneWaitsForARunThatReliesOnAnUnusedChunk()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
+        File.Delete($"{repository.Root}/backups/{(await repository.RunAsync(volume)).Backup}");
+        var waits = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        using BackupRepository other =
+            await BackupRepository.OpenAsync(new DirectoryStore(repository.Root), default);
+        var patient =
+            new Attendance(TimeProvider.System, TimeSpan.FromMinutes(5)) { Remark = _ => waits.SetResult() };
+        var everything = new PruneRequest(null, null, [], TakesUnfinished: true);
+        Task<PruneReport>? prune = null;
+        volume.BeforeRead = async _ =>
+        {
+            (await repository.AskAsync("prune", "--wait", "0")).Is(6, "in use by a run");
+            prune = new Pruning(other, patient).RunAsync(everything, false, default);
+            await Task.WhenAny(prune, waits.Task);
+        };
+        Assert.Equal(0, (await repository.RunAsync(volume)).StoredChunks);
+        Assert.Equal(0, (await prune!).DeletedChunks);
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
+    public async Task TheLockOfACrashedPruneEnds()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        var volume = new ChangingVolume(Mebibyte);
+        LockName? own = null;
+        volume.Write(0, 512, seed: 1).BeforeRead = _ => Task.FromResult(
+            own = LockName.Parse(
+                Path.GetRelativePath(repository.Root, Assert.Single(repository.Files("locks")))));
+        await repository.RunAsync(volume);
+
+        LockName dead = own! with { Kind = LockKind.Prune, Process = int.MaxValue };
+        string far = $"{repository.Root}/{(dead with { Space = "elsewhere" }).Key}";
+        await File.WriteAllBytesAsync(far, []);
+        await File.WriteAllBytesAsync($"{repository.Root}/{dead.Key}", []);
+        Assert.Equal(ExitCode.Busy,
+            (await Assert.ThrowsAsync<CommandException>(() => repository.RunAsync(volume))).Code);
+        File.SetLastWriteTimeUtc(far, File.GetLastWriteTimeUtc(far).AddMinutes(-11));
+        await repository.RunAsync(volume);
+        Assert.Empty(repository.Files("locks"));
+    }
+
+    [Fact]
+    public async Task ARunWhoseHostSleptWritesNoManifest()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        var time = new FakeTimeProvider();
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
+        volume.BeforeRead = _ => Task.Run(() => time.AdjustTime(time.GetUtcNow().AddMinutes(6)));
+        IOException failure =
+            await Assert.ThrowsAsync<IOException>(() => repository.RunAsync(volume, time: time));
+        Assert.Contains("not renewed", failure.Message, StringComparison.Ordinal);
+        Assert.Empty(repository.Files("backups"));
+    }
+
+    [Fact]
+    public async Task AHeldLockIsRenewed()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        using var store = new DirectoryStore(repository.Root);
+        var time = new FakeTimeProvider();
+        await using RepositoryLock held =
+            await RepositoryLock.TakeAsync(store, LockKind.Run, new Attendance(time, TimeSpan.Zero), default);
+        string file = Assert.Single(repository.Files("locks"));
+        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        for (int minute = 0; minute < 12; minute++)
+        {
+            File.SetLastWriteTimeUtc(file, DateTime.UnixEpoch);
+            time.Advance(TimeSpan.FromMinutes(1));
+            while (File.GetLastWriteTimeUtc(file) == DateTime.UnixEpoch)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(2), TimeProvider.System, limit.Token);
+            }
+        }
+
+        held.Require();
+    }
+}

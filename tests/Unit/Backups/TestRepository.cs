@@ -1,0 +1,124 @@
+using System.Diagnostics;
+using System.Text.Json;
+using Ublk.Node.Backups;
+using Ublk.Node.Cli;
+using Ublk.Tests.Unit.Uring;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Backups;
+
+/// <summary>How a command has ended.</summary>
+internal sealed record Ending(int Code, string Output, string Error)
+{
+    public JsonElement Json => JsonDocument.Parse(Output).RootElement;
+
+    /// <summary>Asserts the exit code, and words in either output.</summary>
+    public Ending Is(int code, params string[] words)
+    {
+        Assert.True(
+            Code == code && words.All((Output + Error).Contains), $"exit code {Code}\n{Output}{Error}");
+        return this;
+    }
+}
+
+/// <summary>A repository in a directory. Runs need no daemon; all else goes through the commands.</summary>
+internal sealed class TestRepository : IDisposable
+{
+    // In memory: a store syncs its whole filesystem, which would wait for all other tests' writes.
+    private readonly TempDirectory _files = new("/dev/shm");
+    private bool _isEncrypted;
+
+    /// <summary>The moment of the next backup.</summary>
+    public DateTimeOffset Next { get; set; } = new(2025, 3, 1, 2, 0, 0, TimeSpan.Zero);
+
+    public string Root => PathOf("my backups");
+
+    public string[] Chunks => Files("chunks");
+
+    /// <summary>The option that opens it.</summary>
+    public string[] Key => _isEncrypted ? ["--key-file", PathOf("restore.key")] : [];
+
+    public static async Task<TestRepository> MakeAsync(bool isEncrypted = false)
+    {
+        var made = new TestRepository { _isEncrypted = isEncrypted };
+        string[] naming = isEncrypted ? ["--naming-key-file", made.PathOf("naming.key")] : [];
+        (await made.AskAsync("init", [.. made.Key, .. naming])).Is(0, "is ready");
+        return made;
+    }
+
+    public static async Task<Ending> QublkAsync(
+        string[] words, string? typed = null, CancellationToken ended = default)
+    {
+        using StringWriter output = new(), error = new();
+        using var input = new StringReader(typed ?? "");
+        int code = await new QublkCommand().InvokeAsync(["backup", .. words], new CommandSurroundings
+        {
+            Output = output, Error = error, Input = input, HasOperator = typed is not null,
+        }, ended);
+        return new Ending(code, output.ToString(), error.ToString());
+    }
+
+    public string PathOf(string name) => _files.File(name);
+
+    public string[] Files(string folder) => !Directory.Exists($"{Root}/{folder}") ? []
+        : [.. Directory.GetFiles($"{Root}/{folder}", "*", SearchOption.AllDirectories)
+            .Order(StringComparer.Ordinal)];
+
+    /// <summary>The object that holds a MiB of a backup.</summary>
+    public string ChunkOf(RunReport backup, int number)
+    {
+        string name = File.ReadLines($"{Root}/backups/{backup.Backup}").Select(line => line.Split(' '))
+            .Single(words => words[0] == $"{number}")[1];
+        return Chunks.Single(path => path.Contains(name, StringComparison.Ordinal));
+    }
+
+    public Task<Ending> AskAsync(string verb, params string[] words) => QublkAsync([verb, Root, .. words]);
+
+    public async Task<RunReport> RunAsync(
+        ChangingVolume volume, string name = "db", bool readsAll = false, TimeProvider? time = null,
+        CancellationToken ended = default)
+    {
+        using BackupRepository repository = await BackupRepository.OpenAsync(new DirectoryStore(Root), ended);
+        repository.UnlockWriting(_isEncrypted ? PathOf("naming.key") : null);
+        var attendance = new Attendance(time ?? TimeProvider.System, TimeSpan.Zero);
+        await using RepositoryLock held =
+            await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
+        var source = new BackupSource(name, Next);
+        Next = Next.AddDays(1);
+        return await new BackupRun(repository, held, attendance).RunAsync(volume, source, readsAll, ended);
+    }
+
+    /// <summary>Asserts that a backup restores to these bytes.</summary>
+    public async Task HoldsAsync(string backup, byte[] expected)
+    {
+        (await AskAsync("restore", [backup, PathOf("out"), "--overwrite", .. Key])).Is(0);
+        Assert.True((await File.ReadAllBytesAsync(PathOf("out"))).SequenceEqual(expected), backup);
+    }
+
+    /// <summary>
+    /// Runs the repository's script, which finds no programs but those that it says it needs.
+    /// </summary>
+    public async Task<Ending> ScriptAsync(params string[] words)
+    {
+        string programs = PathOf("bin");
+        string[] needed = ["zstd", "dd", "sha256sum", "mv", "rm", "age"];
+        foreach (string name in needed.Where(name => !File.Exists($"{programs}/{name}")))
+        {
+            _ = File.CreateSymbolicLink($"{Directory.CreateDirectory(programs).FullName}/{name}",
+                Environment.GetEnvironmentVariable("PATH")!.Split(':').Select(folder => $"{folder}/{name}")
+                    .FirstOrDefault(File.Exists) ?? throw new FileNotFoundException($"install {name}"));
+        }
+
+        using Process script = Process.Start(new ProcessStartInfo("/bin/sh", [$"{Root}/restore.sh", .. words])
+        {
+            RedirectStandardOutput = true, RedirectStandardError = true,
+            Environment = { ["PATH"] = programs },
+        })!;
+        Task<string> output = script.StandardOutput.ReadToEndAsync();
+        Task<string> error = script.StandardError.ReadToEndAsync();
+        await script.WaitForExitAsync();
+        return new Ending(script.ExitCode, await output, await error);
+    }
+
+    public void Dispose() => _files.Dispose();
+}
