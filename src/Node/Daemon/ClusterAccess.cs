@@ -13,7 +13,9 @@ namespace Ublk.Node.Daemon;
 internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 {
     private const int MaxUpdateAttempts = 20;
-    private const int MaxAttachAttempts = 3;
+    private const int MaxAttachAttempts = 10;
+
+    private static readonly TimeSpan s_attachPause = TimeSpan.FromMilliseconds(200);
 
     private readonly NodeQuestions _questions = new(time);
 
@@ -320,7 +322,10 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
             bool wasTemporary = Metadata.State.Volume(order.Volume)?.Attachment is { IsTemporary: true };
             try
             {
-                await ReleaseAsync(order.Volume, isOwn: false, cancellationToken).ConfigureAwait(false);
+                // Beside an older release, the attachment may be its job's. A snapshot's ends by itself.
+                bool mayEnd = (wasTemporary || attempt > 1) && await Node.Levels
+                    .AllKnowAsync(ClusterRules.JobsLevel, cancellationToken).ConfigureAwait(false);
+                await ReleaseAsync(order.Volume, isOwn: mayEnd, cancellationToken).ConfigureAwait(false);
                 _ = await Node.Agents.Of(node).AttachAsync(order, cancellationToken).ConfigureAwait(false);
                 return;
             }
@@ -332,6 +337,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
                 {
                     throw;
                 }
+
+                await Task.Delay(s_attachPause, time, cancellationToken).ConfigureAwait(false);
             }
         }
     }

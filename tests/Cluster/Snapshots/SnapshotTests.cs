@@ -125,6 +125,11 @@ public sealed class SnapshotTests
             Assert.Null((await client.VolumeAsync("cold", default)).Attachment);
             Task<IReadOnlyList<SnapshotView>> racing =
                 cluster.Beta.TakeAsync(Of("cold", "two") with { Local = true });
+            while (!racing.IsCompleted && (await client.VolumeAsync("cold", default)).Attachment is null)
+            {
+                // The operator's attach is to meet the snapshot's.
+            }
+
             _ = await client.AttachAsync("cold", new AttachRequest { Nbd = "" }, default);
             _ = await racing;
             _ = await alpha.FillAsync("cold", 4, seed: 3);
