@@ -82,7 +82,8 @@ public sealed class SnapshotFaultTests
         await client.SnapshotAsync("db", "kept", default).IsRefusedAsync(ExitCode.TimedOut, "may be on beta");
 
         // As if the daemon had died just before it wrote the record.
-        File.Delete(taker.SnapshotFiles().Except(files).Single(file => Path.GetExtension(file) == ".json"));
+        File.Delete(taker.SnapshotFiles().Except(files, StringComparer.Ordinal)
+            .Single(file => Path.GetExtension(file) == ".json"));
         await taker.StartAsync();
         Assert.Equal(["db@kept"], await asked.NamesAsync());
         AreSame(kept, await asked.BytesAsync("db@kept"));

@@ -56,10 +56,10 @@ public sealed class SnapshotRoomTests
 
             // The shared blocks need more than is free.
             await cluster.Disks[0].LeaveAsync(64 * Mebibyte);
-            Assert.Contains("db@one", await node.NamesAsync());
+            Assert.Contains("db@one", await node.NamesAsync(), StringComparer.Ordinal);
             _ = await node.FillAsync("db", 96, seed: 3);
             await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one on node alpha was dropped");
-            Assert.DoesNotContain("db@one", await node.NamesAsync());
+            Assert.DoesNotContain("db@one", await node.NamesAsync(), StringComparer.Ordinal);
         });
     }
 

@@ -61,7 +61,7 @@ public sealed class SnapshotTests
         await alpha.ServeAsync(ChainLoad.Volume("db"));
         await using var load = new ChainLoad((alpha, "db"));
         SnapshotView first = (await load.TakeAndCheckAsync(alpha, Of("db", "one")))[0];
-        Assert.NotEqual("alpha", first.Node);
+        Assert.NotEqual("alpha", first.Node, StringComparer.Ordinal);
         Assert.Equal((SnapshotConsistency.Crash, ""), (first.Consistency, hook.Calls));
         await alpha.TakeAsync(Of("db", "one")).IsRefusedAsync(ExitCode.Busy, "db@one exists already");
 
@@ -105,7 +105,7 @@ public sealed class SnapshotTests
         // One volume's refusal leaves no snapshot of the other.
         await cluster.Gamma.TakeAsync(Of("data,log", "cold") with { Freeze = true })
             .IsRefusedAsync(ExitCode.Failure, "log has no hook");
-        Assert.DoesNotContain("data@cold", await cluster.Gamma.NamesAsync());
+        Assert.DoesNotContain("data@cold", await cluster.Gamma.NamesAsync(), StringComparer.Ordinal);
     }
 
     private static async Task DetachedAsync(TestCluster cluster)
@@ -164,6 +164,6 @@ public sealed class SnapshotTests
             (await client.StatusAsync(default)).Nodes,
             one => Assert.Equal(Node.Metadata.NodeStanding.Active, one.Standing));
         await alpha.DoAsync("volume", "remove-replica", "db", $"{replica}", "--drop-snapshots", "--yes");
-        Assert.DoesNotContain("db@one", await alpha.NamesAsync());
+        Assert.DoesNotContain("db@one", await alpha.NamesAsync(), StringComparer.Ordinal);
     }
 }
