@@ -62,6 +62,9 @@ public sealed class ScheduleTests
             string check = await ScriptAsync(node,
                 $"[ -e {node.Run}/pass ] && exit; echo $$ $PPID >{waiting}.new; " +
                 $"mv {waiting}.new {waiting}; exec sleep 600");
+
+            // Stands in for the daemon's protection, which not every host lets it have.
+            await File.WriteAllTextAsync($"/proc/{node.ProcessId}/oom_score_adj", "100");
             await node.CreateAsync("db", "--replicas", "1");
             await node.DoAsync("backup", "init", $"{node.Run}/repo");
             (await node.TypeAsync($"backup schedule set {node.Run}/repo db --trial-restore --check {check}"))
