@@ -312,7 +312,7 @@ internal static class FindingCode
     public const string TrialRestoreFailed = "trial-restore-failed";
 
     /// <summary>A new volume does not yet have all the data of its source, and cannot be used.</summary>
-    /// <remarks>Wait. If <c>qublk volume create</c> was cut off, repeat it or delete the volume.</remarks>
+    /// <remarks>Wait. If the command that creates it was cut off, repeat it or delete the volume.</remarks>
     public const string Filling = "filling";
 
     // Where replicas are.

@@ -74,8 +74,8 @@ internal static class ScheduleRules
 
     /// <summary>Says that a volume cannot be used yet, and what mends it.</summary>
     public static string StillFilling(VolumeRecord volume) =>
-        $"volume {volume.Name} is not yet filled from {volume.Filling}; wait for its 'qublk volume " +
-        $"create', repeat that command if it was cut off, or give up: qublk volume delete {volume.Name}";
+        $"volume {volume.Name} is not yet filled from {volume.Filling}; wait for the command that " +
+        $"creates it, repeat that if it was cut off, or give up: qublk volume delete {volume.Name}";
 
     /// <summary>Any text as one line that a result can hold.</summary>
     public static string Fitted(string text)
