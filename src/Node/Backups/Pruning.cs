@@ -149,9 +149,9 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             {
                 await delete(item, both.Token).ConfigureAwait(false);
             }
-            catch (OperationCanceledException) when (limit.IsCancellationRequested)
+            catch (OperationCanceledException late) when (limit.IsCancellationRequested)
             {
-                throw new IOException($"{repository.Address} does not answer; repeat the prune later");
+                throw new IOException($"{repository.Address} does not answer; repeat the prune later", late);
             }
 
             attendance.Progress((double)Interlocked.Increment(ref done) / items.Count);

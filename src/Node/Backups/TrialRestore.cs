@@ -22,7 +22,8 @@ internal sealed class TrialRestore(
                 .Split(':', StringSplitOptions.RemoveEmptyEntries)
                 .Select(folder => Path.GetFullPath(Path.Join(folder, name))))
         .FirstOrDefault(path => File.Exists(path) && (File.GetUnixFileMode(path) &
-            (UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) != 0)
+            (UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) !=
+            UnixFileMode.None)
         ?? throw new CommandException(
             ExitCode.Usage, $"--check: '{name}' is not an executable file; it gets " +
             "the image as its only argument, so put a command with options into a script");
@@ -78,6 +79,7 @@ internal sealed class TrialRestore(
         {
             StartInfo = new ProcessStartInfo(program, [image])
             {
+                UseShellExecute = false,
                 RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
                 Environment = { ["QUBLK_VOLUME"] = manifest.Source.Volume, ["QUBLK_BACKUP"] = manifest.Id },
             }.WithoutSecrets(),
