@@ -112,7 +112,7 @@ my sub holders_of {
 
 my sub frontend_of { return $_[0]->{'qublk-frontend'} // 'ublk'; }
 
-my sub refuse_snapshot { die "qublk: volumes have no snapshots\n" if $_[0]; }
+my sub refuse_snapshot { die "qublk: this storage has no snapshots in Proxmox VE; use qublk snapshot\n" if $_[0]; }
 
 # --- The storage ---
 
