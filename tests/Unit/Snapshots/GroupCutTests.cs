@@ -52,7 +52,7 @@ public sealed class GroupCutTests
             step, (await Assert.ThrowsAsync<CommandException>(() => TakeAsync("db", "log"))).Message);
         Assert.Empty(_nodes.Frozen);
         Assert.Empty(_nodes.Cuts);
-        Assert.DoesNotContain("db", _nodes.Held);
+        Assert.DoesNotContain("db", _nodes.Held, StringComparer.Ordinal);
     }
 
     [Theory]
