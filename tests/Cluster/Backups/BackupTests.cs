@@ -46,8 +46,15 @@ public sealed class BackupTests
             Assert.Contains("is full", view.LastBackupFailure?.Problem, StringComparison.Ordinal);
             await alpha.DoAsync("backup", "prune", repository, "--keep-last", "1", "--yes");
             Assert.Equal(Mebibyte, (await RunAsync("db")).GetProperty("readBytes").GetInt64());
-            await alpha.DoAsync("backup", "verify", repository, "--restore", "--record", "--scratch", files);
-            Assert.NotNull((await client.VolumeAsync("db", default)).LastTrialRestore);
+            string[] trial = ["backup", "verify", repository, "db", "--restore", "--record", "--scratch"];
+            await alpha.DoAsync([.. trial, files]);
+            view = await client.VolumeAsync("db", default);
+            Assert.Equal((view.LastBackup?.Backup, null),
+                (view.LastTrialRestore?.Backup, view.LastTrialRestore?.Problem));
+            disk.Fill();
+            (await alpha.AskAsync([.. trial, $"{files}/disk"])).Refused(1, "is full");
+            view = await client.VolumeAsync("db", default);
+            Assert.Contains("is full", view.LastTrialRestore?.Problem, StringComparison.Ordinal);
 
             await ToADeviceAsync(alpha, repository, name, monday, $"{files}/device");
         });

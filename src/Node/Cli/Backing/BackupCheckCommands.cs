@@ -42,7 +42,7 @@ internal sealed class BackupCheckCommands
 
     private readonly Option<bool> _record = new("--record")
     {
-        Description = "With --restore: tell the cluster the result, for 'qublk status'",
+        Description = "With --restore and BACKUP: tell the cluster the result, for 'qublk status'",
     };
 
     public static Command List(CompletionNames names)
@@ -112,14 +112,66 @@ internal sealed class BackupCheckCommands
         bool hasPath = (session.Value(_check) ?? session.Value(_scratch)) is not null;
         RefuseIf(!isTrial && (session.Value(_record) || hasPath),
             "--check, --scratch and --record are for a trial; add --restore");
+        string? named = session.Parse.GetValue(_backup);
+        RefuseIf(session.Value(_record) && named is null, "--record is for one volume; name it, or a backup");
+        using AdminClient? cluster =
+            session.Value(_record) ? AdminVerb.ClientOf(session.Parse, session.Around.Time) : null;
+        string address = session.Parse.GetRequiredValue(Repository);
+        async Task RecordAsync(string? backup, string? problem)
+        {
+            var outcome = new BackupOutcome
+            {
+                Repository = address, IsTrial = true, Backup = backup, Problem = problem,
+            };
+            if (cluster is not null &&
+                await session.RecordAsync(cluster, BackupNames.VolumeOf(named!), outcome)
+                .ConfigureAwait(false) is { } why)
+            {
+                session.Remark($"'qublk status' will not show this trial: {why}");
+            }
+        }
+
+        List<string> refusals = [];
+        IReadOnlyList<BackupState> states;
+        try
+        {
+            IObjectStore store = session.OpenStore();
+            address = store.Address;
+            states = await JudgeAsync(session, store, refusals).ConfigureAwait(false);
+        }
+        catch (Exception failure)
+            when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
+        {
+            await RecordAsync(null, failure.Message).ConfigureAwait(false);
+            throw;
+        }
+
+        BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
+        await RecordAsync(
+            states is [var tried] ? tried.Backup : null, damaged is [var bad] ? bad.Problem : null)
+            .ConfigureAwait(false);
+        return damaged.Length > refusals.Count
+            ? session.Output.Fail(ExitCode.BadImage, (damaged is [var only]
+                ? $"backup {only.Backup} is not whole: {only.Problem}"
+                : $"{damaged.Length} of {states.Count} backups are not whole") +
+                "; the next 'qublk backup run' stores again what the volume still has")
+            : refusals.Count > 0 ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
+            : (int)ExitCode.Success;
+    }
+
+    // Prints the states too.
+    private async Task<IReadOnlyList<BackupState>> JudgeAsync(
+        RepositorySession session, IObjectStore store, List<string> refusals)
+    {
+        bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
+        using BackupRepository repository =
+            await BackupRepository.OpenAsync(store, session.Ended).ConfigureAwait(false);
         string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
-        using BackupRepository repository = await session.OpenAsync().ConfigureAwait(false);
         if (!isQuick || session.Value(KeyFile) is not null)
         {
             await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended).ConfigureAwait(false);
         }
 
-        List<string> refusals = [];
         IReadOnlyList<BackupState> states = await session.AttendAsync("verifying", repository, LockKind.Read,
             async (attendance, _) =>
             {
@@ -130,14 +182,7 @@ internal sealed class BackupCheckCommands
                     : verification.ReadAsync(names, session.Ended)).ConfigureAwait(false);
             }).ConfigureAwait(false);
         _ = Answer(session, repository, isTrial ? Restored : isQuick ? Listed : Read, states);
-        BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
-        return damaged.Length > refusals.Count
-            ? session.Output.Fail(ExitCode.BadImage, (damaged is [var only]
-                ? $"backup {only.Backup} is not whole: {only.Problem}"
-                : $"{damaged.Length} of {states.Count} backups are not whole") +
-                "; the next 'qublk backup run' stores again what the volume still has")
-            : refusals.Count > 0 ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
-            : (int)ExitCode.Success;
+        return states;
     }
 
     private async Task<IReadOnlyList<string>> ChooseAsync(
@@ -168,8 +213,6 @@ internal sealed class BackupCheckCommands
         string scratch = session.Value(_scratch) ??
             (Environment.GetEnvironmentVariable("TMPDIR") is { Length: > 0 } usual ? usual : "/var/tmp");
         var trial = new TrialRestore(repository, scratch, check, attendance);
-        using AdminClient? cluster =
-            session.Value(_record) ? AdminVerb.ClientOf(session.Parse, attendance.Time) : null;
         List<BackupState> states = [];
         foreach (string name in names)
         {
@@ -182,15 +225,6 @@ internal sealed class BackupCheckCommands
             }
 
             states.Add(state);
-            var outcome = new BackupOutcome
-            {
-                Repository = repository.Address, IsTrial = true, Backup = name, Problem = state.Problem,
-            };
-            if (cluster is not null &&
-                await session.RecordAsync(cluster, state.Volume, outcome).ConfigureAwait(false) is { } why)
-            {
-                attendance.Remark($"'qublk status' will not show the trial of {name}: {why}");
-            }
         }
 
         return states;
