@@ -19,11 +19,20 @@ internal sealed class PartialFile : IDisposable
     {
         Sweep(prefix);
         Name = prefix + HexIds.NextText()[..NonceDigits];
-        _file = new FileStream(Name, new FileStreamOptions
+        try
         {
-            Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.ReadWrite,
-            BufferSize = 0, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-        });
+            _file = new FileStream(Name, new FileStreamOptions
+            {
+                Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.ReadWrite,
+                BufferSize = 0, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            });
+        }
+        catch (UnauthorizedAccessException)
+        {
+            throw new CommandException(
+                ExitCode.NoPermission, $"cannot create a file in {Folder}: permission denied");
+        }
+
         try
         {
             _file.SetLength(sizeBytes);

@@ -65,7 +65,7 @@ internal sealed class BackupCheckCommands
                 ];
                 return Answer(session, repository, Listed, await session.AttendAsync("listing", repository,
                     attendance => new Verification(repository, attendance).ListAsync(all, session.Ended))
-                    .ConfigureAwait(false));
+                    .ConfigureAwait(false), wanted);
             });
     }
 
@@ -78,7 +78,7 @@ internal sealed class BackupCheckCommands
 
     private static int Answer(
         RepositorySession session, BackupRepository repository, string depth,
-        IReadOnlyList<BackupState> states) =>
+        IReadOnlyList<BackupState> states, string? volume = null) =>
         session.Output.Answer(
             new BackupsReport(repository.Address, depth, states, repository.Flaws),
             BackupJson.Default.BackupsReport,
@@ -86,7 +86,8 @@ internal sealed class BackupCheckCommands
             {
                 if (states.Count == 0)
                 {
-                    output.Say($"no backups; make one with: qublk backup run {repository.Word} VOLUME");
+                    output.Say($"no backups{(volume is null ? "" : $" of {volume}")}; make one with: " +
+                        $"qublk backup run {repository.Word} {volume ?? "VOLUME"}");
                     return;
                 }
 
@@ -112,6 +113,7 @@ internal sealed class BackupCheckCommands
         bool hasPath = (session.Value(_check) ?? session.Value(_scratch)) is not null;
         RefuseIf(!isTrial && (session.Value(_record) || hasPath),
             "--check, --scratch and --record are for a trial; add --restore");
+        RefuseIf(File.Exists(session.Value(_scratch)), "--scratch names a file; name a directory");
         string? named = session.Parse.GetValue(_backup);
         RefuseIf(session.Value(_record) && named is null, "--record is for one volume; name it, or a backup");
         using AdminClient? cluster =
@@ -164,8 +166,7 @@ internal sealed class BackupCheckCommands
         RepositorySession session, IObjectStore store, List<string> refusals)
     {
         bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
-        using BackupRepository repository =
-            await BackupRepository.OpenAsync(store, session.Ended).ConfigureAwait(false);
+        using BackupRepository repository = await session.OpenAsync(store).ConfigureAwait(false);
         string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
         if (!isQuick || session.Value(KeyFile) is not null)
         {

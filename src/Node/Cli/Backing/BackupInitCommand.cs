@@ -80,6 +80,7 @@ internal sealed class BackupInitCommand
         RefuseIf(keyFile is not null && Path.GetFullPath(keyFile) == Path.GetFullPath(namingFile!),
             "the restore key and the naming key need a file each");
         using IObjectStore store = session.OpenStore();
+        RefuseIf(File.Exists(store.Address), $"{store.Address} is a file; name a new or empty directory");
         RequirePlace(keyFile, store);
         RequirePlace(namingFile, store);
 

@@ -74,7 +74,7 @@ internal sealed class BackupRestoreCommand
         Manifest restored = await session.AttendAsync("restoring", repository, LockKind.Read, RestoreAsync)
             .ConfigureAwait(false);
         return session.Output.Answer(
-            new RestoreReport(restored.Id, path, restored.SizeBytes, restored.DataBytes),
+            isChanged: true, new RestoreReport(restored.Id, path, restored.SizeBytes, restored.DataBytes),
             BackupJson.Default.RestoreReport, (report, output) => output.Say(
                 $"{report.Backup} is restored to {path}: {Sizes.Format(report.DataBytes)} of data in " +
                 Sizes.Format(report.SizeBytes)));

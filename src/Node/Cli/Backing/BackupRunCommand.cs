@@ -72,8 +72,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
         {
             IObjectStore store = session.OpenStore();
             outcome = outcome with { Repository = store.Address };
-            using BackupRepository repository =
-                await BackupRepository.OpenAsync(store, session.Ended).ConfigureAwait(false);
+            using BackupRepository repository = await session.OpenAsync(store).ConfigureAwait(false);
             report = await BackUpAsync(session, repository, cluster, request).ConfigureAwait(false);
         }
         catch (Exception failure)
@@ -90,7 +89,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
             session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
         }
 
-        return session.Output.Answer(report, BackupJson.Default.RunReport, Show);
+        return session.Output.Answer(isChanged: true, report, BackupJson.Default.RunReport, Show);
     }
 
     // The cut comes last, as it costs room on a node for as long as it is open.
@@ -109,8 +108,15 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 var source = new BackupSource(
                     request.Volume, view.TakenAt, view.Consistency == SnapshotConsistency.Frozen,
                     request.Snapshot);
-                return await new BackupRun(repository, held, attendance)
-                    .RunAsync(reading, source, session.Value(_full), session.Ended).ConfigureAwait(false);
+                try
+                {
+                    return await new BackupRun(repository, held, attendance)
+                        .RunAsync(reading, source, session.Value(_full), session.Ended).ConfigureAwait(false);
+                }
+                catch (IOException lost) when (lost.InnerException is CommandException)
+                {
+                    throw new IOException($"{lost.Message}; a new run reuses what this one has stored", lost);
+                }
             }
         });
     }

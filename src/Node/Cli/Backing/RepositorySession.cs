@@ -46,8 +46,21 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
     public IObjectStore OpenStore() =>
         ObjectStores.Open(Address, Value(RepositoryOptions.CredentialsFile), Around.Time);
 
-    public async Task<BackupRepository> OpenAsync() =>
-        await BackupRepository.OpenAsync(OpenStore(), Ended).ConfigureAwait(false);
+    public Task<BackupRepository> OpenAsync() => OpenAsync(OpenStore());
+
+    public async Task<BackupRepository> OpenAsync(IObjectStore store)
+    {
+        try
+        {
+            return await BackupRepository.OpenAsync(store, Ended).ConfigureAwait(false);
+        }
+        catch (CommandException missing) when (missing.Code == ExitCode.NotFound && !Path.Exists(Address) &&
+            !Address.Contains('/', StringComparison.Ordinal))
+        {
+            throw new CommandException(missing.Code, $"there is no repository '{Address}' here; the " +
+                "repository comes first, then the volume, and 'qublk backup init' makes one");
+        }
+    }
 
     /// <summary>A remark for people. With --json, standard error has nothing but an error.</summary>
     public void Remark(string text)
