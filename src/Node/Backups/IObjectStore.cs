@@ -18,7 +18,9 @@ internal interface IObjectStore : IDisposable
     /// <summary>Reads an object; null if it does not exist.</summary>
     Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken);
 
-    /// <summary>Creates or replaces an object. Nobody ever sees a part of it, even after a power cut.</summary>
+    /// <summary>
+    /// Creates or replaces an object. Nobody ever sees a part of it, even after a power cut.
+    /// </summary>
     Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken);
 
     /// <summary>Makes everything durable that was put or deleted before.</summary>
