@@ -118,7 +118,7 @@ public sealed class SnapshotCommandTests
         VolumeView web = host.Operations.Answer = Samples.Volume() with
         {
             SnapshotSchedule = new(24, 0, 4), LastBackup = good,
-            LastTrialRestore = good with { IsTrial = true },
+            LastTrialRestore = good with { IsTrial = true, Problem = "fsck" },
             BackupSchedule = new() { Repository = "/b", At = "02:30", Node = "a", KeepDaily = 7 },
             LastBackupFailure =
                 new() { Repository = "/b", At = Samples.Later.AddDays(1), Problem = "no room" },
@@ -126,17 +126,18 @@ public sealed class SnapshotCommandTests
         host.Operations.Cluster =
             Samples.Cluster() with { Volumes = [web, Samples.Volume() with { Name = "db" }] };
         Assert.Contains("""
-            VOLUME LAST GOOD BACKUP     TRIAL RESTORE        SCHEDULE       REPOSITORY
-            web    2031-02-03 04:05:06Z 2031-02-03 04:05:06Z 02:30 UTC on a /b
-            db     never                -                    -              -
-            the last backup of web: 2031-02-04 04:05:06Z, to /b, failed: no room
+            VOLUME LAST GOOD BACKUP     TRIAL RESTORE               SCHEDULE       REPOSITORY
+            web    2031-02-03 04:05:06Z 2031-02-03 04:05:06Z failed 02:30 UTC on a /b
+            db     never                -                           -              -
+            the last backup of web failed at 2031-02-04 04:05:06Z: no room
+            the last trial restore of web failed at 2031-02-03 04:05:06Z: fsck
             """, (await host.RunAsync("status")).Output);
         Assert.Contains("""
             snapshots      keeps 24 hourly, 4 weekly
             backups        daily at 02:30 UTC by node a to /b; keeps 7 daily
             last backup    2031-02-03 04:05:06Z, web/1 in /b
             failed backup  2031-02-04 04:05:06Z, to /b, failed: no room
-            trial restore  2031-02-03 04:05:06Z, web/1 in /b
+            trial restore  2031-02-03 04:05:06Z, web/1 in /b, failed: fsck
             """, (await host.RunAsync("volume show web")).Output);
     }
 

@@ -114,9 +114,17 @@ internal static class SnapshotTables
                 volume.BackupSchedule is { } schedule ? $"{schedule.At} UTC on {schedule.Node}" : "-",
                 volume.LastBackup?.Repository ?? volume.BackupSchedule?.Repository ?? "-",
             }));
-        foreach (VolumeView volume in volumes.Where(volume => volume.LastBackupFailure is not null))
+        foreach (VolumeView volume in volumes)
         {
-            output.Say($"the last backup of {volume.Name}: {Describe(volume.LastBackupFailure!)}");
+            if (volume.LastBackupFailure is { } failure)
+            {
+                output.Say($"the last backup of {volume.Name} failed at {failure.At:u}: {failure.Problem}");
+            }
+
+            if (volume.LastTrialRestore is { Problem: { } problem } trial)
+            {
+                output.Say($"the last trial restore of {volume.Name} failed at {trial.At:u}: {problem}");
+            }
         }
     }
 
