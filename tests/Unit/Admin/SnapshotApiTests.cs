@@ -1,10 +1,13 @@
 using System.Net;
+using System.Text.Json;
 using Ublk.Node.Cli;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
+using Ublk.Tests.Unit.Client;
 using Xunit;
 using ClusterClient = Ublk.Client.ClusterClient;
+using ClusterException = Ublk.Client.ClusterException;
 
 namespace Ublk.Tests.Unit.Admin;
 
@@ -143,6 +146,35 @@ public sealed class SnapshotApiTests
         using HttpResponseMessage reply = await host.Http.PutAsync(new Uri($"http://a{Fill}/bytes/0"), body);
         Assert.Equal(status, (int)reply.StatusCode);
         Assert.Empty(host.Operations.Calls);
+    }
+
+    [Theory]
+    [InlineData("Content-Length: 512\r\n")]
+    [InlineData("")]
+    public async Task AReplyThatIsCutOffIsNoData(string header)
+    {
+        await using var daemon = new ScriptedDaemon(
+            $"HTTP/1.1 200 OK\r\nContent-Type: {RequestReader.BytesType}\r\n{header}\r\ncut");
+        using var own = new AdminClient(daemon.SocketPath);
+        await Assert.ThrowsAsync<CommandException>(() => own.ReadAsync("r1", 0, new byte[512], s_none));
+        await Assert.ThrowsAsync<ClusterException>(() => daemon.Client.ReadBytesAsync("r1", 0, 512));
+    }
+
+    // The words are those of release 20cedc1.
+    [Theory]
+    [InlineData(404, 2, "there is no GET /v1/snapshots", true)]
+    [InlineData(400, 2, "there is no member 'filling'; there are name", true)]
+    [InlineData(400, 2, "POST /v1/nodes/a/drain takes no body; send none", true)]
+    [InlineData(404, 5, "there is no volume web", false)]
+    public async Task AnOlderDaemonIsCalledOne(int status, int code, string detail, bool isOlder)
+    {
+        await using var daemon = new ScriptedDaemon(
+            $"HTTP/1.1 {status} No\r\nContent-Type: {AdminCall.ProblemType}\r\n\r\n" +
+            JsonSerializer.Serialize(Problems.Of(status, detail, (ExitCode)code), AdminJson.Line.Problem));
+        using var own = new AdminClient(daemon.SocketPath);
+        CommandException refused =
+            await Assert.ThrowsAsync<CommandException>(() => own.SnapshotsAsync(null, s_none));
+        Assert.Equal(isOlder, refused.Message.Contains("runs an older program", StringComparison.Ordinal));
     }
 
     [Fact]

@@ -17,14 +17,15 @@ internal sealed class ScriptedDaemon : IAsyncDisposable
 
     public ScriptedDaemon(string reply)
     {
-        string path = Path.Combine(_temp.Root, "admin.sock");
-        _listener.Bind(new UnixDomainSocketEndPoint(path));
+        _listener.Bind(new UnixDomainSocketEndPoint(SocketPath));
         _listener.Listen();
-        Client = ClusterClient.FromSocket(path);
+        Client = ClusterClient.FromSocket(SocketPath);
         _serving = ServeAsync(Encoding.UTF8.GetBytes(reply));
     }
 
     public ClusterClient Client { get; }
+
+    public string SocketPath => Path.Combine(_temp.Root, "admin.sock");
 
     /// <summary>The method and the path of each request so far.</summary>
     public IReadOnlyList<string> Requests => [.. _requests];

@@ -52,7 +52,7 @@ internal static class SnapshotTables
     {
         output.Row("snapshot", NameOf(one));
         output.Row("taken", $"{one.TakenAt:u}, " + (one.IsScheduled
-            ? "by the schedule, which also deletes it" : "by hand; kept until it is deleted"));
+            ? "by the schedule, which also deletes it" : "by hand; it does not expire"));
         if (one.Group is { } group)
         {
             output.Row("group", string.Join(", ", group));
