@@ -147,7 +147,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            session.Confirm($"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
+            session.Confirm(
+                $"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
             bool isChanged = await session.RemoveAsync(
                 () => session.Cluster.DeleteVolumeAsync(volume, session.Ended),
                 async () => (await session.Cluster.VolumesAsync(session.Ended).ConfigureAwait(false))

@@ -15,7 +15,8 @@ public readonly record struct ByteRange(long OffsetBytes, long LengthBytes)
     {
         if (ranges.Count > 0 && ranges[^1] is var last && last.EndBytes >= next.OffsetBytes)
         {
-            ranges[^1] = last with { LengthBytes = Math.Max(last.EndBytes, next.EndBytes) - last.OffsetBytes };
+            ranges[^1] =
+                last with { LengthBytes = Math.Max(last.EndBytes, next.EndBytes) - last.OffsetBytes };
         }
         else
         {

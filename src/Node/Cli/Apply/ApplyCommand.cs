@@ -161,7 +161,8 @@ internal sealed class ApplyCommand
         foreach (ApplyStep deletion in steps.Where(step => step.Kind == StepKind.Delete))
         {
             string volume = deletion.Wanted.Name;
-            session.Confirm($"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
+            session.Confirm(
+                $"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
         }
     }
 
