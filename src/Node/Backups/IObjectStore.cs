@@ -19,7 +19,7 @@ internal interface IObjectStore : IDisposable
     Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Creates or replaces an object. Nobody ever sees a part of it, even after a power cut.
+    /// Creates or replaces an object. Nobody sees a part of it, even after a power cut.
     /// </summary>
     Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken);
 
