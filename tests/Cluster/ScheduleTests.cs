@@ -1,7 +1,6 @@
 using System.Text.Json;
 using Ublk.Node.Cli;
 using Ublk.Node.Contracts;
-using Ublk.Node.Drills.History;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
 

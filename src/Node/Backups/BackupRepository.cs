@@ -56,7 +56,7 @@ internal sealed partial class BackupRepository : IDisposable
         NamingKey key = ReadKeys(() => NamingKey.ReadFile(namingKeyFile!));
         Use(Config.IsSignedBy(key) ? key : throw new CommandException(ExitCode.Usage,
             $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed its " +
-            "public keys; give the file that 'qublk backup init' wrote for it"), []);
+            "public keys; give the file that 'backup init' wrote for it"), []);
     }
 
     /// <summary>Prepares it for reading chunks.</summary>

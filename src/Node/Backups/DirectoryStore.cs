@@ -336,7 +336,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
             int number = failure is SystemCallException call ? call.Number : failure.HResult;
             throw new IOException(
                 number is Errno.ENOSPC or Errno.EDQUOT
-                    ? $"the disk of {Address} is full; free some room, for example with 'qublk backup prune'"
+                    ? $"the disk of {Address} is full; free some room, or see 'qublk backup prune --help'"
                     : $"cannot {verb} {PathOf(key)}: {failure.Message}",
                 failure);
         }

@@ -260,7 +260,7 @@ internal static class AdminTables
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
 
     private static string Filling(VolumeView volume) =>
-        $"not yet filled from {volume.Filling}; if its 'qublk volume create' was cut off, repeat it, or " +
+        $"not yet filled from {volume.Filling}; if its 'volume create' was cut off, repeat it, or " +
         $"give up: qublk volume delete {volume.Name}";
 
     private static string OwnerOf(string image, ClusterView cluster) =>

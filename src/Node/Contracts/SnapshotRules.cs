@@ -29,7 +29,8 @@ internal static class SnapshotRules
 
     /// <summary>Reads a mark.</summary>
     public static ChangeMark Mark(string? text) => ChangeMark.TryParse(text, out ChangeMark mark) ? mark
-        : throw Wrong($"'{text}' is not a mark: it has 80 hexadecimal digits; see 'qublk snapshot show'");
+        : throw Wrong(
+            $"'{text}' is not a mark: it has 80 hexadecimal digits; see 'qublk snapshot show VOLUME@NAME'");
 
     /// <summary>The name of a reading.</summary>
     public static string Reading(string? id) =>

@@ -197,7 +197,7 @@ internal sealed partial class SnapshotShelf
         {
             throw new CommandException(ExitCode.Failure,
                 $"node {NodeName} has no room for snapshot {hold.Volume}@{hold.Name}: its snapshots may " +
-                $"take {Sizes.Format(ledger.LimitBytes)} ('qublk serve --snapshot-room'), and must leave " +
+                $"take {Sizes.Format(ledger.LimitBytes)} ('serve --snapshot-room'), and must leave " +
                 $"{Sizes.Format(ledger.ReserveBytes)} of its disk free; see 'qublk snapshot list'");
         }
         finally

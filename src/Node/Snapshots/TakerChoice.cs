@@ -85,8 +85,8 @@ internal sealed record TakerChoice(IReadOnlyList<Candidate> Candidates, int Writ
         { IsOfHost: true } when !AllowsHost =>
             "is on the volume's host, whose writes it would slow (allow that with --local)",
         { IsLeaving: true } when IsKept => "is about to leave its drained node",
-        { IsDamaged: true } => "has damaged blocks (repair them with 'qublk volume scrub')",
-        { RoomBytes: <= 0 } => "has no room (delete snapshots, or see 'qublk serve --snapshot-room')",
+        { IsDamaged: true } => "has damaged blocks (repair them with 'qublk volume scrub NAME')",
+        { RoomBytes: <= 0 } => "has no room (delete snapshots, or raise 'serve --snapshot-room')",
         { IsInSync: false } => Behind,
         _ => null,
     };

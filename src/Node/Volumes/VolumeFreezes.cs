@@ -39,7 +39,7 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
         {
             throw new CommandException(ExitCode.Failure,
                 $"the host of volume {volume} has no hook that could freeze it; set one with " +
-                "'qublk serve --hook', or leave out --freeze");
+                "'qublk serve --hook FILE', or leave out --freeze");
         }
 
         Freeze freeze = Begin(volume, id);

@@ -149,7 +149,7 @@ internal sealed partial class Overlay
         {
             if (result == -Errno.EILSEQ)
             {
-                Drop($"cannot {what}: a block is corrupt; repair it with: qublk volume scrub");
+                Drop($"cannot {what}: a block is corrupt; repair it with: qublk volume scrub NAME");
             }
             else if (result != expected)
             {

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json;
-using Ublk.Node.Drills.History;
 using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Exports.Workbench;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Ublk.Node.Drills.History;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Exports;

@@ -42,7 +42,7 @@ public sealed class FrozenExportTests : IAsyncDisposable
         Assert.True(export.GetProperty("is_read_only").GetBoolean());
         Assert.Equal(
             ["base:allocation", s_bitmap],
-            export.GetProperty("contexts").EnumerateArray().Select(one => $"{one}"));
+            export.GetProperty("contexts").EnumerateArray().Select(one => $"{one}"), StringComparer.Ordinal);
         Assert.Equal(
             "0 4096 3 hole,zero 4096 4096 0 data 8192 2088960 3 hole,zero 2097152 3145728 0 data " +
             "5242880 3145728 3 hole,zero", Words(await Tool.Run("nbdinfo", "--map", uri)));

@@ -73,7 +73,8 @@ public sealed class SnapshotReadingTests
         await reading.DisposeAsync();
         await reading.DisposeAsync();
         _time.Advance(8 * s_period);
-        Assert.Equal(["renew r1", "renew r1", "renew r1", "close r1"], cluster.Calls.Skip(1));
+        Assert.Equal(
+            ["renew r1", "renew r1", "renew r1", "close r1"], cluster.Calls.Skip(1), StringComparer.Ordinal);
     }
 
     [Fact]

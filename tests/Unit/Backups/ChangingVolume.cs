@@ -70,7 +70,7 @@ internal sealed class ChangingVolume(int sizeBytes) : IFrozenImage
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private IReadOnlyList<ByteRange> RangesOf(IEnumerable<int> units, int unitBytes)
+    private List<ByteRange> RangesOf(IEnumerable<int> units, int unitBytes)
     {
         List<ByteRange> ranges = [];
         foreach (long start in units.Select(unit => (long)unit * unitBytes))

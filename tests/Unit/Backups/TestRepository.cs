@@ -111,7 +111,7 @@ internal sealed class TestRepository : IDisposable
 
         using Process script = Process.Start(new ProcessStartInfo("/bin/sh", [$"{Root}/restore.sh", .. words])
         {
-            RedirectStandardOutput = true, RedirectStandardError = true,
+            RedirectStandardOutput = true, RedirectStandardError = true, UseShellExecute = false,
             Environment = { ["PATH"] = programs },
         })!;
         Task<string> output = script.StandardOutput.ReadToEndAsync();

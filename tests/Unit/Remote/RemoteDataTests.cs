@@ -26,7 +26,7 @@ public sealed class RemoteDataTests
         Assert.Contains("POST /v1/readings {\"volume\":\"web\"",
             Assert.Single(records, record => record.StartsWith("request", StringComparison.Ordinal)));
         Assert.InRange(records.Length, 2, 12);
-        Assert.Equal(["web"], host.Subjects());
+        Assert.Equal(["web"], host.Subjects(), StringComparer.Ordinal);
     }
 
     [Theory]

@@ -57,7 +57,9 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         Assert.Equal(
             [s_start, .. Enumerable.Range(1, 36).Select(month => night.AddDays(-20).AddMonths(month))],
             TimesOf("verify"));
-        Assert.Equal(["backup-done", "trial-passed"], _events.Distinct(StringComparer.Ordinal));
+        Assert.Equal(
+            ["backup-done", "trial-passed"], _events.Distinct(StringComparer.Ordinal),
+            StringComparer.Ordinal);
     }
 
     [Fact]

@@ -156,7 +156,7 @@ internal sealed class BackupCheckCommands
             ? session.Output.Fail(ExitCode.BadImage, (damaged is [var only]
                 ? $"backup {only.Backup} is not whole: {only.Problem}"
                 : $"{damaged.Length} of {states.Count} backups are not whole") +
-                "; the next 'qublk backup run' stores again what the volume still has")
+                "; the next 'backup run' stores again what the volume still has")
             : refusals.Count > 0 ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
             : (int)ExitCode.Success;
     }

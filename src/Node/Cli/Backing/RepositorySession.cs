@@ -58,7 +58,7 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
             !Address.Contains('/', StringComparison.Ordinal))
         {
             throw new CommandException(missing.Code, $"there is no repository '{Address}' here; the " +
-                "repository comes first, then the volume, and 'qublk backup init' makes one");
+                "repository comes first, then the volume, and 'qublk backup init REPO' makes one");
         }
     }
 

@@ -25,7 +25,7 @@ internal static class DiffCommand
             if (!Console.IsOutputRedirected)
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"a diff is not for a terminal; redirect it: qublk backup diff {text} > FILE");
+                    $"a diff is not for a terminal; add '> FILE' to 'qublk backup diff {text}'");
             }
 
             try
