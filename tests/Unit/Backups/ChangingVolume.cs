@@ -62,10 +62,10 @@ internal sealed class ChangingVolume(int sizeBytes) : IFrozenImage
     }
 
     public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken ended) =>
-        Task.FromResult(RangesOf(_written, Block));
+        Task.FromResult<IReadOnlyList<ByteRange>>(RangesOf(_written, Block));
 
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken ended) =>
-        Task.FromResult(since.First != History ? null : RangesOf(
+        Task.FromResult<IReadOnlyList<ByteRange>?>(since.First != History ? null : RangesOf(
             _versions.Keys.Where(region => _versions[region] > since.Sequence).Order(), Mebibyte));
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
