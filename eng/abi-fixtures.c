@@ -21,6 +21,7 @@
 #include <time.h>
 
 #include <linux/falloc.h>
+#include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/io_uring.h>
 #include <linux/stat.h>
@@ -90,6 +91,9 @@ int main(void)
     CONSTANT(EFD_CLOEXEC)
     CONSTANT(EFD_NONBLOCK)
     CONSTANT(EFD_SEMAPHORE)
+    CONSTANT(FICLONERANGE)
+    CONSTANT(FIEMAP_EXTENT_SHARED)
+    CONSTANT(FS_IOC_FIEMAP)
     CONSTANT(F_GETFL)
     CONSTANT(F_OFD_GETLK)
     CONSTANT(F_OFD_SETLK)
@@ -131,6 +135,7 @@ int main(void)
     CONSTANT(SIGCONT)
     CONSTANT(SIGKILL)
     CONSTANT(SIGSTOP)
+    CONSTANT(SIGTERM)
     CONSTANT(SOCK_CLOEXEC)
     CONSTANT(SOCK_STREAM)
     CONSTANT(SYS_io_uring_enter)

@@ -136,6 +136,11 @@ public sealed partial class AbiConstantTests
           Kill SIGKILL
           Continue SIGCONT
           Stop SIGSTOP
+          Terminate SIGTERM
+        FileExtents part
+          CloneRange FICLONERANGE
+          MapExtents FS_IOC_FIEMAP
+          Shared FIEMAP_EXTENT_SHARED
         BootClock
           Id CLOCK_BOOTTIME
         SignalTimer part
