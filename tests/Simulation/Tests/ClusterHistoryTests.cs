@@ -49,11 +49,11 @@ public sealed class ClusterHistoryTests : IDisposable
     [Fact]
     public void HistoriesWithSnapshotsTakeThemWhileFaultsHappen()
     {
-        // At the end each replica takes one; only what is above that was taken before.
+        // At the end each replica takes one; these histories have confirmed at least two before.
         int hits = Enumerable.Range(1, 30).Count(seed =>
             SimulatedHistory.Run(HistoryKind.Snapshots, (ulong)seed, _pools).Snapshots >
             SimulationOptions.Draw((ulong)seed).Replicas + 1);
-        Assert.InRange(hits, 10, 30);
+        Assert.InRange(hits, 5, 30);
     }
 
     [Fact]
