@@ -92,6 +92,30 @@ public sealed class ScheduleTests
     }
 
     [Fact]
+    public async Task AFailedTrialAndAnOldBackupAreExplained()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            await node.CreateAsync("db", "--replicas", "1");
+            await node.DoAsync("backup", "init", $"{node.Run}/repo");
+            await node.DoAsync(
+                "backup", "schedule", "set", $"{node.Run}/repo", "db", "--trial-restore", "--check",
+                await ScriptAsync(node, "exit 1"));
+            await node.TellsAsync("db", "trial-restore-failed");
+
+            using var client = new AdminClient(Path.Combine(node.Run, "admin.sock"));
+            string gone = $"{node.Run}/gone";
+            await node.CreateAsync("old", "--replicas", "1");
+            await client.RecordBackupAsync(
+                "old", new() { Repository = gone, At = DateTimeOffset.UtcNow.AddDays(-2) }, default);
+            await client.ScheduleBackupsAsync("old", new() { Repository = gone, At = "02:00" }, default);
+            await node.TellsAsync("old", "backup-overdue");
+        });
+    }
+
+    [Fact]
     public async Task TheNextLeaderTakesTheSnapshotsOfADetachedVolume()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
@@ -162,10 +186,8 @@ public sealed class ScheduleTests
         Directory.Move(repo, $"{repo}.away");
         await ChangesOnceAsync(cluster.Gamma, "backup schedule clear db");
         await client.ScheduleBackupsAsync("db", before.BackupSchedule, default);
-        await Wait.UntilAsync(
-            async () =>
-                (await cluster.Gamma.TypeAsync("volume explain db")).Output.Contains("no repository at"),
-            () => "the failure is not explained");
+        await cluster.Gamma.TellsAsync("db", "backup-failed");
+        Assert.Contains("no repository at", (await cluster.Gamma.TypeAsync("volume explain db")).Output);
         Assert.Contains("no repository at", (await cluster.Gamma.TypeAsync("status")).Output);
 
         Directory.Move($"{repo}.away", repo);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 using static Ublk.Tests.Cluster.Exports.Workbench;
 
@@ -87,6 +88,7 @@ public sealed class FillTests
         Signals.Send(run.Id, Signals.Kill);
         await run.WaitForExitAsync();
         GoOn();
+        await beta.TellsAsync("vm", "filling");
         Assert.Contains("qublk volume delete vm", (await alpha.DoAsync("status")).Output);
         (await beta.AskAsync("volume", "create", "vm", "--size", "8M", "--if-not-exists"))
             .Refused(Busy, "not yet filled");

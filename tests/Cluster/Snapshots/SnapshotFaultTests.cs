@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Ublk.Node.Cli;
 using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
@@ -56,6 +57,67 @@ public sealed class SnapshotFaultTests
             Assert.Empty(taker.SnapshotFiles());
             await OnlyWholeSnapshotsOutliveTheirTakerAsync(cluster, load);
         });
+    }
+
+    // The taker's files show the steps without a hook: the cut begins, the saving begins, and it ends.
+    [Fact]
+    public async Task AKillInTheMiddleOfAStepLeavesNoWrongSnapshot()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode writer, TestNode taker) = (cluster.Alpha, cluster.Beta);
+            await writer.ServeAsync(ChainLoad.Volume("db"));
+            await using var load = new ChainLoad((writer, "db"));
+            _ = await load.TakeAndCheckAsync(cluster.Gamma, Of("db", "first") with { Node = "beta" });
+            _ = await KillAtAsync(cluster, load, writer, "side");
+            Assert.True(await KillAtAsync(cluster, load, writer, "img"), "saving needs no writer");
+            Assert.True(await KillAtAsync(cluster, load, writer, "versions"), "keeping needs no writer");
+            _ = await KillAtAsync(cluster, load, taker, "img");
+        });
+    }
+
+    // Kills a daemon when the taker creates a file, and returns whether the snapshot exists afterwards.
+    private static async Task<bool> KillAtAsync(
+        TestCluster cluster, ChainLoad load, TestNode victim, string extension)
+    {
+        (TestNode taker, TestNode asked) = (cluster.Beta, cluster.Gamma);
+        await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+        await load.GoOnAsync();
+        string name = $"{victim.Name}-{extension}";
+        long[] before = load.Counts;
+        Exception? failure;
+        using (var process = Process.GetProcessById(victim.ProcessId))
+        using (var watcher = new FileSystemWatcher(Path.GetDirectoryName(taker.SnapshotFiles()[0])!))
+        {
+            watcher.Filter = $"*.{extension}";
+            watcher.Created += (_, _) => process.Kill();
+            watcher.EnableRaisingEvents = true;
+            failure = await Record.ExceptionAsync(() => asked.TakeAsync(Of("db", name)));
+            _ = await victim.EndedAsync();
+        }
+
+        long[] after = load.Counts;
+        await victim.StartAsync();
+        await load.GoOnAsync();
+        await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+        using AdminClient client = asked.Client();
+        IReadOnlyList<SnapshotView> all = [];
+        await Wait.UntilAsync(
+            async () =>
+            {
+                (all, IReadOnlyList<string> silent) = await client.SnapshotsAsync("db", default);
+                return silent.Count == 0 && taker.SnapshotFiles().Length == 3 * all.Count;
+            },
+            () => "files are left, or a node is silent");
+        bool exists = all.Any(snapshot => snapshot.Name == name);
+        Assert.True(failure is CommandException || (failure is null && exists), $"{failure}");
+        if (exists)
+        {
+            load.Check([await asked.BytesAsync($"db@{name}")], before, after);
+        }
+
+        return exists;
     }
 
     private static async Task ACutOutlivesAsync(TestCluster cluster, ChainLoad load, Func<Task> faults)
