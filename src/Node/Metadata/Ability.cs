@@ -23,5 +23,7 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.SteeringLevel, "sharing", "volume share"),
         new(ClusterRules.BackupsLevel, "schedules", "snapshot schedule, backup schedule"),
         new(ClusterRules.BackupsLevel, "filling", "volume create --from, --from-image, --from-backup"),
+        new(ClusterRules.WitnessLevel, "witness", "node join --witness"),
+        new(ClusterRules.WitnessLevel, "degrade", "volume create and set --degrade auto"),
     ];
 }

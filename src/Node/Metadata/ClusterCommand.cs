@@ -42,6 +42,8 @@ namespace Ublk.Node.Metadata;
 [JsonDerivedType(typeof(ScheduleBackups), "schedule-backups")]
 [JsonDerivedType(typeof(RecordBackup), "record-backup")]
 [JsonDerivedType(typeof(EndFilling), "end-filling")]
+[JsonDerivedType(typeof(ExcludeReplicas), "exclude-replicas")]
+[JsonDerivedType(typeof(UnlatchVolume), "unlatch-volume")]
 internal abstract record ClusterCommand;
 
 /// <summary>The first command: the cluster, and its first node.</summary>
@@ -56,7 +58,12 @@ internal sealed record MakeCluster(string Cluster, AuthorityRecord Authority, No
 /// <param name="Address">Where other nodes reach it: HOST:PORT.</param>
 /// <param name="Domain">Its failure domain; empty if it shares none.</param>
 /// <param name="Key">SHA-256 of its public key, 64 hexadecimal digits.</param>
-internal sealed record NodeSpecification(string Name, string Address, string Domain, string Key);
+internal sealed record NodeSpecification(string Name, string Address, string Domain, string Key)
+{
+    /// <summary>See <see cref="NodeRecord.IsWitness"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWitness { get; init; }
+}
 
 /// <summary>Adds a join token.</summary>
 /// <param name="Token">The token.</param>
@@ -109,6 +116,9 @@ internal sealed record CreateVolume(
 
     public FailoverPolicy Failover { get; init; }
 
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public DegradePolicy Degrade { get; init; }
+
     /// <summary>
     /// See <see cref="VolumeRecord.Filling"/>. Requires <see cref="ClusterRules.BackupsLevel"/>.
     /// </summary>
@@ -133,6 +143,8 @@ internal sealed record ChangeVolume(string Volume, ulong Version) : ClusterComma
     public QuorumLossPolicy? OnQuorumLoss { get; init; }
 
     public FailoverPolicy? Failover { get; init; }
+
+    public DegradePolicy? Degrade { get; init; }
 }
 
 /// <summary>Removes the record of a volume whose replicas have been deleted.</summary>
@@ -174,6 +186,12 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
 
     /// <summary>For a failover: Unix time in milliseconds, by the proposer's clock.</summary>
     public long NowMs { get; init; }
+
+    /// <summary>
+    /// The expected number of the configuration; null for any. It keeps a late failover from taking the
+    /// volume from a host that has just excluded the new one.
+    /// </summary>
+    public ulong? Configuration { get; init; }
 }
 
 /// <summary>Detaches a volume.</summary>
@@ -201,7 +219,13 @@ internal sealed record DropReplica(string Volume, ulong Version, uint Replica) :
 /// <param name="Volume">Its name.</param>
 /// <param name="Version">The expected version of the record; its configuration must be in force.</param>
 /// <param name="Next">The configuration; its number is the next one.</param>
-internal sealed record Configure(string Volume, ulong Version, ConfigurationRecord Next) : ClusterCommand;
+internal sealed record Configure(string Volume, ulong Version, ConfigurationRecord Next) : ClusterCommand
+{
+    /// <summary>
+    /// <see cref="VolumeRecord.Wanted"/> from now on; null keeps it. It must hold all of the new group.
+    /// </summary>
+    public GroupRecord? Wanted { get; init; }
+}
 
 /// <summary>A configuration has come into force on the replicas.</summary>
 /// <param name="Volume">Its name.</param>
@@ -211,7 +235,7 @@ internal sealed record ConfirmConfiguration(string Volume, ulong Number) : Clust
 /// <summary>
 /// Used when the metadata may have lost commands, after a recovery or a restore from a copy. Revisions
 /// continue above all earlier ones, so no revision names two states, and nodes that saw the lost commands
-/// follow again. Nothing else changes.
+/// follow again. Volumes that may exclude replicas are latched (<see cref="VolumeRecord.IsLatched"/>).
 /// </summary>
 /// <param name="Above">
 /// The highest revision that may have been given out; at most <see cref="Farthest"/> above the one now.

@@ -18,9 +18,10 @@ internal static partial class ClusterMachine
 
         // The next writer must hear all kept replicas: any of them may have the only copy of a write.
         var group = new GroupRecord(loss.Kept, loss.Kept?.Count ?? 0);
-        if (ProblemOfGroup(volume, group) is not null || !group.Replicas.All(volume.Configuration.HasVoter))
+        if (ProblemOfGroup(volume, group) is not null ||
+            !group.Replicas.All(kept => volume.Configuration.HasVoter(kept) || volume.IsExcluded(kept)))
         {
-            return Change.Not(CommandStatus.Invalid, "only voting replicas can be kept");
+            return Change.Not(CommandStatus.Invalid, "only voting or excluded replicas can be kept");
         }
 
         if (volume is not { Attachment: null, Standing: VolumeStanding.Ready })
@@ -33,6 +34,7 @@ internal static partial class ClusterMachine
             Replicas = [.. volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id))],
             GivenUp =
                 [.. volume.GivenUp ?? [], .. volume.Replicas.Select(one => one.Id).Except(group.Replicas)],
+            Wanted = null,
             Epoch = volume.Epoch + ForgottenNumbers,
             Configuration = volume.Configuration with
             {

@@ -51,6 +51,7 @@ internal static partial class ClusterMachine
             Acknowledges = create.Acknowledges,
             OnQuorumLoss = create.OnQuorumLoss,
             Failover = create.Failover,
+            Degrade = create.Degrade,
             Filling = create.Filling,
             Standing = VolumeStanding.Creating,
             Replicas = made,
@@ -92,6 +93,9 @@ internal static partial class ClusterMachine
             Acknowledges = change.Acknowledges ?? volume.Acknowledges,
             OnQuorumLoss = change.OnQuorumLoss ?? volume.OnQuorumLoss,
             Failover = change.Failover ?? volume.Failover,
+            Degrade = change.Degrade ?? volume.Degrade,
+            IsLatched = change.Degrade is not { } degrade || degrade == volume.Degrade
+                ? volume.IsLatched : degrade == DegradePolicy.Auto,
         });
     }
 
@@ -142,6 +146,11 @@ internal static partial class ClusterMachine
         {
             return Change.Not(CommandStatus.Conflict,
                 $"volume {volume.Name} was attached by another writer meanwhile, in epoch {volume.Epoch}");
+        }
+
+        if (attach.Configuration is { } expected && expected != volume.Configuration.Number)
+        {
+            return Change.Not(CommandStatus.Conflict, $"the replicas of volume {volume.Name} have changed");
         }
 
         if (isAnother && now is not null && !attach.TakesOver)
@@ -231,6 +240,12 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.NotFound, $"volume {volume.Name} has no replica {drop.Replica}");
         }
 
+        if (volume.IsExcluded(drop.Replica))
+        {
+            return Change.Not(
+                CommandStatus.Refused, $"replica {drop.Replica} of volume {volume.Name} is expected back");
+        }
+
         // Until the new configuration is in force, the previous one may still apply.
         return volume.Configuration.HasVoter(drop.Replica) || volume.InForce != volume.Configuration.Number
             ? Change.Not(CommandStatus.Refused,
@@ -256,11 +271,14 @@ internal static partial class ClusterMachine
                 $"configuration {before.Number} of volume {volume.Name} is not in force yet");
         }
 
+        GroupRecord? wanted = configure.Wanted ?? volume.Wanted;
         string? problem = next is null || next.Number != before.Number + 1 ? "wrong configuration number"
             : next.SizeBytes < before.SizeBytes ? "a volume does not shrink"
             : ClusterRules.ProblemOfSize(next.SizeBytes, volume.BlockBytes) ??
             ProblemOfGroup(volume, next.Group) ??
-            (next.Next is { } group ? ProblemOfGroup(volume, group) : null);
+            (next.Next is { } group ? ProblemOfGroup(volume, group) : null) ??
+            (wanted is null ? null : ProblemOfGroup(volume, wanted) ??
+                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group has a replica that is not wanted"));
         if (problem is not null)
         {
             return Change.Not(CommandStatus.Invalid, problem);
@@ -270,7 +288,7 @@ internal static partial class ClusterMachine
         bool isStep = before.Next is null
             ? next!.Group == before.Group
             : next is { Next: null } && (next.Group == before.Next || next.Group == before.Group);
-        return isStep ? To(state, volume with { Configuration = next! })
+        return isStep ? To(state, WithConfiguration(volume, next!, wanted))
             : Change.Not(CommandStatus.Invalid, "changing the voting replicas needs a joint configuration");
     }
 

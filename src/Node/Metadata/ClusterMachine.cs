@@ -39,6 +39,8 @@ internal static partial class ClusterMachine
                 DropReplica drop => Apply(state, drop),
                 Configure configure => Apply(state, configure),
                 ConfirmConfiguration confirm => Apply(state, confirm),
+                ExcludeReplicas exclude => Apply(state, exclude),
+                UnlatchVolume unlatch => Apply(state, unlatch),
                 SkipRevisions skip => Apply(state, skip),
                 ReplaceAuthority replace => Apply(state, replace),
                 ChangeCluster cluster => Apply(state, cluster),
@@ -211,7 +213,7 @@ internal static partial class ClusterMachine
     private static Change Apply(ClusterState state, SkipRevisions skip) =>
         skip.Above < state.Revision ? Change.Nothing
         : skip.Above - state.Revision <= SkipRevisions.Farthest
-            ? Change.To(state with { Revision = skip.Above })
+            ? Change.To(Latched(state with { Revision = skip.Above }))
         : Change.Not(CommandStatus.Invalid,
             $"revisions above {skip.Above} are too far from the current revision {state.Revision}");
 
@@ -231,7 +233,7 @@ internal static partial class ClusterMachine
         var record = new NodeRecord
         {
             Id = id, Name = node.Name, Address = node.Address, Domain = node.Domain, Keys = [node.Key],
-            Version = state.Revision + 1,
+            IsWitness = node.IsWitness, Version = state.Revision + 1,
         };
         return Change.To(state with { Nodes = [.. state.Nodes, record] }) with { Number = id };
     }

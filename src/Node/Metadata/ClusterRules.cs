@@ -26,7 +26,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = BackupsLevel;
+    public const int Level = WitnessLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -48,6 +48,9 @@ internal static class ClusterRules
 
     /// <summary>Level of schedules, the results of backups, and volumes filled from a source.</summary>
     public const int BackupsLevel = 7;
+
+    /// <summary>Level of witnesses, and of volumes that go on without some of their replicas.</summary>
+    public const int WitnessLevel = 8;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

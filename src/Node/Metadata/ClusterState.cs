@@ -78,6 +78,10 @@ internal sealed record NodeRecord
 
     public NodeStanding Standing { get; init; }
 
+    /// <summary>Whether it only votes on the metadata: it stores no replica and serves no volume.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWitness { get; init; }
+
     /// <summary>Its planned absence, during which it is never active; null for none.</summary>
     public MaintenanceRecord? Maintenance { get; init; }
 
@@ -217,6 +221,25 @@ internal sealed record VolumeRecord
 
     public FailoverPolicy Failover { get; init; }
 
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public DegradePolicy Degrade { get; init; }
+
+    /// <summary>
+    /// The group that it returns to when its excluded replicas are whole again; null if none is excluded.
+    /// </summary>
+    public GroupRecord? Wanted { get; init; }
+
+    /// <summary>
+    /// Whether the metadata may have forgotten an exclusion: it was recovered, or <see cref="Degrade"/> was
+    /// switched on later. Then no replica is excluded until all have been in sync together.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsLatched { get; init; }
+
+    /// <summary>Whether the log accepts <see cref="ExcludeReplicas"/> for it.</summary>
+    [JsonIgnore]
+    public bool MayExclude => Degrade == DegradePolicy.Auto && !IsLatched;
+
     /// <summary>Its recent automatic failovers; null if it never had one.</summary>
     public FailoverHistory? Failovers { get; init; }
 
@@ -267,6 +290,10 @@ internal sealed record VolumeRecord
 
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
+
+    /// <summary>Whether a replica does not vote now, but is expected back.</summary>
+    public bool IsExcluded(uint replica) =>
+        Wanted?.Replicas.Contains(replica) == true && !Configuration.HasVoter(replica);
 
     /// <summary>Whether a node shares it, and does not have the turn.</summary>
     public bool IsStandby(uint node) => Sharing?.Standby.Node == node;

@@ -34,6 +34,10 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        ExcludeReplicas or UnlatchVolume or AdmitNode { Node.IsWitness: true } or
+            ReplaceNode { Admit.Node.IsWitness: true } or CreateVolume { Degrade: DegradePolicy.Auto } or
+            ChangeVolume { Degrade: DegradePolicy.Auto } or Configure { Wanted: not null } or
+            AttachVolume { Configuration: not null } => ClusterRules.WitnessLevel,
         ScheduleSnapshots or ScheduleBackups or RecordBackup or EndFilling or
             CreateVolume { Filling: not null } => ClusterRules.BackupsLevel,
         BeginMaintenance or EndMaintenance or AddAccess or RevokeAccess or ShareVolume or UnshareVolume or

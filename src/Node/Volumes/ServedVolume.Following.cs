@@ -313,7 +313,7 @@ internal sealed partial class ServedVolume
         try
         {
             await attached.ReconfigureAsync(
-                VolumePlaces.ConfigurationOf(volume), volume.Configuration.SizeBytes).ConfigureAwait(false);
+                VolumeGroups.ConfigurationOf(volume), volume.Configuration.SizeBytes).ConfigureAwait(false);
             Tell("configured", $"configuration {volume.Configuration.Number} of volume {Name} is in force");
         }
         catch (InvalidOperationException refused)

@@ -71,7 +71,7 @@ internal sealed partial class ServedVolume
         Former = _former,
         AcknowledgesDurable = volume.Acknowledges == Acknowledgement.Durable,
         OnQuorumLoss = volume.OnQuorumLoss == QuorumLossPolicy.Error ? QuorumLoss.Error : QuorumLoss.Suspend,
-        Configuration = VolumePlaces.ConfigurationOf(volume),
+        Configuration = VolumeGroups.ConfigurationOf(volume),
         Places = VolumePlaces.Of(volume, state, _host, _seat!.Home),
         SizeBytes = volume.Configuration.SizeBytes,
         BlockBytes = volume.BlockBytes,

@@ -2,7 +2,6 @@ using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
@@ -13,15 +12,6 @@ internal static class VolumePlaces
 {
     /// <summary>A volume's identifier.</summary>
     public static VolumeId IdOf(VolumeRecord volume) => new(HexIds.Parse(volume.Id));
-
-    /// <summary>The configuration to begin with.</summary>
-    public static VolumeConfiguration ConfigurationOf(VolumeRecord volume)
-    {
-        ConfigurationRecord record = volume.Configuration;
-        return new VolumeConfiguration(
-            record.Number, GroupOf(volume, record.Group),
-            record.Next is { } next ? GroupOf(volume, next) : null);
-    }
 
     /// <summary>
     /// The replica in each place, up to the highest occupied place. A replica served on this node is accessed
@@ -68,15 +58,4 @@ internal static class VolumePlaces
         Factory = loop.FactoryFor(volume, node.Id),
         EndPoint = new NodeEndPoint(book, node),
     };
-
-    private static ReplicaGroup GroupOf(VolumeRecord volume, GroupRecord group)
-    {
-        ReplicaMask members = default;
-        foreach (uint id in group.Replicas)
-        {
-            members = members.With(volume.Replicas.First(replica => replica.Id == id).Place);
-        }
-
-        return new ReplicaGroup(members, new QuorumRule(group.Replicas.Count, group.WriteQuorum));
-    }
 }

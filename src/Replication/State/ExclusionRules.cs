@@ -1,0 +1,44 @@
+namespace Ublk.Replication.State;
+
+/// <summary>A writer's proposal to go on with some replicas, without the consent of the others.</summary>
+/// <param name="Configuration">Number of the configuration that they have promised to leave.</param>
+/// <param name="Survivors">The replicas that go on.</param>
+public sealed record Exclusion(ulong Configuration, ReplicaMask Survivors);
+
+/// <summary>
+/// Which replicas may go on without the others (docs/REPLICATION.md, section 12). The writer and the
+/// metadata log both decide by these functions.
+/// </summary>
+public static class ExclusionRules
+{
+    /// <summary>
+    /// E1: whether some replicas meet every write quorum. Then they have every acknowledged write, and nobody
+    /// can acknowledge one without them. In a joint configuration only the old group is known to have all.
+    /// </summary>
+    /// <param name="configuration">The voting replicas.</param>
+    /// <param name="survivors">The replicas; those outside the old group do not count.</param>
+    public static bool AreEnough(VolumeConfiguration configuration, ReplicaMask survivors) =>
+        configuration.Group.HasRecoveryQuorum(survivors);
+
+    /// <summary>The group that some members of a larger one form while the others are away.</summary>
+    /// <param name="whole">The group with all its members.</param>
+    /// <param name="present">Some of them.</param>
+    public static ReplicaGroup PartOf(ReplicaGroup whole, ReplicaMask present)
+    {
+        ReplicaMask members = whole.Members & present;
+        return new ReplicaGroup(
+            members, new QuorumRule(members.Count, Math.Min(whole.Rule.WriteQuorum, members.Count)));
+    }
+
+    /// <summary>E4: the log's decision, which lets at most one group of survivors go on.</summary>
+    /// <param name="current">The configuration in the log.</param>
+    /// <param name="exclusion">The proposal.</param>
+    /// <param name="isOfHolder">Whether no epochs were given out after those of the proposer.</param>
+    /// <returns>The next configuration; null if the proposal is refused.</returns>
+    public static VolumeConfiguration? Decide(VolumeConfiguration current, Exclusion exclusion, bool isOfHolder)
+    {
+        bool isCurrent = isOfHolder && exclusion.Configuration == current.Number;
+        return isCurrent && AreEnough(current, exclusion.Survivors)
+            ? new VolumeConfiguration(current.Number + 1, PartOf(current.Group, exclusion.Survivors)) : null;
+    }
+}
