@@ -61,6 +61,9 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public TestNode Gamma => Nodes[2];
 
+    /// <summary>The node that only votes, if there is one.</summary>
+    public TestNode Witness => Nodes.First(node => node.IsWitness);
+
     /// <summary>The nodes' disks, if each has its own.</summary>
     public IReadOnlyList<TestDisk> Disks { get; }
 
@@ -111,6 +114,18 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
+    /// <summary>Starts a cluster whose last node is a witness: by default alpha, beta and gamma.</summary>
+    /// <param name="dataNodes">How many nodes store replicas.</param>
+    /// <param name="isApart">Whether each runs in a network namespace of its own.</param>
+    /// <param name="set">Configures each node.</param>
+    public static Task<TestCluster> StartWithWitnessAsync(
+        int dataNodes = 2, bool isApart = false, Action<TestNode>? set = null) => StartAsync(
+        dataNodes + 1, isApart: isApart, set: node =>
+        {
+            node.IsWitness = node.Name == s_names[dataNodes];
+            set?.Invoke(node);
+        });
+
     /// <summary>Starts three nodes that were a cluster before.</summary>
     /// <param name="network">The first three numbers of their addresses.</param>
     /// <param name="layAsync">Fills the given directory with a subdirectory named after each node.</param>
@@ -133,7 +148,8 @@ internal sealed class TestCluster : IAsyncDisposable
         foreach (TestNode node in Nodes.Take(count))
         {
             long start = System.Diagnostics.Stopwatch.GetTimestamp();
-            string[] how = token is null ? ["init"] : ["join", token];
+            string[] how = token is null ? ["init"]
+                : node.IsWitness ? ["join", token, "--witness"] : ["join", token];
             await node.DoAsync(["node", .. how, "--address", node.Address, "--name", node.Name]);
             JoinTimes.Add(System.Diagnostics.Stopwatch.GetElapsedTime(start));
             token ??= await TokenAsync("--uses", $"{count}");

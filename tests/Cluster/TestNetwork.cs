@@ -65,6 +65,18 @@ internal sealed class TestNetwork : IDisposable
         }
     }
 
+    /// <summary>Silently cuts the way between two nodes, or restores it. Both reach all others.</summary>
+    public void Link(int one, int other, bool isUp)
+    {
+        // Frames for a hardware address that nobody has are dropped without an error.
+        const string Nobody = "02:00:00:00:00:00";
+        foreach ((int from, int to) in (ReadOnlySpan<(int, int)>)[(one, other), (other, one)])
+        {
+            SpaceOf(from).Configure(isUp ? ["neigh", "del", AddressOf(to), "dev", "wire"]
+                : ["neigh", "replace", AddressOf(to), "dev", "wire", "lladdr", Nobody, "nud", "permanent"]);
+        }
+    }
+
     /// <summary>Degrades a node's link until it is restored.</summary>
     /// <param name="node">Index of the node.</param>
     /// <param name="from">Faults of outgoing traffic.</param>

@@ -41,6 +41,9 @@ internal sealed class TestNode(string name, string address, string directory, st
     /// <summary>Its IP address.</summary>
     public string Address { get; set; } = address;
 
+    /// <summary>Whether it joins as a witness.</summary>
+    public bool IsWitness { get; set; }
+
     public string Data { get; } = Path.Combine(directory, "data");
 
     public string Run { get; } = Path.Combine(directory, "run");
