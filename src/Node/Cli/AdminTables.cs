@@ -85,7 +85,7 @@ internal static class AdminTables
                 "PROMISED"],
             nodes.Select(node => new[]
             {
-                node.Name, node.Address, State(node), Role(node), Or(node.Domain),
+                node.Name, node.Address, State(node), RoleInList(node), Or(node.Domain),
                 node.TotalBytes == 0 ? None : Sizes.Format(node.FreeBytes), node.Replicas.ToString(),
                 node.Attachments.ToString(), Bytes(node.UsedBytes), Bytes(node.PromisedBytes),
             }));
@@ -99,6 +99,11 @@ internal static class AdminTables
         if (node.MaintenanceSince is not null)
         {
             output.Row("maintenance", Maintenance(node));
+        }
+
+        if (node.IsWitness)
+        {
+            output.Row("role", "witness: it stores no replica and serves no volume");
         }
 
         output.Row("metadata", Role(node) == None ? "not kept here" : Role(node));
@@ -278,6 +283,9 @@ internal static class AdminTables
         node.CertificateProblem is { } problem ? $", and cannot be renewed: {problem}" : "";
 
     private static string Role(NodeView node) => node.IsLeader ? "leader" : node.IsVoter ? "voter" : None;
+
+    private static string RoleInList(NodeView node) => !node.IsWitness ? Role(node)
+        : Role(node) == None ? "witness" : $"witness, {Role(node)}";
 
     private static string Device(AttachmentView attachment) =>
         string.Join(", ", new[] { attachment.Device, attachment.Nbd }.OfType<string>().DefaultIfEmpty(None));

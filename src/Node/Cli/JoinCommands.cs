@@ -63,10 +63,15 @@ internal sealed class JoinCommands
                 "volumes and replicas, and by default its address",
             HelpName = "NODE",
         };
+        var witness = new Option<bool>("--witness")
+        {
+            Description = "Only vote on the metadata, as the third voter beside two data nodes; store no " +
+                "replica and serve no volume",
+        };
         Option<string?> address = Address(isRequired: false);
         var command = new Command("join", "Join this node to a cluster")
         {
-            token, address, _dataAddress, _name, _domain, replaces, Repetition.IfNotExists,
+            token, address, _dataAddress, _name, _domain, replaces, witness, Repetition.IfNotExists,
         };
         command.Validators.Add(result =>
         {
@@ -78,6 +83,7 @@ internal sealed class JoinCommands
         return command.Changes(session => BeginAsync(session, RequestOf(session, address) with
         {
             Token = ReadToken(session, session.Value(token)), Replaces = session.Value(replaces),
+            IsWitness = session.Value(witness),
         }));
     }
 
@@ -112,7 +118,8 @@ internal sealed class JoinCommands
         return session.Answer(isNew, node, AdminJson.Default.NodeView, (view, output) => output.Say(
             $"{view.Name} ({view.Address}) is " + (isNew && request.Token is null
                 ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"
-                : $"node {view.Id} of the cluster{(isNew ? "" : " already")}")));
+                : $"node {view.Id} of the cluster{(isNew ? "" : " already")}" +
+                (view.IsWitness ? ", as a witness" : ""))));
     }
 
     // The daemon refuses a second request before it uses the token, so that may be used up or expired.
@@ -133,6 +140,7 @@ internal sealed class JoinCommands
 
             _ = JoinToken.TryParse(request.Token ?? "", out JoinToken? token, out _);
             bool hasDomain = session.Parse.GetResult(_domain) is { Implicit: false };
+            bool isWitness = request.IsWitness || (request.Replaces is not null && node.IsWitness);
             Repetition.RequireSame(
                 "this node",
                 Difference.Among(
@@ -141,11 +149,16 @@ internal sealed class JoinCommands
                     ("address", node.Address, NodePorts.Normalize(request.Address)),
                     ("data-address", node.DataAddress, request.DataAddress is null ? null
                         : NodePorts.WithPortOf(request.DataAddress, node.Address) ?? ""),
-                    ("domain", node.Domain, hasDomain ? request.Domain : null)),
-                "addresses and the domain can be changed, see 'qublk node set --help'");
+                    ("domain", node.Domain, hasDomain ? request.Domain : null),
+                    ("role", Role(node.IsWitness), Role(isWitness))),
+                isWitness == node.IsWitness
+                    ? "addresses and the domain can be changed, see 'qublk node set --help'"
+                    : "a node keeps its role; remove it, and join it again with an empty directory");
             return (node, false);
         }
     }
+
+    private static string Role(bool isWitness) => isWitness ? "witness" : "data";
 
     // From three nodes on, the metadata survives the loss of one only when three of them keep it.
     private static string? LackOf(ClusterView cluster) =>

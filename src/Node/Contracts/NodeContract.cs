@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Contracts;
@@ -22,6 +23,10 @@ internal sealed record NodeRequest
 
     /// <summary>The join token; null creates a cluster.</summary>
     public string? Token { get; init; }
+
+    /// <summary>Whether it joins as a witness. A node that replaces a witness is one anyway.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWitness { get; init; }
 }
 
 /// <summary>A request to change a node's settings.</summary>
@@ -58,6 +63,9 @@ internal sealed record NodeView
 
     /// <summary>Whether it is the metadata leader.</summary>
     public required bool IsLeader { get; init; }
+
+    /// <summary>Whether it only votes on the metadata: it stores no replica and serves no volume.</summary>
+    public bool IsWitness { get; init; }
 
     /// <summary>Version of its program; null while it does not answer.</summary>
     public string? Version { get; init; }

@@ -299,6 +299,10 @@ internal sealed record JoinOrder(
 
     /// <summary>Whether it replaces the node of that name; an empty address then means that node's.</summary>
     public bool Replaces { get; init; }
+
+    /// <summary>Whether it joins as a witness; an older program would ignore this.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWitness { get; init; }
 }
 
 /// <summary>The reply to a successful join.</summary>

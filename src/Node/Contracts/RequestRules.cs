@@ -57,6 +57,13 @@ internal static class RequestRules
             throw Wrong("replaces: the new node joins with a token, and takes the name of the lost one");
         }
 
+        if (request is { IsWitness: true } and ({ Token: null } or { DataAddress.Length: > 0 }))
+        {
+            throw Wrong(request.Token is null
+                ? "witness: a witness joins an existing cluster with a token; create that on a data node"
+                : "witness: a witness replicates nothing, so it has no data address; leave that out");
+        }
+
         string address = request is { Replaces: not null, Address: "" } ? "" : Address(request.Address);
         DataAddress(request.DataAddress);
         if (request.Token is { } token && !JoinToken.TryParse(token, out _, out string? problem))

@@ -181,6 +181,11 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         one => one.Name == node && one.Standing != NodeStanding.Removed) ??
         throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
 
+    /// <summary>A node that is to get a replica or a volume.</summary>
+    public static NodeRecord DataNodeIn(ClusterState state, string node) =>
+        NodeIn(state, node) is var found && WitnessRules.ProblemOf(state, found) is { } problem
+            ? throw new CommandException(ExitCode.Usage, problem) : found;
+
     /// <summary>
     /// Refuses early, for an operation that changes something before its command, or has another node
     /// propose it. Each command is checked anyway when it is proposed.
@@ -200,7 +205,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         ClusterSnapshot snapshot = await ReadAsync(CancellationToken.None).ConfigureAwait(false);
         bool isDevice = leaving is { IsDevice: true };
         bool MayHave(uint node) => node != leaving?.Node && snapshot.Nodes.Any(one => one.Id == node &&
-            one is { IsReachable: true, Standing: NodeStanding.Active } &&
+            one is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
             (one.Level ?? snapshot.State.Level) >= snapshot.State.Level) &&
             !(isDevice && snapshot.ReportOf(node)?.HasDevices == false);
         AttachmentReport? attachment = snapshot.AttachmentOf(volume);

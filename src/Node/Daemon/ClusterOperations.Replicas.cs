@@ -203,7 +203,7 @@ internal sealed partial class ClusterOperations
     // Reuses a learner that no job looks after, as an older release leaves them behind.
     private JobStep NewReplica(VolumeRecord volume, ReplicaRecord? leaving, ReplicaRequest request)
     {
-        uint? node = request.Node is { } name ? NodeIn(Metadata.State, name).Id : null;
+        uint? node = request.Node is { } name ? DataNodeIn(Metadata.State, name).Id : null;
         ReplicaRecord? begun = volume.Replicas.FirstOrDefault(one =>
             one != leaving && !volume.Configuration.HasVoter(one.Id) && one.Node == (node ?? one.Node) &&
             !_jobs.All.SelectMany(job => job.Steps).Any(

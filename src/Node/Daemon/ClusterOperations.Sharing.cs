@@ -14,7 +14,7 @@ internal sealed partial class ClusterOperations
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         ClusterState state = snapshot.State;
-        (VolumeRecord record, NodeRecord to) = (VolumeIn(state, volume), NodeIn(state, request.Node));
+        (VolumeRecord record, NodeRecord to) = (VolumeIn(state, volume), DataNodeIn(state, request.Node));
         if ((SharingRules.ProblemOfSharing(state, record, to) ?? ProblemOfNewSharing(snapshot, record, to))
             is { } problem)
         {

@@ -147,8 +147,7 @@ internal sealed partial class ClusterOperations
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken).ConfigureAwait(false);
         AttachmentRecord? now = FillDesk.Filled(VolumeIn(state, volume)).Attachment;
-        NodeRecord node = request.Node is { } name ? NodeIn(state, name)
-            : state.Node(Node.Identity.Node)!;
+        NodeRecord node = DataNodeIn(state, request.Node ?? state.Node(Node.Identity.Node)!.Name);
         bool isRepeated = now is { IsTemporary: false } && now.Node == node.Id;
         if (node.Standing != NodeStanding.Active && !isRepeated)
         {
@@ -197,7 +196,7 @@ internal sealed partial class ClusterOperations
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         VolumeRecord record = FillDesk.Filled(VolumeIn(snapshot.State, volume));
-        NodeRecord to = NodeIn(snapshot.State, request.Node);
+        NodeRecord to = DataNodeIn(snapshot.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
             $"volume {volume} is not attached; use: qublk volume attach {volume} --node {to.Name}");
         if (from.Node == to.Id)
@@ -334,10 +333,10 @@ internal sealed partial class ClusterOperations
     {
         if (request.Nodes.Count > 0)
         {
-            return [.. request.Nodes.Select(name => NodeIn(snapshot.State, name).Id)];
+            return [.. request.Nodes.Select(name => DataNodeIn(snapshot.State, name).Id)];
         }
 
-        int there = snapshot.State.Nodes.Count(node => node.Standing == NodeStanding.Active);
+        int there = snapshot.State.Nodes.Count(node => node.TakesData);
         int count = request.Replicas > 0 ? request.Replicas : Math.Clamp(there, 1, UsualReplicas);
         string? problem = Placement.Choose(
             snapshot.State, snapshot.Rooms, [], count, request.SizeBytes,

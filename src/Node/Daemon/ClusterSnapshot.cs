@@ -146,6 +146,7 @@ internal sealed class ClusterSnapshot
             Problem = _answers.Problems.GetValueOrDefault(node.Id),
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             IsLeader = _known.Leader == node.Address,
+            IsWitness = node.IsWitness,
             Version = report?.Version,
             Level = report?.KnownLevel ?? _known.Addresses?.LastLevelOf(node),
             FreeBytes = report?.FreeBytes ?? 0,

@@ -217,8 +217,7 @@ internal sealed class CutPlanner(
     // This node is preferred, because another may run an older release.
     private async Task AttachAsync(VolumeRecord volume)
     {
-        NodeRecord node = cluster.Metadata.State.Node(cluster.Node.Identity.Node) is
-            { Standing: NodeStanding.Active } own
+        NodeRecord node = cluster.Metadata.State.Node(cluster.Node.Identity.Node) is { TakesData: true } own
             ? own : await cluster.NextHolderAsync(volume, leaving: null).ConfigureAwait(false);
         try
         {

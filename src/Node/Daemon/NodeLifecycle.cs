@@ -133,6 +133,7 @@ internal sealed class NodeLifecycle(
                 NowMs = surroundings.Time.GetUtcNow().ToUnixTimeMilliseconds(),
                 Level = ClusterRules.Level,
                 Replaces = request.Replaces is not null,
+                IsWitness = request.IsWitness,
             },
             cancellationToken).ConfigureAwait(false);
         IReadOnlyList<NodeContact> contacts = answer.Contacts ?? [];

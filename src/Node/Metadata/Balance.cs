@@ -24,7 +24,7 @@ internal static class Balance
     public static IReadOnlyList<ReplicaMove> Plan(ClusterState state, IReadOnlyList<NodeRoom> rooms)
     {
         var loads = NodeLoad
-            .Of(state, rooms.Where(room => state.Node(room.Node)?.Standing == NodeStanding.Active))
+            .Of(state, rooms.Where(room => state.Node(room.Node)?.TakesData == true))
             .ToDictionary(load => load.Node);
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
             volume.Standing == VolumeStanding.Ready && volume.Configuration.Next is null)];

@@ -61,6 +61,13 @@ internal static partial class ClusterMachine
             return Change.Nothing with { Number = old.Id }; // A retry after a lost reply.
         }
 
+        if (old.IsWitness != fresh.IsWitness)
+        {
+            return Change.Not(CommandStatus.Invalid,
+                $"node {old.Name} is {WitnessRules.RoleOf(old.IsWitness)}, and the node that replaces it " +
+                "keeps that role; for another role, join under a new name");
+        }
+
         NodeRecord retired = old with
         {
             Name = $"replaced-{old.Id}", Keys = [], Standing = NodeStanding.Draining, Maintenance = null,

@@ -16,9 +16,9 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
         }
 
-        if (state.Node(standby.Node) is not { } node)
+        if (RefusalOf(state, standby.Node, out NodeRecord node) is { } unfit)
         {
-            return Change.Not(CommandStatus.NotFound, $"there is no node {standby.Node}");
+            return unfit;
         }
 
         if (SharingRules.ProblemOfSharing(state, volume, node) is { } problem)

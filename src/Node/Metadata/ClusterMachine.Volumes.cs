@@ -118,9 +118,9 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        if (state.Node(attach.Node) is null)
+        if (RefusalOf(state, attach.Node, out _) is { } unfit)
         {
-            return Change.Not(CommandStatus.NotFound, $"there is no node {attach.Node}");
+            return unfit;
         }
 
         if (attach.Nonce == 0 || attach.Nonce > long.MaxValue ||
@@ -333,8 +333,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, "invalid replica identifier");
         }
 
-        return state.Node(replica.Node) is not { } node
-            ? Change.Not(CommandStatus.NotFound, $"there is no node {replica.Node}")
+        return RefusalOf(state, replica.Node, out NodeRecord node) is { } unfit ? unfit
             : node.Standing != NodeStanding.Active
             ? Change.Not(
                 CommandStatus.Refused, $"node {node.Name} takes no new replicas: it is {node.Standing}")

@@ -246,6 +246,15 @@ internal static partial class ClusterMachine
             ? Change.Not(CommandStatus.Conflict, $"node {node.Name} has changed meanwhile") : null;
     }
 
+    // For a node that is to get a replica or a volume.
+    private static Change? RefusalOf(ClusterState state, uint id, out NodeRecord node)
+    {
+        node = state.Node(id)!;
+        return node is null ? Change.Not(CommandStatus.NotFound, $"there is no node {id}")
+            : WitnessRules.ProblemOf(state, node) is { } problem ? Change.Not(CommandStatus.Refused, problem)
+            : null;
+    }
+
     // A volume being deleted does not block removal: its replicas disappear with the removed node.
     private static VolumeRecord? HolderOf(ClusterState state, uint node) => state.Volumes.FirstOrDefault(
         volume => volume.Standing != VolumeStanding.Deleting &&

@@ -82,6 +82,10 @@ internal sealed record NodeRecord
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsWitness { get; init; }
 
+    /// <summary>Whether it may get new replicas and volumes.</summary>
+    [JsonIgnore]
+    public bool TakesData => Standing == NodeStanding.Active && !IsWitness;
+
     /// <summary>Its planned absence, during which it is never active; null for none.</summary>
     public MaintenanceRecord? Maintenance { get; init; }
 

@@ -61,7 +61,8 @@ internal static class Placement
                 count, sizeBytes);
 
         string WhyNot(NodeRecord node) =>
-            rooms.All(room => room.Node != node.Id) ? "cannot be reached"
+            node.IsWitness ? "is a witness"
+            : rooms.All(room => room.Node != node.Id) ? "cannot be reached"
             : ProblemOf(state, rooms.First(room => room.Node == node.Id), taken, sizeBytes) ??
             (chosen.Contains(node.Id) ? "has room"
             : $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already");
@@ -89,6 +90,7 @@ internal static class Placement
 
     private static string? OtherProblemOf(ClusterState state, NodeRoom room, IReadOnlyList<uint> taken) =>
         state.Node(room.Node) is not { } node ? "is not a cluster member"
+        : node.IsWitness ? "is a witness"
         : node.Maintenance is not null ? "is in maintenance"
         : node.Standing != NodeStanding.Active ? $"is {node.Standing}"
         : taken.Contains(node.Id) ? "has a replica already" : null;

@@ -34,7 +34,10 @@ internal sealed class Admission(
         }
 
         var specification = new NodeSpecification(
-            order.Name, planner.AddressOf(order), order.Domain, KeyOf(order.Request));
+            order.Name, planner.AddressOf(order), order.Domain, KeyOf(order.Request))
+        {
+            IsWitness = planner.IsWitness(order),
+        };
         ClusterCommand command = await planner.PlanAsync(
             order,
             new AdmitNode(

@@ -53,7 +53,7 @@ internal sealed class JoinClient(JoinToken token)
             }
             catch (PeerHttpException failure) when ((int)failure.Status is >= 400 and < 500)
             {
-                throw failure.ToCommand(address);
+                throw RefusalOf(order, address, failure.ToCommand(address));
             }
             catch (PeerHttpException failure)
             {
@@ -76,9 +76,18 @@ internal sealed class JoinClient(JoinToken token)
             .ConfigureAwait(false);
         using var way = new PeerHttp(address, certificate: null, shown => Identify(shown, authorities));
         return await way.AskAsync(
-            PeerRoutes.Join, JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.JoinOrder),
+            order.IsWitness ? PeerRoutes.JoinAsWitness : PeerRoutes.Join,
+            JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.JoinOrder),
             PeerJson.Default.JoinAnswer, cancellationToken).ConfigureAwait(false);
     }
+
+    // An older program demands a certificate on every route that it does not know.
+    private static CommandException RefusalOf(JoinOrder order, string address, CommandException told) =>
+        order.IsWitness && told.Message.EndsWith("it shows no certificate", StringComparison.Ordinal)
+            ? new CommandException(ExitCode.Busy,
+                $"the node is not admitted: the node at {address} runs an older program, which does not " +
+                "support a witness; update all nodes first, see 'qublk upgrade plan'")
+            : told;
 
     // The peer is not authenticated yet, so only what the token proves is accepted. The authority may have
     // been replaced since the token was created.

@@ -17,6 +17,11 @@ internal sealed class JoinPlanner(
     public string AddressOf(JoinOrder order) =>
         order is { Replaces: true, Address: "" } ? book.Of(ReplacedBy(order)).Address : order.Address;
 
+    /// <summary>Whether the node will be a witness. One that replaces another keeps its role.</summary>
+    /// <exception cref="CommandException">There is no node to replace.</exception>
+    public bool IsWitness(JoinOrder order) =>
+        order.IsWitness || (order.Replaces && ReplacedBy(order).IsWitness);
+
     /// <summary>The command that admits the node.</summary>
     /// <param name="order">The join request.</param>
     /// <param name="admit">The command for an ordinary node.</param>
@@ -30,6 +35,12 @@ internal sealed class JoinPlanner(
         ClusterCommand plain = old is null ? admit : new ReplaceNode(admit, []);
         bool isReused = state.Nodes.Any(node => node.Address == admit.Node.Address);
         bool isRefusedOrRepeated = ReferenceEquals(ClusterMachine.Apply(state, plain).State, state);
+        if (!isRefusedOrRepeated && admit.Node.IsWitness && await levels
+            .ProblemOfAsync(ClusterRules.WitnessLevel, cancellationToken).ConfigureAwait(false) is { } older)
+        {
+            throw new CommandException(ExitCode.Busy, $"the node is not admitted as a witness: {older}");
+        }
+
         if (isRefusedOrRepeated || (old is null && !isReused) || order.Level < ClusterRules.JobsLevel)
         {
             return plain;

@@ -11,6 +11,11 @@ internal static class PeerRoutes
     /// <summary>Joins the cluster; needs a token.</summary>
     public const string Join = "v1/join";
 
+    /// <summary>
+    /// Like <see cref="Join"/>. An older program lacks it, so it cannot admit a witness as a data node.
+    /// </summary>
+    public const string JoinAsWitness = "v1/join-as-witness";
+
     public const string Certify = "v1/certify";
 
     public const string Commands = "v1/metadata/commands";

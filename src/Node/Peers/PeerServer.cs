@@ -100,7 +100,8 @@ internal sealed class PeerServer : IAsyncDisposable
         try
         {
             string path = context.Request.Path.Value?.TrimStart('/') ?? "";
-            if (path is not (PeerRoutes.Authority or PeerRoutes.Join or PeerRoutes.Certify))
+            if (path is not
+                (PeerRoutes.Authority or PeerRoutes.Join or PeerRoutes.JoinAsWitness or PeerRoutes.Certify))
             {
                 RefuseStrangers(context);
                 span = PeerSpans.Answer(context.Request, path);
@@ -183,7 +184,7 @@ internal sealed class PeerServer : IAsyncDisposable
         {
             PeerRoutes.Authority => context.Response.WriteAsync(
                 _services.Credentials.Introduction, aborted),
-            PeerRoutes.Join => AskedAsync(
+            PeerRoutes.Join or PeerRoutes.JoinAsWitness => AskedAsync(
                 context, PeerJson.Default.JoinOrder, PeerJson.Default.JoinAnswer,
                 order => _services.Join.AdmitAsync(order, aborted)),
             PeerRoutes.Certify => AskedAsync(

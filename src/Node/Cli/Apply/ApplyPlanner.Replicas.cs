@@ -90,9 +90,9 @@ internal sealed partial class ApplyPlanner
         if (_wanted.Nodes is null && count > 0 &&
             _room.Choose(taken, count, sizeBytes, _wanted.RequiresDomains, out nodes) is { } problem)
         {
-            int all = taken.Length + count;
-            Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas, all <= _cluster.Nodes.Count ? problem
-                : $"{all} replicas need as many nodes, and the cluster has {_cluster.Nodes.Count}; ask for " +
+            int all = taken.Length + count, there = _cluster.Nodes.Count(node => !node.IsWitness);
+            Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas, all <= there ? problem
+                : $"{all} replicas need as many nodes, and the cluster has {there}; ask for " +
                 "fewer, or add nodes");
         }
 

@@ -21,7 +21,7 @@ internal sealed class PlannedRoom
                 .. cluster.Nodes.Select(node => new NodeRecord
                 {
                     Id = node.Id, Name = node.Name, Address = node.Address, Domain = node.Domain,
-                    Standing = node.Standing, Keys = [], Version = 0,
+                    Standing = node.Standing, IsWitness = node.IsWitness, Keys = [], Version = 0,
                 }),
             ],
         };
@@ -31,7 +31,7 @@ internal sealed class PlannedRoom
     }
 
     /// <summary>How many nodes take new replicas.</summary>
-    public int ActiveNodes => _state.Nodes.Count(node => node.Standing == NodeStanding.Active);
+    public int ActiveNodes => _state.Nodes.Count(node => node.TakesData);
 
     /// <summary>A node; null if there is none of that name.</summary>
     public NodeRecord? Find(string name) => _state.Nodes.FirstOrDefault(node => node.Name == name);
@@ -49,6 +49,7 @@ internal sealed class PlannedRoom
 
     /// <summary>Why a node takes no new replica or attachment; null if it does.</summary>
     public string? ProblemOf(string name) => Find(name) is not { } node ? ProblemOfName(name)
+        : WitnessRules.ProblemOf(_state, node) is { } unfit ? unfit
         : _maintained.Contains(node.Id)
         ? $"node {name} is in maintenance; name another node, or run 'qublk node maintain {name} --end'"
         : !IsReachable(name) ? $"node {name} does not answer; start it, or name another node"
