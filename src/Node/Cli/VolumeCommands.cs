@@ -319,12 +319,13 @@ internal sealed class VolumeCommands(CompletionNames names)
         Option<Acknowledgement?> ack = VolumeCreateOptions.Ack();
         Option<QuorumLossPolicy?> loss = VolumeCreateOptions.QuorumLoss();
         Option<FailoverPolicy?> failover = VolumeCreateOptions.Failover();
+        Option<DegradePolicy?> degrade = VolumeCreateOptions.Degrade();
         var quorum = new Option<int?>("--quorum") { Description = "Replicas that a write waits for" };
         return new Command("set",
             "Change a volume's settings; omitted settings stay. --ack and --on-quorum-loss take effect at " +
-            "the next attach, --failover and --quorum immediately")
+            "the next attach, --failover, --degrade and --quorum immediately")
         {
-            name, ack, loss, failover, quorum,
+            name, ack, loss, failover, degrade, quorum,
         }.Changes(session => ChangeAsync(
             session, session.Value(name),
             () => session.Cluster.SetAsync(session.Value(name), new VolumeSettings
@@ -332,11 +333,17 @@ internal sealed class VolumeCommands(CompletionNames names)
                 Acknowledges = session.Value(ack),
                 OnQuorumLoss = session.Value(loss),
                 Failover = session.Value(failover),
+                Degrade = session.Value(degrade),
                 WriteQuorum = session.Value(quorum),
             }, session.Ended),
-            view => (view.Acknowledges, view.OnQuorumLoss, view.Failover, view.WriteQuorum),
-            AdminTables.Summary));
+            view => (view.Acknowledges, view.OnQuorumLoss, view.Failover, view.Degrade, view.GoalQuorum()),
+            view => AdminTables.Summary(view) + LatchOf(view)));
     }
+
+    private static string LatchOf(VolumeView volume) => volume.IsLatched != true ? ""
+        : "; it excludes no replica until it has been attached with all of them in sync" + string.Concat(
+            volume.Replicas.Where(one => one.IsWanted() && !one.IsWell()).Select(
+                one => $"; the replica on node {one.Node} is {(one.Stage is null ? "away" : "not in sync")}"));
 
     // Sends a request that names a goal. It has changed the volume if the given part differs afterwards.
     private static async Task<int> ChangeAsync<T>(

@@ -51,6 +51,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<FailoverPolicy?> _failover = Failover();
 
+    private readonly Option<DegradePolicy?> _degrade = Degrade();
+
     private readonly Option<string> _domains = FailureDomain();
 
     private readonly Option<string[]> _nodes = new("--node")
@@ -76,6 +78,11 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         "If the volume's node fails, an operator attaches the volume elsewhere (manual, the default for " +
         "new volumes) or the cluster does (auto)");
 
+    /// <summary>Whether the volume may go on without absent replicas.</summary>
+    public static Option<DegradePolicy?> Degrade() => AdminVerb.WordOption<DegradePolicy>("--degrade",
+        "If replicas fail, the volume goes on with fewer where that loses no acknowledged write (auto, the " +
+        "default for new volumes of two replicas in a cluster with a witness), or keeps its quorum (never)");
+
     /// <summary>Adds the options to a command.</summary>
     /// <param name="command">The command.</param>
     /// <param name="sources">The options that make --size optional.</param>
@@ -91,7 +98,10 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         });
         _nodes.CompletionSources.Add(_ => names.Nodes);
         Option[] all =
-            [_size, _replicas, _quorum, _blockSize, _checksums, _ack, _loss, _failover, _domains, _nodes];
+        [
+            _size, _replicas, _quorum, _blockSize, _checksums, _ack, _loss, _failover, _degrade, _domains,
+            _nodes,
+        ];
         foreach (Option option in all)
         {
             command.Options.Add(option);
@@ -112,6 +122,7 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         Acknowledges = session.Value(_ack),
         OnQuorumLoss = session.Value(_loss),
         Failover = session.Value(_failover),
+        Degrade = session.Value(_degrade),
         RequiresDomains = session.Value(_domains) == Require,
         Nodes = session.Value(_nodes) is { Length: > 0 } nodes ? nodes : null,
     };

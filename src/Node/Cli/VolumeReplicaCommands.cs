@@ -60,7 +60,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         async Task<bool> IsThereAsync()
         {
             VolumeView? now = await session.NewestAsync(volume).ConfigureAwait(false);
-            if (now is null || !now.Replicas.Any(replica => replica.Node == node && replica.Decides))
+            if (now is null || !now.Replicas.Any(replica => replica.Node == node && replica.IsWanted()))
             {
                 return false;
             }

@@ -15,6 +15,12 @@ internal static class VolumeWaits
     public static bool IsWell(this ReplicaView replica) =>
         replica.Stage is ReplicaStage.InSync or ReplicaStage.Open;
 
+    /// <summary>Whether a replica votes, or will again when it is back.</summary>
+    public static bool IsWanted(this ReplicaView replica) => replica.Decides || replica.IsExcluded == true;
+
+    /// <summary>The write quorum that the operator has chosen; an exclusion does not change it.</summary>
+    public static int GoalQuorum(this VolumeView volume) => volume.WantedQuorum ?? volume.WriteQuorum;
+
     /// <summary>Says that a volume is attached but not served; null otherwise.</summary>
     public static string? Unserved(VolumeView volume) =>
         volume.Attachment is { } now && !AdminTables.IsServed(now) ? AdminTables.Attached(volume) : null;
@@ -23,7 +29,9 @@ internal static class VolumeWaits
     public static string? Unsettled(VolumeView volume) => Unserved(volume) ??
         (volume.Replicas.FirstOrDefault(replica => !replica.IsWell()) is { } late
             ? $"replica {late.Id} of volume {volume.Name} on node {late.Node} is not in sync yet"
-            : volume.IsChanging ? $"the change of volume {volume.Name} is not in force yet" : null);
+            : volume.IsChanging ? $"the change of volume {volume.Name} is not in force yet"
+            : volume is { Attachment: not null, WantedQuorum: not null }
+                ? $"the excluded replicas of volume {volume.Name} do not vote again yet" : null);
 
     /// <summary>Waits for a volume that a request has changed, as far as the command's options say.</summary>
     /// <param name="session">The run of the verb.</param>

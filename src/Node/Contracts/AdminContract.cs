@@ -59,6 +59,9 @@ internal sealed record VolumeRequest
 
     public FailoverPolicy Failover { get; init; }
 
+    /// <summary>Null for auto if it has two replicas and the cluster has a witness, else for never.</summary>
+    public DegradePolicy? Degrade { get; init; }
+
     /// <summary>Whether each replica must be in a different failure domain.</summary>
     public bool RequiresDomains { get; init; }
 
@@ -133,6 +136,8 @@ internal sealed record VolumeSettings
 
     public FailoverPolicy? Failover { get; init; }
 
+    public DegradePolicy? Degrade { get; init; }
+
     public int? WriteQuorum { get; init; }
 }
 
@@ -146,6 +151,9 @@ internal sealed record ReplicaView
 
     /// <summary>Whether it counts toward the quorum; false for a learner.</summary>
     public required bool Decides { get; init; }
+
+    /// <summary>True if the volume goes on without it, and expects it back; else null.</summary>
+    public bool? IsExcluded { get; init; }
 
     /// <summary>
     /// closed, behind, resyncing or in-sync, as the writer sees it; open if the volume is detached and the
@@ -219,10 +227,19 @@ internal sealed record VolumeView
 
     public required FailoverPolicy Failover { get; init; }
 
+    /// <summary>Older daemons omit it, and never exclude a replica.</summary>
+    public DegradePolicy? Degrade { get; init; }
+
+    /// <summary>True if it excludes no replica until all have been in sync together; else null.</summary>
+    public bool? IsLatched { get; init; }
+
     public required VolumeStanding Standing { get; init; }
 
     /// <summary>The write quorum W.</summary>
     public required int WriteQuorum { get; init; }
+
+    /// <summary>The write quorum once the excluded replicas are back; null if none is excluded.</summary>
+    public int? WantedQuorum { get; init; }
 
     /// <summary>Number of the newest configuration.</summary>
     public required ulong Configuration { get; init; }

@@ -27,7 +27,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
         typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
-        typeof(WordConverter<SnapshotConsistency>),
+        typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]

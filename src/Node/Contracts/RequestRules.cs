@@ -231,10 +231,10 @@ internal static class RequestRules
 
     public static VolumeSettings Checked(VolumeSettings settings)
     {
-        if (settings is { Acknowledges: null, OnQuorumLoss: null, Failover: null, WriteQuorum: null })
+        if (settings == new VolumeSettings())
         {
             throw Wrong(
-                "no setting given; specify acknowledges, onQuorumLoss, failover or writeQuorum");
+                "no setting given; specify acknowledges, onQuorumLoss, failover, degrade or writeQuorum");
         }
 
         if (settings.WriteQuorum is { } quorum)

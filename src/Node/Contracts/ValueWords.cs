@@ -43,6 +43,7 @@ internal static class ValueWords
             : plain == typeof(Acknowledgement) ? Choice(Of<Acknowledgement>())
             : plain == typeof(QuorumLossPolicy) ? Choice(Of<QuorumLossPolicy>())
             : plain == typeof(FailoverPolicy) ? Choice(Of<FailoverPolicy>())
+            : plain == typeof(DegradePolicy) ? Choice(Of<DegradePolicy>())
             : plain == typeof(LogThreshold) ? Choice(Of<LogThreshold>())
             : "valid";
     }

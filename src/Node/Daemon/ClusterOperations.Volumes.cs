@@ -74,6 +74,7 @@ internal sealed partial class ClusterOperations
                 Acknowledges = request.Acknowledges,
                 OnQuorumLoss = request.OnQuorumLoss,
                 Failover = request.Failover,
+                Degrade = request.Degrade ?? DegradeRules.UsualFor(snapshot.State, nodes.Count),
                 Filling = request.Filling,
             },
             CancellationToken.None).ConfigureAwait(false);
@@ -226,39 +227,6 @@ internal sealed partial class ClusterOperations
         if (NewestOf(record, Metadata.State).IsChanging)
         {
             await WithWriterAsync(volume, _ => InForceAsync(volume, s_forceLimit)).ConfigureAwait(false);
-        }
-
-        return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <inheritdoc/>
-    public async Task<VolumeView> SetAsync(
-        string volume, VolumeSettings settings, CancellationToken cancellationToken)
-    {
-        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
-        if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null })
-        {
-            await _cluster.UpdateVolumeAsync(
-                record,
-                now => new ChangeVolume(volume, now.Version)
-                {
-                    Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
-                    Failover = settings.Failover,
-                },
-                cancellationToken).ConfigureAwait(false);
-        }
-
-        if (settings.WriteQuorum is { } quorum &&
-            (record.IsChanging || record.Configuration.Group.WriteQuorum != quorum))
-        {
-            IReadOnlyList<uint> members = record.Configuration.Group.Replicas;
-            if (ClusterRules.ProblemOfQuorum(members.Count, quorum) is { } problem)
-            {
-                throw new CommandException(ExitCode.Usage, problem);
-            }
-
-            await WithWriterAsync(volume, target => target.DecideAsync(
-                group => group with { WriteQuorum = quorum })).ConfigureAwait(false);
         }
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);

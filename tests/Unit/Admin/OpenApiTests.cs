@@ -169,6 +169,7 @@ public sealed class OpenApiTests
         Same<Acknowledgement>();
         Same<QuorumLossPolicy>();
         Same<FailoverPolicy>();
+        Same<DegradePolicy>();
         Same<NodeStanding>();
         Same<VolumeStanding>();
         Same<JobStage>();

@@ -13,7 +13,7 @@ internal sealed partial class ApplyPlanner
     // Returns the replicas that stay.
     private List<ReplicaView> PlanReplicas(VolumeView found, long sizeBytes)
     {
-        List<ReplicaView> staying = [.. found.Replicas.Where(replica => replica.Decides)];
+        List<ReplicaView> staying = [.. found.Replicas.Where(replica => replica.IsWanted())];
         int before = staying.Count, after = _wanted.Nodes?.Count ?? _wanted.Replicas ?? before;
         List<ReplicaView> leaving = TakeLeaving(staying, after);
         string[] coming = NewNodes([.. staying.Select(one => one.Node)], after - staying.Count, sizeBytes);
@@ -39,13 +39,13 @@ internal sealed partial class ApplyPlanner
             _steps.Add(step with { Leaving = old.Id });
         }
 
-        if (before == after && _wanted.WriteQuorum is { } quorum && quorum != found.WriteQuorum)
+        if (before == after && _wanted.WriteQuorum is { } quorum && quorum != found.GoalQuorum())
         {
             int there = coming.Length + staying.Count(one => _room.IsReachable(one.Node));
             Refuse(Key.Quorum, quorum <= there || quorum > after ? null
                 : $"it would stand still: writes would wait for {quorum} replicas, and {there} answer; " +
                 "bring the others back first");
-            Add(StepKind.SetQuorum, $"change quorum from {found.WriteQuorum} to {quorum}");
+            Add(StepKind.SetQuorum, $"change quorum from {found.GoalQuorum()} to {quorum}");
         }
 
         return staying;
@@ -108,8 +108,8 @@ internal sealed partial class ApplyPlanner
     private void CheckQuorum(VolumeView found, int before, int after) => Refuse(
         _wanted.WriteQuorum is null ? ReplicasKey : Key.Quorum,
         _wanted.WriteQuorum is { } quorum ? ClusterRules.ProblemOfQuorum(after, quorum)
-        : before == after || found.WriteQuorum == QuorumRule.Majority(before).WriteQuorum ? null
-        : $"its writes wait for {found.WriteQuorum} of {before} replicas, not for a majority; add " +
+        : before == after || found.GoalQuorum() == QuorumRule.Majority(before).WriteQuorum ? null
+        : $"its writes wait for {found.GoalQuorum()} of {before} replicas, not for a majority; add " +
         $"'{Key.Quorum}' to say for how many of {after} they wait");
 
     private void CheckRemoval(ReplicaView leaving, List<ReplicaView> staying) => Refuse(

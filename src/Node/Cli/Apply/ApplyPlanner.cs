@@ -127,12 +127,13 @@ internal sealed partial class ApplyPlanner
                 "or copy the data to a new volume");
         }
 
-        if (differences.Where(one => one.Key is Key.Ack or Key.OnQuorumLoss or Key.Failover).ToArray()
-            is { Length: > 0 } settings)
+        if (differences.Where(one => one.Key is Key.Ack or Key.OnQuorumLoss or Key.Failover or Key.Degrade)
+            .ToArray() is { Length: > 0 } settings)
         {
             Add(StepKind.Set, "change " + string.Join(", ", settings.Select(one =>
                 $"{one.Key} from {one.Now} to {one.Wanted}" +
-                (one.Key != Key.Failover && found.Attachment is not null ? " (at the next attach)" : ""))));
+                (one.Key is Key.Ack or Key.OnQuorumLoss && found.Attachment is not null
+                    ? " (at the next attach)" : ""))));
         }
 
         long size = _wanted.SizeBytes ?? found.SizeBytes;
@@ -187,7 +188,7 @@ internal sealed partial class ApplyPlanner
             string own = $" of volume {_wanted.Name} ";
             JobView? job =
                 jobs.FirstOrDefault(one => $"{one.Title} ".Contains(own, StringComparison.Ordinal)) ??
-                (_found!.Replicas.All(replica => replica.Decides) ? null : jobs.FirstOrDefault());
+                (_found!.Replicas.All(replica => replica.IsWanted()) ? null : jobs.FirstOrDefault());
             return job is not null ? $"job {job.Id} ({job.Title})"
                 : _found!.IsChanging ? "the change that is under way" : null;
         }

@@ -147,6 +147,10 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 {
                     Acknowledges = wanted.Acknowledges, OnQuorumLoss = wanted.OnQuorumLoss,
                     Failover = wanted.Failover,
+
+                    // An older daemon refuses the member, even if it asks for what that daemon does anyway.
+                    Degrade = wanted.Degrade == (step.Found!.Degrade ?? DegradePolicy.Never)
+                        ? null : wanted.Degrade,
                 },
                 ended),
             StepKind.ReplaceReplica =>

@@ -45,18 +45,26 @@ internal static class VolumeExport
     // It gives the number of replicas, not their nodes, which a rebuild or a balance may change.
     private static JsonObject Of(VolumeView volume)
     {
+        int replicas = volume.Replicas.Count(replica => replica.IsWanted());
         var json = new JsonObject
         {
             [Key.Name] = volume.Name,
             [Key.Size] = SizeText(volume.SizeBytes),
-            [Key.Replicas] = volume.Replicas.Count(replica => replica.Decides),
-            [Key.Quorum] = volume.WriteQuorum,
+            [Key.Replicas] = replicas,
+            [Key.Quorum] = volume.GoalQuorum(),
             [Key.Checksums] = volume.HasChecksums,
             [Key.BlockSize] = volume.BlockBytes,
             [Key.Ack] = ValueWords.Of(volume.Acknowledges),
             [Key.OnQuorumLoss] = ValueWords.Of(volume.OnQuorumLoss),
             [Key.Failover] = ValueWords.Of(volume.Failover),
         };
+
+        // Left out where it is the default in every cluster.
+        if (volume.Degrade is { } degrade &&
+            (degrade == DegradePolicy.Auto || replicas == DegradeRules.Pair))
+        {
+            json[Key.Degrade] = ValueWords.Of(degrade);
+        }
 
         if (volume.Attachment is { } now && !now.IsOfJob(isChanging: false))
         {

@@ -18,7 +18,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     private static readonly string[] s_volumeKeys =
     [
         Key.Name, Key.State, Key.Size, Key.Replicas, Key.Nodes, Key.Quorum, Key.Checksums, Key.BlockSize,
-        Key.Ack, Key.OnQuorumLoss, Key.Failover, Key.FailureDomain, Key.Attachment,
+        Key.Ack, Key.OnQuorumLoss, Key.Failover, Key.Degrade, Key.FailureDomain, Key.Attachment,
     ];
 
     private static readonly string[] s_attachmentKeys =
@@ -112,6 +112,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             Acknowledges = fields.Word<Acknowledgement>(Key.Ack),
             OnQuorumLoss = fields.Word<QuorumLossPolicy>(Key.OnQuorumLoss),
             Failover = fields.Word<FailoverPolicy>(Key.Failover),
+            Degrade = fields.Word<DegradePolicy>(Key.Degrade),
             RequiresDomains = fields.Word<DomainSpread>(Key.FailureDomain) == DomainSpread.Require,
             Attachment = attachment is FileValue.Mapping mapping
                 ? AttachmentOf(new FileFields(mapping, s_attachmentKeys, problems)) : null,

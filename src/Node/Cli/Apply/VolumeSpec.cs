@@ -20,6 +20,7 @@ internal static class VolumeKeys
     public const string Ack = "ack";
     public const string OnQuorumLoss = "on-quorum-loss";
     public const string Failover = "failover";
+    public const string Degrade = "degrade";
     public const string FailureDomain = "failure-domain";
     public const string Attachment = "attachment";
     public const string Node = "node";
@@ -63,6 +64,8 @@ internal sealed record VolumeSpec
 
     public FailoverPolicy? Failover { get; init; }
 
+    public DegradePolicy? Degrade { get; init; }
+
     /// <summary>Whether each new replica needs a failure domain of its own.</summary>
     public bool RequiresDomains { get; init; }
 
@@ -92,6 +95,7 @@ internal sealed record VolumeSpec
             Acknowledges = Acknowledges ?? default,
             OnQuorumLoss = OnQuorumLoss ?? default,
             Failover = Failover ?? default,
+            Degrade = Degrade,
             RequiresDomains = RequiresDomains,
             Nodes = Nodes ?? [],
         };
@@ -101,18 +105,19 @@ internal sealed record VolumeSpec
     /// <summary>How a volume differs, apart from its attachment.</summary>
     public IEnumerable<Difference> DifferencesOf(VolumeView volume)
     {
-        string[] nodes = [.. volume.Replicas.Where(one => one.Decides).Select(one => one.Node)];
+        string[] nodes = [.. volume.Replicas.Where(one => one.IsWanted()).Select(one => one.Node)];
         return Difference.Among(
             (VolumeKeys.Size, ByteSize.Exact(volume.SizeBytes),
                 SizeBytes is { } size ? ByteSize.Exact(size) : null),
             (VolumeKeys.Replicas, Text(nodes.Length), Text(Replicas)),
             (VolumeKeys.Nodes, Text(nodes), Text(Nodes)),
-            (VolumeKeys.Quorum, Text(volume.WriteQuorum), Text(WriteQuorum)),
+            (VolumeKeys.Quorum, Text(volume.GoalQuorum()), Text(WriteQuorum)),
             (VolumeKeys.Checksums, Text(volume.HasChecksums), Text(HasChecksums)),
             (VolumeKeys.BlockSize, Text(volume.BlockBytes), Text(BlockBytes)),
             (VolumeKeys.Ack, ValueWords.Of(volume.Acknowledges), Word(Acknowledges)),
             (VolumeKeys.OnQuorumLoss, ValueWords.Of(volume.OnQuorumLoss), Word(OnQuorumLoss)),
-            (VolumeKeys.Failover, ValueWords.Of(volume.Failover), Word(Failover)));
+            (VolumeKeys.Failover, ValueWords.Of(volume.Failover), Word(Failover)),
+            (VolumeKeys.Degrade, ValueWords.Of(volume.Degrade ?? DegradePolicy.Never), Word(Degrade)));
     }
 
     private static string? Text(int? number) => number?.ToString(CultureInfo.InvariantCulture);

@@ -13,6 +13,7 @@ namespace Ublk.Node.Monitoring.Page;
         typeof(WordConverter<NodeStanding>), typeof(WordConverter<VolumeStanding>),
         typeof(WordConverter<FailoverPolicy>), typeof(WordConverter<JobStage>),
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
+        typeof(WordConverter<DegradePolicy>),
     ])]
 [JsonSerializable(typeof(LossAnswer))]
 [JsonSerializable(typeof(ClusterPage))]

@@ -1,0 +1,70 @@
+using Ublk.Node.Common;
+using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
+using Ublk.Uring;
+using static Ublk.Node.Daemon.ClusterAccess;
+
+namespace Ublk.Node.Daemon;
+
+/// <content>The settings of a volume.</content>
+internal sealed partial class ClusterOperations
+{
+    // Enough for a writer whose replicas are in sync; a longer resync lifts the latch when it ends.
+    private static readonly TimeSpan s_latchLimit = TimeSpan.FromSeconds(10);
+
+    /// <inheritdoc/>
+    public async Task<VolumeView> SetAsync(
+        string volume, VolumeSettings settings, CancellationToken cancellationToken)
+    {
+        VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
+        if (settings.WriteQuorum is { } wanted &&
+            ClusterRules.ProblemOfQuorum(record.Configuration.Group.Replicas.Count, wanted) is { } problem)
+        {
+            throw new CommandException(ExitCode.Usage, problem);
+        }
+
+        if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null, Degrade: null })
+        {
+            await _cluster.UpdateVolumeAsync(
+                record,
+                now => new ChangeVolume(volume, now.Version)
+                {
+                    Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
+                    Failover = settings.Failover,
+
+                    // Older voters do not know the member, and can be there only while it is 'never'.
+                    Degrade = settings.Degrade == now.Degrade ? null : settings.Degrade,
+                },
+                cancellationToken).ConfigureAwait(false);
+        }
+
+        if (settings.WriteQuorum is { } quorum &&
+            (record.IsChanging || record.Configuration.Group.WriteQuorum != quorum))
+        {
+            await WithWriterAsync(volume, target => target.DecideAsync(
+                group => group with { WriteQuorum = quorum })).ConfigureAwait(false);
+        }
+
+        if (settings.Degrade == DegradePolicy.Auto)
+        {
+            await UnlatchAsync(volume, cancellationToken).ConfigureAwait(false);
+        }
+
+        return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
+    }
+
+    // Only a writer lifts the latch. The volume's view tells if it stays, so that is no failure.
+    private async Task UnlatchAsync(string volume, CancellationToken cancellationToken)
+    {
+        ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
+        VolumeRecord record = VolumeIn(snapshot.State, volume);
+        GroupRecord all = record.Wanted ?? record.Configuration.Group;
+        if (record is { IsLatched: true, Standing: VolumeStanding.Ready, Filling: null } &&
+            snapshot.OpenIn(record, all) == all.Replicas.Count)
+        {
+            await WithWriterAsync(volume, _ => Polling.AskAsync(
+                () => Metadata.State.Volume(volume), static now => now is { IsLatched: true }, s_latchLimit,
+                _time)).ConfigureAwait(false);
+        }
+    }
+}
