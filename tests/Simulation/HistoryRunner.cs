@@ -25,6 +25,7 @@ internal sealed class HistoryRunner
     private long _done;
     private long _secondLosses;
     private long _snapshots;
+    private long _excluding;
     private ulong _fingerprint;
     private int _failed;
     private (ulong Seed, Exception Why)? _failure;
@@ -91,6 +92,7 @@ internal sealed class HistoryRunner
             _fingerprint += history.Fingerprint;
             _secondLosses += history.HasSecondLoss ? 1 : 0;
             _snapshots += history.Snapshots;
+            _excluding += history.Exclusions > 0 ? 1 : 0;
             if (why is not null)
             {
                 _failed++;
@@ -128,6 +130,7 @@ internal sealed class HistoryRunner
             {
                 HistoryKind.SecondLoss => " --second-loss",
                 HistoryKind.Snapshots => " --snapshots",
+                HistoryKind.Witness => " --witness",
                 _ => "",
             };
             Console.Error.WriteLine($"replay it: eng/sim{kind} --first {failure.Seed} --seeds 1");
@@ -136,7 +139,7 @@ internal sealed class HistoryRunner
         double perMinute = _done / Math.Max(time.TotalMinutes, 1e-9);
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
-            $"{_snapshots} snapshots, {_failed} failed, in " +
+            $"{_excluding} with an exclusion, {_snapshots} snapshots, {_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");
         return _failure is null ? 0 : 1;
     }

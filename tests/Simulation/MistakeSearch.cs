@@ -54,8 +54,8 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         ulong seeds = ulong.Parse(args[0], CultureInfo.InvariantCulture);
         Mistake[] mistakes = args.Length > 1
             ? [.. args[1..].Select(Enum.Parse<Mistake>)]
-            : [.. Enum.GetValues<Mistake>().Skip(1).Except(s_unseen).Where(
-                mistake => mistake >= Mistake.CutWithoutPause == (kind == HistoryKind.Snapshots))];
+            : [.. Enum.GetValues<Mistake>().Skip(1).Except(s_unseen)
+                .Where(one => KindOf(one) == (kind == HistoryKind.SecondLoss ? HistoryKind.Mixed : kind))];
         using var search = new MistakeSearch(kind);
         int missed = 0;
         foreach (Mistake mistake in mistakes)
@@ -87,6 +87,13 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
 
         return (0, "nothing");
     }
+
+    private static HistoryKind KindOf(Mistake mistake) => mistake switch
+    {
+        >= Mistake.TooFewSurvivors => HistoryKind.Witness,
+        >= Mistake.CutWithoutPause => HistoryKind.Snapshots,
+        _ => HistoryKind.Mixed,
+    };
 
     // A seed that fails by itself says nothing about the mistake.
     private bool FailsAnyway(ulong seed)

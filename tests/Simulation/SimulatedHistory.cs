@@ -12,13 +12,17 @@ internal enum HistoryKind
     SecondLoss,
     /// <summary>A mixed one without decay, in which replicas are cut and read all the time.</summary>
     Snapshots,
+    /// <summary>A short one with a witness: replicas are excluded, and return.</summary>
+    Witness,
 }
 
 /// <summary>A history that has kept all guarantees.</summary>
 /// <param name="Fingerprint">Equal for two runs of one seed.</param>
 /// <param name="HasSecondLoss">Whether an in-sync replica was lost during the resync of another.</param>
 /// <param name="Snapshots">How many snapshots were taken and judged.</param>
-internal readonly record struct SimulatedHistory(ulong Fingerprint, bool HasSecondLoss, int Snapshots)
+/// <param name="Exclusions">How many exclusions the log has accepted.</param>
+internal readonly record struct SimulatedHistory(
+    ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions)
 {
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="kind">Which of its histories.</param>

@@ -52,7 +52,7 @@ internal enum FaultKind
 /// The world of a history, drawn entirely from its seed. Each fault is on or off, with a random frequency
 /// (swarm testing: a fault that would hide another is absent in half of the histories).
 /// </summary>
-internal sealed record SimulationOptions
+internal sealed partial record SimulationOptions
 {
     private static readonly int s_kinds = Enum.GetValues<FaultKind>().Length;
 
@@ -204,6 +204,7 @@ internal sealed record SimulationOptions
     public static SimulationOptions Draw(HistoryKind kind, ulong seed) => kind switch
     {
         HistoryKind.SecondLoss => Draw(seed).ForSecondLoss(),
+        HistoryKind.Witness => Draw(seed).WithWitness(),
         HistoryKind.Snapshots =>
             Draw(seed).WithOnly(Enum.GetValues<FaultKind>()[..(int)FaultKind.Rot]) with { Kind = kind },
         _ => Draw(seed),

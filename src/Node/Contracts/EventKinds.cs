@@ -20,7 +20,7 @@ internal static class EventKinds
         "certificate-not-renewed", "authority-not-renewed", "control-failed", "job-failed", "hook-failed",
         "detach-not-recorded", "volume-left", "drill-inconclusive", "audit-dropped", "notify-failed",
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
-        "snapshot-missed", "backup-failed", "backup-overdue", "trial-failed",
+        "snapshot-missed", "backup-failed", "backup-overdue", "trial-failed", "excluded",
     ];
 
     private static readonly string[] s_notes =
@@ -54,6 +54,7 @@ internal static class EventKinds
         ["backup-resumed"] = "backup-failed",
         ["backup-current"] = "backup-overdue",
         ["trial-recovered"] = "trial-failed",
+        ["regrouped"] = "excluded",
     };
 
     private static readonly string[] s_nodePrefixes =

@@ -35,6 +35,7 @@ internal static partial class ClusterMachine
             GivenUp =
                 [.. volume.GivenUp ?? [], .. volume.Replicas.Select(one => one.Id).Except(group.Replicas)],
             Wanted = null,
+            IsLatched = volume.Degrade == DegradePolicy.Auto, // The kept replicas may differ.
             Epoch = volume.Epoch + ForgottenNumbers,
             Configuration = volume.Configuration with
             {

@@ -1,6 +1,7 @@
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -57,6 +58,21 @@ internal static class AttachmentRules
         ServedLife last = served?.Epoch > recorded.Epoch && isDead(served.Nonce)
             ? served : new ServedLife(recorded.Nonce, recorded.Epoch);
         return isDead(last.Nonce) ? last : last with { Nonce = 0 };
+    }
+
+    /// <summary>
+    /// Whether a writer must get new epochs from the log, and so the newest configuration, although it has
+    /// some left.
+    /// </summary>
+    /// <param name="volume">The volume, as this node knows it.</param>
+    /// <param name="proposed">The last exclusion that this node has proposed since its boot.</param>
+    /// <param name="isRebooted">Whether the attachment is from before this node's boot.</param>
+    public static bool NeedsLog(VolumeRecord volume, ProposedExclusion? proposed, bool isRebooted)
+    {
+        bool isOpen = proposed?.IsOpen(volume.Attachment?.Epoch ?? 0, volume.Configuration.Number) == true;
+
+        // A lone replica asks nobody else. An operator may have given it up while the node was off.
+        return isOpen || (isRebooted && (volume.Degrade == DegradePolicy.Auto || volume.Wanted is not null));
     }
 
     /// <summary>The exception for a refused metadata command.</summary>

@@ -117,6 +117,7 @@ internal sealed partial class ServedVolume
                     return;
                 }
 
+                await AllowAsync(volume, _host.Metadata.State).ConfigureAwait(false);
                 await Task.WhenAny(volume.Served, Task.Delay(s_attemptPause, _host.Time, ending))
                     .ConfigureAwait(false);
                 ending.ThrowIfCancellationRequested();
@@ -262,8 +263,12 @@ internal sealed partial class ServedVolume
             return true;
         }
 
-        (PrimaryStage stage, ulong number, long size) = await Loop.InvokeAsync(
-            () => (attached.Stage, attached.ConfigurationNumber, attached.SizeBytes)).ConfigureAwait(false);
+        Degrading degrading = VolumePlaces.DegradingOf(volume, state);
+        (PrimaryStage stage, ulong number, long size) = await Loop.InvokeAsync(() =>
+        {
+            attached.Allow(degrading);
+            return (attached.Stage, attached.ConfigurationNumber, attached.SizeBytes);
+        }).ConfigureAwait(false);
         if (stage == PrimaryStage.Ended)
         {
             _loss ??= $"the replicas of volume {Name} follow another writer";
@@ -284,7 +289,8 @@ internal sealed partial class ServedVolume
 
         if (number == volume.Configuration.Number)
         {
-            return await ConfirmAsync(volume).ConfigureAwait(false);
+            return await ConfirmAsync(volume).ConfigureAwait(false) |
+                await RegroupAsync(attached, volume).ConfigureAwait(false);
         }
 
         if (number < volume.Configuration.Number && _change is not { IsCompleted: false })

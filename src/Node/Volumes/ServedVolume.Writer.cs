@@ -77,6 +77,7 @@ internal sealed partial class ServedVolume
         BlockBytes = volume.BlockBytes,
         HasChecksums = volume.HasChecksums,
         NextEpoch = NextEpochAsync,
+        Log = this,
         MaxRequests = MaxRequests,
         Contention = _seat.Home.Replicas.Contention,
     };

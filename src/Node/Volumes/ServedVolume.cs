@@ -37,6 +37,7 @@ internal sealed partial class ServedVolume : IDisposable
         _host = host;
         _order = order;
         _frontends = new VolumeFrontends(host, order);
+        _excluding = host.Run.ExclusionOf(Name);
     }
 
     /// <summary>Name of the volume.</summary>
@@ -201,7 +202,7 @@ internal sealed partial class ServedVolume : IDisposable
 
     private async Task<Epoch> NextEpochAsync(Epoch above)
     {
-        if (_epochs.TryNext(above.Value, out ulong next))
+        if (!NeedsLog() && _epochs.TryNext(above.Value, out ulong next))
         {
             return new Epoch(next);
         }

@@ -1,7 +1,9 @@
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
@@ -12,6 +14,31 @@ internal static class VolumePlaces
 {
     /// <summary>A volume's identifier.</summary>
     public static VolumeId IdOf(VolumeRecord volume) => new(HexIds.Parse(volume.Id));
+
+    /// <summary>What a volume's writer may do about absent replicas.</summary>
+    public static Degrading DegradingOf(VolumeRecord volume, ClusterState state) =>
+        volume is { Degrade: DegradePolicy.Never, Wanted: null } ? Degrading.Never : new Degrading
+        {
+            MayExclude = volume.MayExclude,
+            MayShrink = volume.Degrade == DegradePolicy.Auto,
+            Wanted = volume.Wanted is { } wanted ? VolumeGroups.GroupOf(volume, wanted) : null,
+            Leaving = VolumeGroups.PlacesOf(volume, volume.Replicas
+                .Where(replica => state.Node(replica.Node)?.Maintenance is not null).Select(one => one.Id)),
+        };
+
+    /// <summary>What a new attempt of a volume's writer begins with.</summary>
+    public static VolumeTerms TermsOf(VolumeRecord volume, ClusterState state)
+    {
+        var members = new ReplicaMember?[ReplicaMask.Places];
+        foreach (ReplicaRecord replica in volume.Replicas)
+        {
+            members[replica.Place] = MemberOf(replica);
+        }
+
+        return new VolumeTerms(
+            VolumeGroups.ConfigurationOf(volume), members, volume.Configuration.SizeBytes,
+            DegradingOf(volume, state));
+    }
 
     /// <summary>
     /// The replica in each place, up to the highest occupied place. A replica served on this node is accessed
@@ -47,9 +74,10 @@ internal static class VolumePlaces
     public static VolumePlace ByAddress(
         VolumeRecord volume, ReplicaRecord replica, ClusterState state, AddressBook book,
         NodeLoop loop) => new(
-        new ReplicaMember(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation))),
-        null,
-        state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
+        MemberOf(replica), null, state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
+
+    private static ReplicaMember MemberOf(ReplicaRecord replica) =>
+        new(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation)));
 
     private static ReplicaPeerOptions PeerOf(
         VolumeRecord volume, NodeRecord node, AddressBook book, NodeLoop loop) => new()

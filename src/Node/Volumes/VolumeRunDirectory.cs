@@ -1,5 +1,6 @@
 using System.Globalization;
 using Ublk.Node.Common;
+using Ublk.Replication.State;
 
 namespace Ublk.Node.Volumes;
 
@@ -80,13 +81,22 @@ internal sealed class VolumeRunDirectory(string root)
 
     /// <summary>The daemon run that last served a volume; null if unknown.</summary>
     /// <param name="volume">Its name.</param>
-    public ServedLife? ServerOf(string volume)
+    public ServedLife? ServerOf(string volume) =>
+        PairIn(ServerPath(volume)) is var (nonce, epoch) ? new ServedLife(nonce, epoch) : null;
+
+    /// <summary>The exclusion that this node has last proposed for a volume; null for none.</summary>
+    /// <param name="volume">Its name.</param>
+    public ProposedExclusion? ExclusionOf(string volume) =>
+        PairIn(ExclusionPath(volume)) is var (epoch, number) ? new ProposedExclusion(epoch, number) : null;
+
+    /// <summary>Records an exclusion before it is proposed: the log may accept it after this run.</summary>
+    /// <param name="volume">Its name.</param>
+    /// <param name="proposed">What it is based on.</param>
+    public void KeepExclusion(string volume, ProposedExclusion proposed)
     {
-        string path = ServerPath(volume);
-        string[] words = File.Exists(path) ? File.ReadAllText(path).Split(' ') : [];
-        return words.Length == 2 && ulong.TryParse(words[0], CultureInfo.InvariantCulture, out ulong nonce) &&
-            ulong.TryParse(words[1], CultureInfo.InvariantCulture, out ulong epoch)
-            ? new ServedLife(nonce, epoch) : null;
+        Create();
+        WholeFile.Write(ExclusionPath(volume),
+            string.Create(CultureInfo.InvariantCulture, $"{proposed.Epoch} {proposed.Configuration}"));
     }
 
     /// <summary>
@@ -116,6 +126,7 @@ internal sealed class VolumeRunDirectory(string root)
         if (Directory.Exists(_path))
         {
             File.Delete(ServerPath(volume));
+            File.Delete(ExclusionPath(volume));
             ForgetStandby(volume);
         }
     }
@@ -185,6 +196,15 @@ internal sealed class VolumeRunDirectory(string root)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]
         : [];
+
+    private static (ulong First, ulong Second)? PairIn(string path)
+    {
+        string[] words = File.Exists(path) ? File.ReadAllText(path).Split(' ') : [];
+        return words.Length == 2 && ulong.TryParse(words[0], CultureInfo.InvariantCulture, out ulong first) &&
+            ulong.TryParse(words[1], CultureInfo.InvariantCulture, out ulong second) ? (first, second) : null;
+    }
+
+    private string ExclusionPath(string volume) => Path.Combine(_path, $"{volume}.exclusion");
 
     private string DevicePath(string volume) => Path.Combine(_path, $"{volume}.device");
 

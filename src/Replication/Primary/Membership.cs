@@ -27,6 +27,7 @@ internal sealed class Membership
         _effects = effects;
         Current = options.Configuration;
         SizeBytes = options.SizeBytes;
+        Degrading = options.Degrading;
         for (int place = 0; place < options.Members.Count; place++)
         {
             _members[place] = options.Members[place];
@@ -39,8 +40,14 @@ internal sealed class Membership
     /// <summary>The size in force.</summary>
     public long SizeBytes { get; private set; }
 
-    /// <summary>Number of the newest configuration, in force or not. Promises carry it.</summary>
-    public ConfigurationNumber Newest => new((_next ?? Current).Number);
+    /// <summary>What the metadata allows.</summary>
+    public Degrading Degrading { get; set; }
+
+    /// <summary>The newest configuration, in force or not.</summary>
+    public VolumeConfiguration Latest => _next ?? Current;
+
+    /// <summary>Its number. Promises carry it.</summary>
+    public ConfigurationNumber Newest => new(Latest.Number);
 
     /// <summary>Whether the newest one is not in force yet.</summary>
     public bool IsChanging => _next is not null;
@@ -68,7 +75,7 @@ internal sealed class Membership
         get
         {
             bool isNamed = true;
-            foreach (int place in (_next ?? Current).Members)
+            foreach (int place in Latest.Members)
             {
                 isNamed &= _members[place] is not null;
             }
@@ -140,7 +147,7 @@ internal sealed class Membership
             return;
         }
 
-        VolumeConfiguration newest = _next ?? Current;
+        VolumeConfiguration newest = Latest;
         bool isJoint = newest.Next is not null;
         ReplicaGroup last = newest.Next ?? newest.Group;
         _effects.Send(place, new Configure
@@ -172,7 +179,8 @@ internal sealed class Membership
             return false;
         }
 
-        ReplicaMask gone = Current.Members.Outside(next.Members);
+        // An excluded replica stays as a learner.
+        ReplicaMask gone = Current.Members.Outside(next.Members | (Degrading.Wanted?.Members ?? default));
         Current = next;
         SizeBytes = _nextSizeBytes;
         _next = null;

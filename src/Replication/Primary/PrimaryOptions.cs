@@ -23,7 +23,8 @@ public enum PrimaryStage : byte
     Ended,
     /// <summary>
     /// This attempt has failed. Either a higher epoch was promised or a source replica was lost before
-    /// serving began, or no replica has some region any more. Try again with a higher epoch.
+    /// serving began, or no replica has some region any more, or only an exclusion lets the volume go on. Try
+    /// again with a higher epoch.
     /// </summary>
     Failed,
 }
@@ -62,6 +63,15 @@ public sealed record PrimaryOptions
     /// Replicas that an operator has declared permanently lost. Recovery does not wait for their claims.
     /// </summary>
     public ReplicaMask GivenUp { get; init; }
+
+    /// <summary>What the metadata allows when the attempt begins.</summary>
+    public Degrading Degrading { get; init; } = Degrading.Never;
+
+    /// <summary>How long the writer waits before it changes the group.</summary>
+    public DegradeTimes DegradeTimes { get; init; } = new();
+
+    /// <summary>The replicas that have ended the previous attempt.</summary>
+    public Suspects Suspects { get; init; }
 
     /// <summary>Place of the local replica; −1 without one.</summary>
     public int Local { get; init; } = -1;

@@ -32,7 +32,7 @@ internal sealed partial class Promotion
     private void OnCopyFailed(RegionCopy copy, int place, AnswerStatus status)
     {
         _effects.Close(place, CloseReason.Failed, AnswerWords.NotCopied(copy.Region, status));
-        Fail();
+        Fail(ReplicaMask.Of(place));
     }
 
     private void EndWhenCopied()

@@ -36,6 +36,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         _options = options;
         _effects = effects;
         _membership = membership;
+        _survivors = new Survivors(options, effects, membership);
         Copies = new RegionCopies(options, ids, effects)
         {
             Next = underWay => underWay < options.RegionsAtOnce ? NextCopy() : null,
@@ -87,6 +88,7 @@ internal sealed partial class Promotion : IReplicaAnswers
     {
         if (Stage == PrimaryStage.Claiming && _membership.Decides(place))
         {
+            _survivors.OnSession(place);
             _effects.Send(place, Wanted);
         }
     }
@@ -99,11 +101,12 @@ internal sealed partial class Promotion : IReplicaAnswers
         {
             _claims[place] = null;
             _complete = _complete.Without(place);
-            CompareWhenConfigured();
+            _survivors.OnLost(place);
+            CompareWhenConfigured(lost: ReplicaMask.Of(place));
         }
         else if (Stage is PrimaryStage.Comparing or PrimaryStage.Reconciling && _complete.Has(place))
         {
-            Fail();
+            Fail(ReplicaMask.Of(place));
         }
         else if (Stage == PrimaryStage.Reconciling && _lagging.Has(place))
         {
@@ -115,7 +118,7 @@ internal sealed partial class Promotion : IReplicaAnswers
             _targets = _targets.Without(place);
             if (!_options.Configuration.HasWriteQuorum(_targets) || Led?.Leader == place)
             {
-                Fail();
+                Fail(ReplicaMask.Of(place));
             }
         }
     }
@@ -141,9 +144,6 @@ internal sealed partial class Promotion : IReplicaAnswers
             Fail();
         }
     }
-
-    /// <summary>Fails this attempt, because a replica has promised a higher epoch.</summary>
-    public void OnOutbid() => Fail();
 
     /// <inheritdoc/>
     public void OnClaimEntries(int place, scoped in ClaimEntries entries, long now)
@@ -183,13 +183,15 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
 
         ReplicaClaim?[] complete = ClaimsOf(_complete);
-        if (!ClaimRules.AreEnough(_options.Configuration, complete, _options.GivenUp))
+        bool areEnough = ClaimRules.AreEnough(_options.Configuration, complete, _options.GivenUp);
+        if (_survivors.Consider(complete, areEnough, now) || !areEnough)
         {
             _enoughAt = long.MaxValue;
             return;
         }
 
         _enoughAt = Math.Min(_enoughAt, now);
+        _startsSince = now;
         bool isEverybody = (_complete | _options.GivenUp).HasAll(_options.Configuration.Members);
         if (isEverybody || now >= _enoughAt + _options.ClaimGraceNs)
         {
@@ -242,28 +244,6 @@ internal sealed partial class Promotion : IReplicaAnswers
         new Sequence(FirstSequence), new Sequence(position), new Sequence(common),
         new Epoch(History!.Former));
 
-    // Drops replicas whose reply has timed out. The next attempt includes such a replica if its disk has
-    // responded by then, or continues without it.
-    private void LeaveSilent(long now)
-    {
-        ReplicaMask silent = Stage switch
-        {
-            PrimaryStage.Configuring when now >= _enoughAt + _options.AnswerLimitNs => _unconfigured,
-            PrimaryStage.Reconciling => Copies.SilentFor(_options.AnswerLimitNs),
-            _ => default,
-        };
-        if (!silent.IsEmpty && ClaimRules.AreEnough(
-            _options.Configuration, ClaimsOf(_complete.Outside(silent)), _options.GivenUp))
-        {
-            foreach (int place in silent)
-            {
-                _effects.Close(place, CloseReason.TimedOut, "the replica's disk does not answer");
-            }
-
-            Fail();
-        }
-    }
-
     private ReplicaClaim?[] ClaimsOf(ReplicaMask places) =>
         [.. _claims.Select((claim, place) => places.Has(place) ? claim : null)];
 
@@ -286,7 +266,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         CompareWhenConfigured();
     }
 
-    private void CompareWhenConfigured()
+    private void CompareWhenConfigured(ReplicaMask lost = default)
     {
         _unconfigured &= _complete;
         if (Stage != PrimaryStage.Configuring || !_unconfigured.IsEmpty)
@@ -300,7 +280,7 @@ internal sealed partial class Promotion : IReplicaAnswers
         }
         else
         {
-            Fail();
+            Fail(lost);
         }
     }
 
@@ -344,11 +324,5 @@ internal sealed partial class Promotion : IReplicaAnswers
         Led = isMuch ? LedStart.TryPlan(_plan, _claims, History!, _targets) : null;
         Copies.Begin();
         EndWhenCopied();
-    }
-
-    private void Fail()
-    {
-        Stage = PrimaryStage.Failed;
-        Copies.Clear();
     }
 }

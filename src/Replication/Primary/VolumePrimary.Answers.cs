@@ -23,6 +23,7 @@ public sealed partial class VolumePrimary
     {
         if (flushed.Epoch == _options.Epoch && flushed.Status == AnswerStatus.Ok)
         {
+            _promotion.OnFlushed(place);
             _volume?.OnReport(place, flushed.Applied.Value, flushed.Durable.Value, _now);
         }
     }

@@ -37,6 +37,7 @@ public sealed partial class VolumePrimary
                 }
             }
 
+            _regrouping.OnTick(_volume, _now);
             _volume.OnTick(_now);
         }
 

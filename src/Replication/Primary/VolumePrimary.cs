@@ -23,6 +23,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     private readonly Admissions _admissions;
     private readonly PeerReads _reads;
     private readonly Scrub _scrub;
+    private readonly Regrouping _regrouping;
     private readonly bool[] _isOpen = new bool[ReplicaMask.Places];
     private VolumeMachine? _volume;
     private long _now;
@@ -40,6 +41,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         _admissions = new Admissions(options, ids, effects, _promotion, _membership);
         _reads = new PeerReads(options.Epoch, ids, effects);
         _scrub = new Scrub(options, ids, effects);
+        _regrouping = new Regrouping(options, effects, _membership);
     }
 
     /// <summary>The current stage.</summary>
@@ -127,6 +129,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload, long now)
     {
         SetClock(now);
+        _regrouping.Hear(place, now);
         switch (head.Kind)
         {
             case MessageKind.Applied: OnApplied(place, head.Read<Applied>()); break;
@@ -248,7 +251,12 @@ public sealed partial class VolumePrimary : IVolumeEffects
     {
         SetClock(now);
         _promotion.OnTick(now);
-        _volume?.OnTick(now);
+        if (_volume is not null)
+        {
+            _regrouping.OnTick(_volume, now);
+            _volume.OnTick(now);
+        }
+
         _promotion.Copies.Begin();
         _admissions.OnTick();
         if (_admissions.IsAtImpasse)

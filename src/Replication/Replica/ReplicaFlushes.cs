@@ -15,6 +15,7 @@ internal sealed class ReplicaFlushes
     private readonly ReplicaProgress _progress;
     private readonly Queue<PendingFlush> _pending = new(64);
     private readonly Queue<PendingFlush> _pendingSyncs = new(64);
+    private (PendingFlush Flush, ulong Sync)? _ofClaim;
     private ulong _syncedThrough;
     private ulong _onMedia;
     private bool _isWanted;
@@ -63,6 +64,18 @@ internal sealed class ReplicaFlushes
         Step();
     }
 
+    /// <summary>
+    /// A candidate wants the whole claim on stable media. D says nothing of operations that were applied out
+    /// of order, so this always takes a sync of its own.
+    /// </summary>
+    /// <param name="session">The session to reply to.</param>
+    /// <param name="flush">The request.</param>
+    public void AddOfClaim(int session, in Flush flush)
+    {
+        _ofClaim = (new PendingFlush(session, flush.Epoch.Value, flush.Through.Value), Begun + 1);
+        WantAnyway();
+    }
+
     /// <summary>A start is durable: sequences that were synced before it may be applied anew.</summary>
     public void OnStarted()
     {
@@ -90,6 +103,7 @@ internal sealed class ReplicaFlushes
         IsHeld = false;
         _pending.Clear();
         _pendingSyncs.Clear();
+        _ofClaim = null;
         _isWanted = false;
     }
 
@@ -147,6 +161,12 @@ internal sealed class ReplicaFlushes
     {
         IsBusy = _isRecording = false;
         Ended++;
+        if (_ofClaim is { } claimed && Ended >= claimed.Sync)
+        {
+            _ofClaim = null;
+            _pending.Enqueue(claimed.Flush);
+        }
+
         Step();
     }
 
@@ -155,6 +175,7 @@ internal sealed class ReplicaFlushes
     {
         IsBusy = _isRecording = false;
         _pendingSyncs.Clear(); // The writer's session ends.
+        _ofClaim = null;
         while (_pending.TryDequeue(out PendingFlush flush))
         {
             Answer(flush, AnswerStatus.Failed);

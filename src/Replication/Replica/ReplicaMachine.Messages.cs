@@ -258,13 +258,21 @@ public sealed partial class ReplicaMachine
 
     private string? OnFlush(int session, in Flush flush)
     {
-        if (!TakesOperationsOf(flush.Epoch))
+        if (TakesOperationsOf(flush.Epoch))
+        {
+            _promises.OnCommitted(flush.Committed);
+            _flushes.Add(session, flush);
+            return null;
+        }
+
+        // A candidate flushes what the replica has claimed, before it proposes an exclusion.
+        if (flush.Epoch.Value != _promises.Current.Epoch || _promises.IsAsked ||
+            flush.Through.Value != _progress.Applied)
         {
             return "a flush of an epoch that has not started here";
         }
 
-        _promises.OnCommitted(flush.Committed);
-        _flushes.Add(session, flush);
+        _flushes.AddOfClaim(session, flush);
         return null;
     }
 

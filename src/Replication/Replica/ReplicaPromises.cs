@@ -84,8 +84,7 @@ internal sealed class ReplicaPromises
             return false;
         }
 
-        _isAskedByHolder = wanted.Writer == _grantsOf && entry.Epoch == Current.Epoch &&
-            wanted.Writer == Current.Writer;
+        _isAskedByHolder = wanted.Writer == _grantsOf;
         _grantEnds = IsOfDead(wanted) ? Math.Min(_grantEnds, _context.Now) : _grantEnds;
         _isDurable &= entry == Current;
         Current = entry;
@@ -114,8 +113,8 @@ internal sealed class ReplicaPromises
     public bool IsOverdue =>
         IsAsked && _context.Now - _askedAt > _context.Options.DrainLimitNs && !WaitsForGrant;
 
-    // A writer that lost a session asks again within its attempt, and keeps reading meanwhile. Its grant
-    // stays valid and makes other writers wait, but not this one.
+    // A writer that lost a session asks again within its attempt, and keeps reading meanwhile; before
+    // its next attempt it stops reading. Its grant stays valid and makes other writers wait, but not this one.
     private bool WaitsForGrant => _context.Now < _grantEnds && !_isAskedByHolder;
 
     /// <summary>Takes the session that waits for the claim.</summary>

@@ -57,6 +57,9 @@ public sealed record ClusterVolumeOptions
     /// </summary>
     public required Func<Epoch, Task<Epoch>> NextEpoch { get; init; }
 
+    /// <summary>The metadata log; without it, no replica is ever excluded.</summary>
+    public IVolumeLog? Log { get; init; }
+
     /// <summary>Shared by the volumes whose bulk writes yield to each other's commits.</summary>
     public Contention Contention { get; init; } = new();
 

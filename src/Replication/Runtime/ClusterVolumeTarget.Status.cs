@@ -60,6 +60,7 @@ public sealed partial class ClusterVolumeTarget
     private void UpdateStatus()
     {
         bool isWaiting = Stage == PrimaryStage.Serving && !IsLeased;
+        Problem = Stage == PrimaryStage.Serving ? null : Problem;
         _hadLeaseAt = isWaiting ? _hadLeaseAt : Now;
         for (int place = 0; place < _places.Length; place++)
         {

@@ -16,6 +16,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     private readonly ServedReplica? _local;
     private readonly VolumePlace[] _places = new VolumePlace[ReplicaMask.Places];
     private readonly TimeProvider _time;
+    private readonly DegradeTimes _times = new();
     private bool _arePeersClosed;
 
     private ClusterVolumeTarget(
@@ -87,22 +88,23 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             (link as PeerLink)?.OnTick();
         }
 
+        StepExclusion();
         UpdateStatus();
     }
 
-    private protected override void AskForEpoch(Epoch above) => _ = Task.Run(async () =>
+    private protected override void AskForEpoch(Epoch above)
     {
-        try
-        {
-            Epoch epoch = await _options.NextEpoch(above).ConfigureAwait(false);
-            _ = Loop.Post(() => OnEpoch(epoch));
-        }
-        catch (Exception failure) when (
-            failure is IOException or TimeoutException or InvalidOperationException)
-        {
-            _ = Loop.Post(() => OnNoEpoch(failure.Message));
-        }
-    });
+        (Exclusion? exclusion, Epoch promised, Epoch next) = (_exclusion, Epoch, default);
+        _exclusion = null;
+        AskLog(
+            async () =>
+            {
+                await (exclusion is null ? Task.CompletedTask : _options.Log!.ProposeAsync(promised, exclusion))
+                    .ConfigureAwait(false);
+                next = await _options.NextEpoch(above).ConfigureAwait(false);
+            },
+            () => OnEpoch(next), OnNoEpoch);
+    }
 
     private protected override void CloseReplicas()
     {
@@ -147,6 +149,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     private void OnEpoch(Epoch epoch)
     {
         Problem = null;
+        AdoptTerms();
         Begin(new PrimaryOptions
         {
             Volume = _options.Volume,
@@ -154,6 +157,9 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             Writer = _options.Writer,
             Former = _options.Former,
             Configuration = _configuration,
+            Degrading = _degrading,
+            DegradeTimes = _times,
+            Suspects = Writer.HasBegun ? Primary.Suspects : default,
             Members = [.. _places.Select(place => place.Member)],
             Local = Array.FindIndex(_places, place => place.Local is not null),
             SizeBytes = _wantedBytes,

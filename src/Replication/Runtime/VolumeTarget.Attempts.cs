@@ -8,7 +8,8 @@ namespace Ublk.Replication.Runtime;
 /// <content>The life of the writer: one attempt per epoch, until the volume is stopped.</content>
 public abstract partial class VolumeTarget
 {
-    private const long AttemptPauseNs = 200_000_000, LeaveLimitNs = 1_000_000_000;
+    private protected const long AttemptPauseNs = 200_000_000;
+    private const long LeaveLimitNs = 1_000_000_000;
 
     private readonly LoopTimer _timer;
     private readonly TaskCompletionSource _served = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -65,7 +66,9 @@ public abstract partial class VolumeTarget
                 break;
             case PrimaryStage.Failed:
                 AbandonChange();
-                RetryLater();
+
+                // The host has waited for the silent replicas already.
+                _nextAttemptAt = Now + (Primary.Suspects.Silent.IsEmpty ? AttemptPauseNs : 0);
                 break;
             case PrimaryStage.Ended:
                 AbandonChange(); // Fenced: the machine now fails every request.

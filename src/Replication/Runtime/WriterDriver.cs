@@ -116,10 +116,23 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="options">The attempt: an epoch of its own.</param>
     public void Begin(PrimaryOptions options)
     {
-        _primary?.Volume?.TakeLeft((request, completion) => _left.Add((request, completion)));
+        TakeLeft();
         _payloads.ReturnAll();
         _primary = new VolumePrimary(options, this);
     }
+
+    /// <summary>Fails the requests that wait for the next attempt, except reads.</summary>
+    public void FailLeftChanges()
+    {
+        TakeLeft();
+        List<(BlockRequest Request, IBlockCompletion Completion)> changes =
+            _left.FindAll(left => left.Request.Operation != BlockOperation.Read);
+        _ = _left.RemoveAll(left => left.Request.Operation != BlockOperation.Read);
+        changes.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.IoError));
+    }
+
+    private void TakeLeft() =>
+        _primary?.Volume?.TakeLeft((request, completion) => _left.Add((request, completion)));
 
     /// <summary>Stops reading from the local replica, which has left the volume.</summary>
     public void LeaveLocal() => _isLocalGone = true;
@@ -157,7 +170,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             return;
         }
 
-        if (Primary.Volume is null)
+        if (Primary.Volume is null || Primary.Stage == PrimaryStage.Failed)
         {
             _left.Add((request, completion));
             return;
@@ -239,6 +252,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         _isFreed = true; // First, because a completion may submit another request.
         _alarm.Cancel();
+        TakeLeft();
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
         _payloads.ReturnAll();

@@ -5,6 +5,20 @@ namespace Ublk.Replication.State;
 /// <param name="Survivors">The replicas that go on.</param>
 public sealed record Exclusion(ulong Configuration, ReplicaMask Survivors);
 
+/// <summary>What an exclusion that was sent to the log is based on.</summary>
+/// <param name="Epoch">The first epoch of the attachment.</param>
+/// <param name="Configuration">The number of the configuration.</param>
+public sealed record ProposedExclusion(ulong Epoch, ulong Configuration)
+{
+    /// <summary>
+    /// E3: whether the log may still accept it. So long the survivors must stay as they were checked, and the
+    /// writer begins no attempt. New epochs from the log end that.
+    /// </summary>
+    /// <param name="epoch">The first epoch of the attachment, as far as the writer knows.</param>
+    /// <param name="configuration">The number of the configuration, likewise.</param>
+    public bool IsOpen(ulong epoch, ulong configuration) => epoch <= Epoch && configuration <= Configuration;
+}
+
 /// <summary>
 /// Which replicas may go on without the others (docs/REPLICATION.md, section 12). The writer and the
 /// metadata log both decide by these functions.

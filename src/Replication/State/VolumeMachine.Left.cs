@@ -27,6 +27,13 @@ public sealed partial class VolumeMachine
         }
     }
 
+    /// <summary>Whether requests wait without a quorum even if they are set to fail then.</summary>
+    internal bool ExpectsExclusion
+    {
+        get => _writes.ExpectsExclusion;
+        set => _writes.ExpectsExclusion = value;
+    }
+
     /// <summary>Stops serving; pending requests wait for the next epoch.</summary>
     /// <param name="now">The clock.</param>
     public void GiveUp(long now)

@@ -280,7 +280,7 @@ public sealed partial class VolumeMachine
         }
 
         AnswerAll(now, BlockStatus.TimedOut);
-        if (_options.OnQuorumLoss == QuorumLoss.Error && !_replicas.CanServe)
+        if (_options.OnQuorumLoss == QuorumLoss.Error && _writes.IsQuorumLost)
         {
             FailWhatWaits();
         }

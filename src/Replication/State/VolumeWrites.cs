@@ -70,6 +70,12 @@ internal sealed partial class VolumeWrites
     /// <summary>No operation gets a sequence before this time.</summary>
     public long HeldUntil { get; set; } = long.MinValue;
 
+    /// <inheritdoc cref="VolumeMachine.ExpectsExclusion"/>
+    public bool ExpectsExclusion { get; set; }
+
+    /// <summary>Whether too few replicas are there, and no exclusion is about to mend that.</summary>
+    public bool IsQuorumLost => !_replicas.CanServe && !ExpectsExclusion;
+
     /// <summary>Called with the first read that waited for an operation which has its quorum now.</summary>
     public required Action<ulong> OnAcknowledged { get; init; }
 
@@ -77,7 +83,7 @@ internal sealed partial class VolumeWrites
     /// <param name="id">The request.</param>
     public void Start(ulong id)
     {
-        if (_options.OnQuorumLoss == QuorumLoss.Error && (!_replicas.CanServe || !HasRoom))
+        if (_options.OnQuorumLoss == QuorumLoss.Error && (IsQuorumLost || !HasRoom))
         {
             _ = _requests.TryFind(id, out int slot);
             _requests.Answer(slot, HasRoom ? BlockStatus.IoError : BlockStatus.NoSpace);

@@ -337,6 +337,20 @@ internal enum Mistake
     /// A copy replaces a version of an abandoned history by that of its source. Breaks section 11.
     /// </summary>
     GhostHidesWrite,
+    /// <summary>Any one replica may go on alone. Breaks E1.</summary>
+    TooFewSurvivors,
+    /// <summary>A replica goes on alone although it is voided or misses regions. Breaks E2.</summary>
+    SurvivorNotWhole,
+    /// <summary>Survivors that differ count as whole. Breaks E2.</summary>
+    SurvivorsDiffer,
+    /// <summary>A writer serves again while the log may still accept its exclusion. Breaks E3.</summary>
+    ServedWhileProposed,
+    /// <summary>The log accepts the exclusion of a writer that has lost the volume. Breaks E4.</summary>
+    ExcludedByFormerWriter,
+    /// <summary>The survivors are not told of the exclusion before they serve. Breaks E5.</summary>
+    ExclusionNotRecorded,
+    /// <summary>An exclusion is proposed before the survivors are flushed. Breaks E6.</summary>
+    SurvivorsNotFlushed,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

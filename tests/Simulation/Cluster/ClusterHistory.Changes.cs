@@ -165,7 +165,7 @@ internal sealed partial class ClusterHistory
 
         if (machine.Configuration.Number < Newest.Configuration.Number)
         {
-            writer.Reconfigure(Newest);
+            writer.Reconfigure(Newest.Configuration, Newest.SizeBytes);
         }
         else if (machine.Configuration.Next is { } next && machine.IsSettled)
         {

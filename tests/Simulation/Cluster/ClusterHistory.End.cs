@@ -24,7 +24,8 @@ internal sealed partial class ClusterHistory
     private void Converge()
     {
         Calm();
-        RunUntil(() => _client.IsDone && IsWhole && !IsChanging, EndLimitNs, mustCome: true);
+        RunUntil(() => _client.IsDone && IsWhole && !IsChanging && _log?.State.Wanted is null,
+            EndLimitNs, mustCome: true);
         MendRot();
         LookAtEverything();
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);

@@ -166,7 +166,7 @@ internal sealed partial class ClusterHistory
         {
             bool wasWriter = primary == _writer;
             Retire(primary);
-            if (wasWriter)
+            if (wasWriter && _log is null)
             {
                 Want(_random.Below(5 * _options.OutageNs));
             }
@@ -185,7 +185,7 @@ internal sealed partial class ClusterHistory
     private void Start(int index)
     {
         SimulatedNode node = _nodes[index];
-        if (node.IsRunning)
+        if (node.IsRunning || (_dead >> index & 1) != 0)
         {
             return;
         }
@@ -225,8 +225,10 @@ internal sealed partial class ClusterHistory
     private void Calm()
     {
         _isCalm = true;
+        Leaving = default;
+        _ = _log?.TroublePermille = 0;
         _world.Note("calm");
-        _world.Network.Faults = NetworkFaults.None with { TimeoutNs = LatencyModel.Second };
+        _world.Network.Faults = NetworkFaults.None with { TimeoutNs = _log is null ? LatencyModel.Second : _options.OutageNs };
         _world.Network.HealAll();
         SetLatencies(LatencyModel.Network, variants: 1); // A lease shorter than a round trip is void.
         _world.Network.ApplyLatencies();
@@ -242,7 +244,14 @@ internal sealed partial class ClusterHistory
         }
 
         RestartDead();
-        Watch(wasServing: true);
+        if (_log is null)
+        {
+            Watch(wasServing: true);
+        }
+        else
+        {
+            WatchHolder();
+        }
     }
 
     // Keep trying to attach while the volume is not served, or has too few replicas. A resync of lagging

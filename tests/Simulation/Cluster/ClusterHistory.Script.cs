@@ -35,7 +35,7 @@ internal sealed partial class ClusterHistory
                 }
             }
 
-            history.Control();
+            (history._log is null ? history.Control : (Action)history.FollowLog)();
             script(history);
             history.Finish();
         }
@@ -85,7 +85,17 @@ internal sealed partial class ClusterHistory
 
     /// <summary>A node asks for the volume, in a new epoch.</summary>
     /// <param name="node">The node.</param>
-    public void Attach(int node) => StartWriter(node, ++_epoch);
+    public void Attach(int node)
+    {
+        if (_log is null)
+        {
+            StartWriter(node, ++_epoch);
+        }
+        else
+        {
+            TakeOver(node);
+        }
+    }
 
     /// <summary>A node asks for the volume in an epoch that the metadata gave out before.</summary>
     /// <param name="node">The node.</param>

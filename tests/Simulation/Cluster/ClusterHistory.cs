@@ -72,6 +72,10 @@ internal sealed partial class ClusterHistory
         world.IsDead = writer => !_primaries.Exists(one => one.Options.Writer == writer);
         world.Watch = new ClusterWatch(world, _hosts, _records, _primaries);
         _client = new HostClient(world);
+        if (_options.Kind == HistoryKind.Witness)
+        {
+            BeginLog();
+        }
     }
 
     /// <summary>Runs a history in a given world.</summary>
@@ -87,7 +91,8 @@ internal sealed partial class ClusterHistory
             var history = new ClusterHistory(world);
             history.Run();
             return new SimulatedHistory(
-                pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count);
+                pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count,
+                history.Exclusions);
         }
         catch (Exception failure)
         {
@@ -103,6 +108,13 @@ internal sealed partial class ClusterHistory
         }
 
         Want(0);
+        if (_log is not null)
+        {
+            FollowLog();
+            RunWithWitness();
+            return;
+        }
+
         if (_options.Kind == HistoryKind.SecondLoss)
         {
             Control();
@@ -178,7 +190,11 @@ internal sealed partial class ClusterHistory
         int wish = ++_wanted;
         _world.Clock.After(delay, () =>
         {
-            if (wish == _wanted)
+            if (wish == _wanted && _log is not null)
+            {
+                TakeOver(_random.Below(Witness));
+            }
+            else if (wish == _wanted)
             {
                 StartWriter(_random.Below(_nodes.Length), ++_epoch);
             }
@@ -206,17 +222,23 @@ internal sealed partial class ClusterHistory
         _world.Note($"node {index} wants epoch {epoch}");
         VolumeRecord record = known ?? RecordForAttachment();
         bool isMember = local is not null && record.Configuration.Members.Has(local.Place);
-        _primaries.Add(new PrimaryHost(_world, node, new PrimaryOptions
+        local = isMember ? local : null;
+        _primaries.Add(new PrimaryHost(
+            _world, node, OptionsFor(index, epoch, record, local) with { Former = former }, _hosts, local));
+        Hurry(wish: _wanted);
+    }
+
+    private PrimaryOptions OptionsFor(int index, ulong epoch, VolumeRecord record, ReplicaHost? local) =>
+        new()
         {
             Volume = _world.Volume,
             Epoch = new Epoch(epoch),
             Writer = new Writer(new NodeId((uint)index + 1), _nonce),
-            Former = former,
             Origin = _options.Kind == HistoryKind.Snapshots ? _random.NextBits() >> 12 : 0,
             Configuration = record.Configuration,
             Members = record.Members,
             GivenUp = record.GivenUp,
-            Local = isMember ? local!.Place : -1,
+            Local = local?.Place ?? -1,
             SizeBytes = record.SizeBytes,
             BlockBytes = _options.BlockBytes,
             LeaseMs = _options.LeaseMs,
@@ -238,9 +260,7 @@ internal sealed partial class ClusterHistory
                 HeartbeatInterval = _options.LeaseMs * LatencyModel.Millisecond / 5,
                 IdleFlushInterval = _random.Between(20, 1000) * LatencyModel.Millisecond,
             },
-        }, _hosts, isMember ? local : null));
-        Hurry(wish: _wanted);
-    }
+        };
 
     private long CopyIntervalOf(ulong epoch) =>
         _options.CopyIntervalNs > 0 ? _options.CopyIntervalNs : LatencyModel.Millisecond *
@@ -278,6 +298,11 @@ internal sealed partial class ClusterHistory
         {
             case PrimaryStage.Serving:
                 _world.Watch.Serves(primary);
+                if (_log is not null)
+                {
+                    CheckConfiguration(primary);
+                }
+
                 if (primary.Machine.SizeBytes < (long)_world.Checker.Blocks * _options.BlockBytes)
                 {
                     Retire(primary); // The next one has grown the volume before this one heard of its start.
@@ -292,6 +317,9 @@ internal sealed partial class ClusterHistory
                 OnConfigurationChanged(primary);
                 _client.Use(primary);
                 OnPrimaryEvent(primary);
+                break;
+            case PrimaryStage.Failed or PrimaryStage.Ended when _log is not null:
+                OnAttemptOver(primary);
                 break;
             case PrimaryStage.Failed or PrimaryStage.Ended:
                 bool wasWriter = _writer == primary;

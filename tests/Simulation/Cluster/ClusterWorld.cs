@@ -34,6 +34,11 @@ internal sealed class ClusterWorld
         MaxHotGrains = Random.Chance(300) ? 32 : 4096;
         TickNs = (long)Random.Between(2, 20) * LatencyModel.Millisecond;
         RetryNs = Random.Between(1, 50) * LatencyModel.Millisecond;
+        if (options.Kind == HistoryKind.Witness)
+        {
+            TickNs = Math.Min(options.DegradeTimes.SilenceNs / 4, 50 * LatencyModel.Millisecond);
+            RetryNs = Math.Min(RetryNs, options.DegradeTimes.ConnectNs);
+        }
     }
 
     public SimulationOptions Options { get; }

@@ -113,11 +113,14 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     }
 
     /// <summary>The next configuration is to come into force.</summary>
-    public void Reconfigure(VolumeRecord record)
+    public void Reconfigure(VolumeConfiguration next, long sizeBytes)
     {
-        Machine.Reconfigure(record.Configuration, record.SizeBytes, Now);
+        Machine.Reconfigure(next, sizeBytes, Now);
         _world.OnPrimaryEvent(this);
     }
+
+    /// <summary>Ends the attempt, if it wants an exclusion.</summary>
+    public Exclusion? EndForExclusion() => Machine.EndForExclusion(Now);
 
     /// <summary>All replicas are to be compared.</summary>
     public void Scrub()

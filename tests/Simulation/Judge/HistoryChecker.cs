@@ -24,7 +24,7 @@ namespace Ublk.Tests.Simulation.Judge;
 /// </list>
 /// Zeros cannot be told apart; a read of them is taken for whichever write of zeros fits.
 /// </summary>
-internal sealed class HistoryChecker
+internal sealed partial class HistoryChecker
 {
     private readonly List<HostOperation> _operations = [];
     private readonly List<BlockRecord> _records = [];

@@ -70,6 +70,9 @@ internal sealed class SimulatedNetwork
     /// <summary>Nothing gets from one host to another; the other direction is not touched.</summary>
     public void Cut(int from, int to) => _isCut[Way(from, to)] = from != to;
 
+    /// <summary>Whether messages pass between two nodes, both ways.</summary>
+    public bool Connects(int one, int other) => !_isCut[Way(one, other)] && !_isCut[Way(other, one)];
+
     /// <summary>Restores a link; held messages are delivered unless their session timed out.</summary>
     public void Heal(int from, int to)
     {
@@ -197,7 +200,7 @@ internal sealed class SimulatedNetwork
 
     private void Accept(SessionEnd own, int from, int to)
     {
-        bool isThere = !_isCut[Way(from, to)] && !_isCut[Way(to, from)] && _nodes[to].IsPowered;
+        bool isThere = Connects(from, to) && _nodes[to].IsPowered;
         if (isThere && _nodes[to].IsRunning && _listeners[to] is { } listener)
         {
             var other = new SessionEnd(this, _ends.Count + _forgotten, _nodes[to], _latency[Way(to, from)]);
