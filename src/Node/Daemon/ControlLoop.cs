@@ -136,6 +136,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         catch (MetadataException)
         {
             // The next heartbeat follows soon, and other nodes detect a silent voter.
+            node.Metadata.Doubt(voter);
         }
     }
 

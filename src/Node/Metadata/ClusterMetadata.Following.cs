@@ -4,7 +4,7 @@ namespace Ublk.Node.Metadata;
 
 /// <content>
 /// A non-voter follows a voter. A voter gets its state from the log; while it knows no leader, it checks
-/// whether it is still a voter.
+/// whether it is still a voter, and follows those that still hear one.
 /// </content>
 internal sealed partial class ClusterMetadata
 {
@@ -12,6 +12,18 @@ internal sealed partial class ClusterMetadata
     private const int RoundsWithoutLeader = 8;
 
     private static readonly TimeSpan s_voterPeriod = TimeSpan.FromSeconds(1);
+
+    private volatile Watched? _watched;
+
+    /// <summary>Reports that a voter does not answer. If this node follows it, it follows another.</summary>
+    /// <param name="voter">Its address.</param>
+    public void Doubt(string voter)
+    {
+        if (_watched is { } watched && watched.Address == voter)
+        {
+            _ = watched.Doubted.TrySetResult();
+        }
+    }
 
     private async Task FollowAsync()
     {
@@ -22,7 +34,8 @@ internal sealed partial class ClusterMetadata
         {
             if (IsVoter)
             {
-                await PauseAsync(s_voterPeriod, ending).ConfigureAwait(false);
+                Task listening = rounds == 0 ? Task.CompletedTask : ListenToVotersAsync(ending);
+                await Task.WhenAll(listening, PauseAsync(s_voterPeriod, ending)).ConfigureAwait(false);
                 rounds = Leader is null ? rounds + 1 : 0;
                 if (rounds >= RoundsWithoutLeader)
                 {
@@ -43,6 +56,29 @@ internal sealed partial class ClusterMetadata
                 pause = pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
             }
         }
+    }
+
+    // Only the link to the leader may be cut. Then the others elect nobody, and the log brings no news.
+    private Task ListenToVotersAsync(CancellationToken ending) => Task.WhenAll(
+        Voters.Where(voter => voter != _options.Address).Select(async voter =>
+        {
+            if (await WatchAsync(voter, State.Revision, s_voterPeriod, ending).ConfigureAwait(false)
+                is { } view && IsLed(voter, view) && Leader is null)
+            {
+                _ = AcceptView(voter, view);
+            }
+        }));
+
+    // A voter that hangs cannot be told from one that has no news, except by the heartbeats sent to it.
+    private async Task<MetadataView?> NextViewAsync(string address, CancellationToken ending)
+    {
+        var watched = new Watched(address, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        _watched = watched;
+        using var done = CancellationTokenSource.CreateLinkedTokenSource(ending);
+        Task<MetadataView?> watching = WatchAsync(address, State.Revision, _options.WatchLimit, done.Token);
+        _ = await Task.WhenAny(watching, watched.Doubted.Task).ConfigureAwait(false);
+        await done.CancelAsync().ConfigureAwait(false);
+        return await watching.ConfigureAwait(false);
     }
 
     private async Task LeaveIfDismissedAsync(CancellationToken cancellationToken)
@@ -82,8 +118,7 @@ internal sealed partial class ClusterMetadata
             {
                 hasFollowed = true;
                 await HealAsync(view.State.Revision, ending).ConfigureAwait(false);
-                view = await WatchAsync(address, State.Revision, _options.WatchLimit, ending)
-                    .ConfigureAwait(false);
+                view = await NextViewAsync(address, ending).ConfigureAwait(false);
             }
 
             ending.ThrowIfCancellationRequested();
@@ -159,4 +194,7 @@ internal sealed partial class ClusterMetadata
         return voters.Concat(_options.KnownAddresses).Concat(nodes)
             .Where(address => address != _options.Address);
     }
+
+    /// <summary>The voter that this node follows, and the signal that it does not answer.</summary>
+    private sealed record Watched(string Address, TaskCompletionSource Doubted);
 }

@@ -18,15 +18,20 @@ internal sealed partial class ClusterMetadata
 
         byte[] bytes = CommandLevels.Encode(command);
         ulong seen = State.Revision;
-        (CommandAnswer answer, string leader) = await AskLeaderAsync(
-            address => address == _options.Address ? ProposeHereAsync(bytes, cancellationToken)
-                : _peers.ProposeAsync(address, bytes, cancellationToken),
-            mayRepeat: false, cancellationToken).ConfigureAwait(false);
+        if (IsVoter && Leader is null && FreshWay() is null)
+        {
+            // A command that is sent to a node that hangs has an unknown outcome. A barrier finds the way.
+            _ = await FindLeaderAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        (CommandAnswer answer, Way leader) = await AskLeaderAsync(
+            way => ProposeAsync(way, bytes, cancellationToken), mayRepeat: false, cancellationToken)
+            .ConfigureAwait(false);
         ulong revision = answer.Revision >= seen ? answer.Revision
             : await RaiseAsync(seen, answer.Revision, cancellationToken).ConfigureAwait(false);
         if (!await ShownAsync(revision, leader, cancellationToken).ConfigureAwait(false))
         {
-            _logger.NotShown(revision, leader);
+            _logger.NotShown(revision, leader.Address);
         }
 
         return answer;
@@ -36,10 +41,7 @@ internal sealed partial class ClusterMetadata
     public async Task<ClusterState> ReadAsync(CancellationToken cancellationToken = default)
     {
         ulong seen = State.Revision;
-        (ulong revision, string leader) = await AskLeaderAsync(
-            address => address == _options.Address ? BarrierHereAsync(cancellationToken)
-                : _peers.BarrierAsync(address, cancellationToken),
-            mayRepeat: true, cancellationToken).ConfigureAwait(false);
+        (ulong revision, Way leader) = await FindLeaderAsync(cancellationToken).ConfigureAwait(false);
         if (revision < seen)
         {
             revision = await RaiseAsync(seen, revision, cancellationToken).ConfigureAwait(false);
@@ -47,8 +49,8 @@ internal sealed partial class ClusterMetadata
 
         return await ShownAsync(revision, leader, cancellationToken).ConfigureAwait(false) ? State
             : throw new MetadataException(MetadataError.Unavailable,
-                $"{leader} leads the metadata at revision {revision}, but this node has not received it; " +
-                $"it has revision {State.Revision}");
+                $"{leader.Address} reports revision {revision} of the metadata, but this node has not " +
+                $"received it; it has revision {State.Revision}");
     }
 
     /// <summary>Carries out a command, for another node.</summary>
@@ -88,6 +90,20 @@ internal sealed partial class ClusterMetadata
             return part.Machine.State.Revision;
         });
 
+    /// <summary>Passes a command on to the leader, for a node that cannot reach it.</summary>
+    /// <param name="command">JSON of the command.</param>
+    /// <param name="cancellationToken">Ends the wait; it may be carried out nevertheless.</param>
+    /// <exception cref="MetadataException">Any kind.</exception>
+    public Task<CommandAnswer> RelayAsync(
+        ReadOnlyMemory<byte> command, CancellationToken cancellationToken) =>
+        ProposeAsync(Onward(), command, cancellationToken);
+
+    /// <summary>Passes a read barrier on to the leader, for a node that cannot reach it.</summary>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="MetadataException">This node does not reach a leader either.</exception>
+    public Task<ulong> RelayBarrierAsync(CancellationToken cancellationToken) =>
+        BarrierAsync(Onward(), cancellationToken);
+
     private async Task<T> AtLogAsync<T>(Func<Part, Task<T>> use)
     {
         if (_part is not { } part)
@@ -120,65 +136,21 @@ internal sealed partial class ClusterMetadata
         Leader = leader == _options.Address ? null : leader,
     };
 
-    // Asks each possible leader once per round; a node named as the leader is asked next.
-    private async Task<(T Answer, string Leader)> AskLeaderAsync<T>(
-        Func<string, Task<T>> ask, bool mayRepeat, CancellationToken cancellationToken)
-    {
-        long start = _time.GetTimestamp();
-        TimeSpan pause = s_shortestPause;
-        while (true)
-        {
-            ThrowIfEnded();
-            MetadataException? last = null;
-            var asked = new HashSet<string>(StringComparer.Ordinal);
-            List<string> next = MayLead();
-            while (next.Count > 0)
-            {
-                string address = next[0];
-                next.RemoveAt(0);
-                if (!asked.Add(address))
-                {
-                    continue;
-                }
+    // This node is a relay. It asks only once, and only directly, so requests never go in circles.
+    private Way Onward() => new(Leader ?? _options.Address);
 
-                try
-                {
-                    return (await ask(address).ConfigureAwait(false), address);
-                }
-                catch (MetadataException failure) when (
-                    mayRepeat || failure.Error != MetadataError.OutcomeUnknown)
-                {
-                    last = failure;
-                    if (failure.Leader is { } leader)
-                    {
-                        next.Insert(0, leader);
-                    }
-                }
-            }
+    private Task<CommandAnswer> ProposeAsync(
+        Way way, ReadOnlyMemory<byte> command, CancellationToken cancellationToken) =>
+        way.Address == _options.Address ? ProposeHereAsync(command, cancellationToken)
+            : _peers.ProposeAsync(way.Address, command, way.IsRelayed, cancellationToken);
 
-            if (_time.GetElapsedTime(start) >= _options.RetryLimit)
-            {
-                throw new MetadataException(MetadataError.Unavailable,
-                    "the cluster's metadata has no leader, or this node cannot reach it; voters: " +
-                    (Voters is { Count: > 0 } voters ? string.Join(", ", voters) : "none known") +
-                    $"; last answer: {last?.Message ?? "none"}", last);
-            }
+    private Task<ulong> BarrierAsync(Way way, CancellationToken cancellationToken) =>
+        way.Address == _options.Address ? BarrierHereAsync(cancellationToken)
+            : _peers.BarrierAsync(way.Address, way.IsRelayed, cancellationToken);
 
-            await PauseAsync(pause, cancellationToken).ConfigureAwait(false);
-            pause = pause * 2 < s_longestPause / 4 ? pause * 2 : s_longestPause / 4;
-        }
-    }
-
-    private List<string> MayLead()
-    {
-        IEnumerable<string> self = _part is null ? [] : [_options.Address];
-        IEnumerable<string> leader = Leader is { } known ? [known] : [];
-        return [.. self.Concat(leader).Concat(Voters).Concat(_options.KnownAddresses)
-            .Where(address => _part is not null || address != _options.Address)];
-    }
-
-    // A voter gets the revision from the log. A non-voter asks the leader rather than wait for its watch.
-    private async Task<bool> ShownAsync(ulong revision, string leader, CancellationToken cancellationToken)
+    // A voter gets the revision from the log, if it hears the leader. Other nodes ask the one that has
+    // answered, rather than wait for their watch.
+    private async Task<bool> ShownAsync(ulong revision, Way leader, CancellationToken cancellationToken)
     {
         if (State.Revision >= revision)
         {
@@ -186,7 +158,8 @@ internal sealed partial class ClusterMetadata
         }
 
         using Limit both = Within(_options.RetryLimit, cancellationToken);
-        Task hurrying = IsVoter ? Task.CompletedTask : HurryAsync(revision, leader, both.Token);
+        Task hurrying = IsVoter && !leader.IsRelayed ? Task.CompletedTask
+            : HurryAsync(revision, leader.Address, both.Token);
         try
         {
             _ = await _newest.ReachedAsync(revision, both.Token).ConfigureAwait(false);
@@ -227,9 +200,8 @@ internal sealed partial class ClusterMetadata
         byte[] skip = JsonSerializer.SerializeToUtf8Bytes(
             new SkipRevisions(seen), MetadataJson.Default.ClusterCommand);
         (CommandAnswer answer, _) = await AskLeaderAsync(
-            address => address == _options.Address ? ProposeHereAsync(skip, cancellationToken)
-                : _peers.ProposeAsync(address, skip, cancellationToken),
-            mayRepeat: true, cancellationToken).ConfigureAwait(false);
+            way => ProposeAsync(way, skip, cancellationToken), mayRepeat: true, cancellationToken)
+            .ConfigureAwait(false);
         return answer.Revision;
     }
 }

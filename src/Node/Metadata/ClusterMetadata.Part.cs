@@ -222,7 +222,7 @@ internal sealed partial class ClusterMetadata
         {
             try
             {
-                _ = await _peers.BarrierAsync(leader, both.Token).ConfigureAwait(false);
+                _ = await BarrierAsync(new Way(leader), both.Token).ConfigureAwait(false);
                 if (await LookAsync(leader, both.Token).ConfigureAwait(false) is { Voters.Count: > 0 } view &&
                     AcceptView(leader, view))
                 {

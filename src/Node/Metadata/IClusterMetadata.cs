@@ -91,10 +91,11 @@ internal interface IMetadataPeers
     /// <summary>Asks the leader to run a command.</summary>
     /// <param name="address">The presumed leader.</param>
     /// <param name="command">JSON of the command.</param>
+    /// <param name="isRelayed">Whether that node is to pass the request on to its leader.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="MetadataException">Also <see cref="MetadataError.NotLeader"/>.</exception>
     Task<CommandAnswer> ProposeAsync(
-        string address, ReadOnlyMemory<byte> command, CancellationToken cancellationToken);
+        string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken);
 
     /// <summary>
     /// What a node knows, as soon as that is newer than a revision, or after some seconds.
@@ -106,9 +107,10 @@ internal interface IMetadataPeers
 
     /// <summary>Runs a read barrier on the leader; returns a revision with all commits.</summary>
     /// <param name="address">The presumed leader.</param>
+    /// <param name="isRelayed">Whether that node is to pass the request on to its leader.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="MetadataException">Also <see cref="MetadataError.NotLeader"/>.</exception>
-    Task<ulong> BarrierAsync(string address, CancellationToken cancellationToken);
+    Task<ulong> BarrierAsync(string address, bool isRelayed, CancellationToken cancellationToken);
 
     /// <summary>Asks a node to start a copy of the log, so that it can become a voter.</summary>
     /// <param name="address">The node.</param>

@@ -73,10 +73,10 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
 
     /// <inheritdoc/>
     public Task<CommandAnswer> ProposeAsync(
-        string address, ReadOnlyMemory<byte> command, CancellationToken cancellationToken) =>
+        string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken) =>
         AskWithinAsync(s_changeLimit, address, late => AskAsync(
-            address, PeerRoutes.Commands, command.ToArray(), PeerJson.Default.CommandAnswer, late),
-            cancellationToken);
+            address, PathOf(PeerRoutes.Commands, isRelayed), command.ToArray(),
+            PeerJson.Default.CommandAnswer, late), cancellationToken);
 
     /// <inheritdoc/>
     public Task<MetadataView> WatchAsync(
@@ -85,9 +85,10 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
             body: null, PeerJson.Default.MetadataView, cancellationToken);
 
     /// <inheritdoc/>
-    public async Task<ulong> BarrierAsync(string address, CancellationToken cancellationToken) =>
+    public async Task<ulong> BarrierAsync(
+        string address, bool isRelayed, CancellationToken cancellationToken) =>
         (await AskWithinAsync(s_readLimit, address, late => AskAsync(
-            address, PeerRoutes.Barrier, [], PeerJson.Default.Revision, late),
+            address, PathOf(PeerRoutes.Barrier, isRelayed), [], PeerJson.Default.Revision, late),
             cancellationToken).ConfigureAwait(false)).Value;
 
     /// <inheritdoc/>
@@ -107,6 +108,9 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
             way.Dispose();
         }
     }
+
+    private static string PathOf(string route, bool isRelayed) =>
+        isRelayed ? $"{route}?{PeerRoutes.Relay}=1" : route;
 
     private Route RouteTo(string address) =>
         book.Find(address) is { } contact ? new Route(contact.Address, contact.Node)

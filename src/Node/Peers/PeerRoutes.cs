@@ -24,6 +24,11 @@ internal static class PeerRoutes
 
     public const string Barrier = "v1/metadata/barrier";
 
+    /// <summary>
+    /// In the query of a command or a barrier: pass it on to the leader. An older program ignores it.
+    /// </summary>
+    public const string Relay = "relay";
+
     public const string Invite = "v1/metadata/invite";
 
     public const string Dismiss = "v1/metadata/dismiss";

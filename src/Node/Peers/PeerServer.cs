@@ -194,7 +194,8 @@ internal sealed class PeerServer : IAsyncDisposable
             PeerRoutes.View => ViewedAsync(context),
             PeerRoutes.Barrier => AnsweredAsync(
                 context, PeerJson.Default.Revision,
-                async () => new Revision(await metadata.BarrierHereAsync(aborted).ConfigureAwait(false))),
+                async () => new Revision(await (IsRelayed(context) ? metadata.RelayBarrierAsync(aborted)
+                    : metadata.BarrierHereAsync(aborted)).ConfigureAwait(false))),
             PeerRoutes.Invite => ToldAsync(
                 context, PeerJson.Default.VoterList, list => metadata.InviteAsync(list.Voters, aborted)),
             PeerRoutes.Dismiss => ToldAsync(
@@ -272,9 +273,12 @@ internal sealed class PeerServer : IAsyncDisposable
         byte[] body = await BodyOfAsync(context).ConfigureAwait(false);
         await AnsweredAsync(
             context, PeerJson.Default.CommandAnswer,
-            () => _services.Metadata.ProposeHereAsync(body, context.RequestAborted))
+            () => IsRelayed(context) ? _services.Metadata.RelayAsync(body, context.RequestAborted)
+                : _services.Metadata.ProposeHereAsync(body, context.RequestAborted))
             .ConfigureAwait(false);
     }
+
+    private static bool IsRelayed(HttpContext context) => context.Request.Query.ContainsKey(PeerRoutes.Relay);
 
     private Task ViewedAsync(HttpContext context)
     {

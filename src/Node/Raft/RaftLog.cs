@@ -42,6 +42,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private Task _watching = Task.CompletedTask;
     private Task _telling = Task.CompletedTask;
     private volatile RaftException? _fault;
+    private volatile Followed? _followed;
     private long _ownTerm;
     private int _isDisposed;
 
@@ -51,7 +52,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         _options = options;
         _directory = directory;
         _voters = voters;
-        _transport = new RaftTransport(options);
+        _transport = new RaftTransport(options, LimitOf);
         _wal = OpenWal(directory, machine, options.Time);
         _raft = new RaftCluster(new RaftCluster.CustomTransportConfiguration(
             options.ListenAt, _transport, _transport)
@@ -217,8 +218,17 @@ internal sealed partial class RaftLog : IAsyncDisposable
             Volatile.Write(ref _ownTerm, ((IPersistentState)_wal).Term);
         }
 
+        _followed = isSelf ? null : leader is not null ? new Followed(leader.EndPoint, LostAt: null)
+            : _followed is { LostAt: null } last ? last with { LostAt = _options.Time.GetTimestamp() }
+            : _followed;
         _ = _leaderships.Writer.TryWrite(new RaftLeadership(leader?.EndPoint, isSelf));
     }
+
+    // A follower sends its leader nothing but requests for votes, when it has been silent for too long.
+    private TimeSpan LimitOf(EndPoint voter) =>
+        _followed is { } followed && followed.Leader.Equals(voter) &&
+        (followed.LostAt is not { } lost || _options.Time.GetElapsedTime(lost) < RaftLogOptions.DoubtPeriod)
+            ? RaftLogOptions.SilentLeaderTimeout : _options.RequestTimeout;
 
     private async Task TellAsync()
     {
@@ -286,4 +296,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
         return _fault;
     }
+
+    /// <summary>The last leader, if it was another voter, and the timestamp of its loss.</summary>
+    private sealed record Followed(EndPoint Leader, long? LostAt);
 }

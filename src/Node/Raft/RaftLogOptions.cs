@@ -23,6 +23,17 @@ internal sealed record RaftLogOptions
     /// <summary>The leader's heartbeat interval.</summary>
     internal static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromMilliseconds(600);
 
+    /// <summary>
+    /// How long a candidate waits for the vote of the leader whose silence began the election. The library
+    /// waits for every voter, twice, so a leader that hangs would otherwise delay its successor by 2 s.
+    /// </summary>
+    internal static readonly TimeSpan SilentLeaderTimeout = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>
+    /// How long that holds: for a second election too. Later the former leader's vote may be the missing one.
+    /// </summary>
+    internal static readonly TimeSpan DoubtPeriod = TimeSpan.FromSeconds(3);
+
     private const double GoldenRatio = 1.618033988749895;
 
     private static readonly TimeSpan s_shortestElectionTimeout = TimeSpan.FromMilliseconds(1200);
@@ -90,9 +101,10 @@ internal sealed record RaftLogOptions
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Connect timeout. A candidate waits this long, twice, for a voter whose host is down.
+    /// Connect timeout: enough for the handshakes with a voter that is 100 ms away. A candidate waits this
+    /// long, twice, for a voter whose host is down.
     /// </summary>
-    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(300);
+    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(600);
 
     /// <summary>Entries between two snapshots, at least <see cref="LeastSnapshotInterval"/>.</summary>
     public long SnapshotInterval { get; init; } = LeastSnapshotInterval;

@@ -4,8 +4,16 @@ namespace Ublk.Node.Raft;
 /// <param name="inner">The connection.</param>
 /// <param name="handshake">Completes when the connection can be used.</param>
 /// <param name="limit">The longest read or write. The library sets none for a custom transport.</param>
-internal sealed class RaftStream(Stream inner, Task handshake, TimeSpan limit) : Stream
+/// <param name="renew">
+/// Called before each further request: a new connection if the peer has closed this one, otherwise null.
+/// </param>
+internal sealed class RaftStream(
+    Stream inner, Task handshake, Func<TimeSpan> limit, Func<CancellationToken, Task<Stream?>>? renew = null)
+    : Stream
 {
+    private Stream _inner = inner;
+    private bool _hasRead;
+
     public override bool CanRead => true;
 
     public override bool CanSeek => false;
@@ -24,17 +32,25 @@ internal sealed class RaftStream(Stream inner, Task handshake, TimeSpan limit) :
         Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limit);
+        late.CancelAfter(limit());
         await handshake.WaitAsync(late.Token).ConfigureAwait(false);
-        return await inner.ReadAsync(buffer, late.Token).ConfigureAwait(false);
+        _hasRead = true;
+        return await _inner.ReadAsync(buffer, late.Token).ConfigureAwait(false);
     }
 
     public override async ValueTask WriteAsync(
         ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limit);
-        await inner.WriteAsync(buffer, late.Token).ConfigureAwait(false);
+        late.CancelAfter(limit());
+        if (_hasRead && renew is not null && await renew(late.Token).ConfigureAwait(false) is { } fresh)
+        {
+            await _inner.DisposeAsync().ConfigureAwait(false);
+            _inner = fresh;
+        }
+
+        _hasRead = false;
+        await _inner.WriteAsync(buffer, late.Token).ConfigureAwait(false);
     }
 
     public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -50,4 +66,14 @@ internal sealed class RaftStream(Stream inner, Task handshake, TimeSpan limit) :
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
     public override void SetLength(long value) => throw new NotSupportedException();
+
+    protected override void Dispose(bool disposing)
+    {
+        if (disposing)
+        {
+            _inner.Dispose();
+        }
+
+        base.Dispose(disposing);
+    }
 }

@@ -19,7 +19,8 @@ internal readonly record struct VoterRoute(EndPoint EndPoint, NodeId? Node);
 /// connects there. This one sends the same bytes to the voter's current address, and checks who answers.
 /// </summary>
 /// <param name="options">The log's options.</param>
-internal sealed class RaftTransport(RaftLogOptions options)
+/// <param name="limitOf">How long a voter may take to connect or to reply.</param>
+internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeSpan> limitOf)
     : IConnectionFactory, IConnectionListenerFactory, IConnectionListener
 {
     private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
@@ -36,17 +37,18 @@ internal sealed class RaftTransport(RaftLogOptions options)
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(limitOf(endpoint));
         VoterRoute route = options.RouteTo(endpoint);
         if (!_unfinished.TryRemove(route, out Task<Connection>? attempt) ||
             attempt is { IsCompleted: true, IsCompletedSuccessfully: false })
         {
-            var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-            attempt = OpenAsync(socket, route, cancellationToken);
+            attempt = OpenAsync(endpoint, route, late.Token);
         }
 
         try
         {
-            return await attempt.WaitAsync(cancellationToken).ConfigureAwait(false);
+            return await attempt.WaitAsync(late.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
@@ -80,9 +82,9 @@ internal sealed class RaftTransport(RaftLogOptions options)
             {
                 Stream stream =
                     StreamOf(await _listener!.AcceptAsync(cancellationToken).ConfigureAwait(false));
-                var connection = new Connection(
+                var connection = new Connection(new RaftStream(
                     stream, stream is SslStream secure ? _tls!.AcceptAsync(secure) : Task.CompletedTask,
-                    Timeout.InfiniteTimeSpan);
+                    () => Timeout.InfiniteTimeSpan));
                 _accepted[connection] = connection.Closed;
                 _ = ForgetAsync(connection);
                 return connection;
@@ -109,7 +111,30 @@ internal sealed class RaftTransport(RaftLogOptions options)
     private static async Task CloseAsync(Task<Connection> attempt) =>
         await (await attempt.ConfigureAwait(false)).DisposeAsync().ConfigureAwait(false);
 
-    private async Task<Connection> OpenAsync(Socket socket, VoterRoute route, CancellationToken connecting)
+    private static Socket NewSocket() => new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+
+    private async Task<Connection> OpenAsync(EndPoint voter, VoterRoute route, CancellationToken connecting)
+    {
+        Socket socket = NewSocket();
+        Stream stream = await DialAsync(socket, route, connecting).ConfigureAwait(false);
+        return new Connection(new RaftStream(stream, Task.CompletedTask, () => limitOf(voter), RenewAsync));
+
+        // Followers talk to each other only in elections. If the other one has restarted since the last, the
+        // library would count its vote as refused, and wait for another election timeout.
+        async Task<Stream?> RenewAsync(CancellationToken late)
+        {
+            if (!socket.Poll(0, SelectMode.SelectRead))
+            {
+                return null;
+            }
+
+            socket = NewSocket();
+            using CancellationTokenRegistration ending = late.Register(socket.Dispose);
+            return await DialAsync(socket, options.RouteTo(voter), late).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<Stream> DialAsync(Socket socket, VoterRoute route, CancellationToken connecting)
     {
         try
         {
@@ -120,7 +145,7 @@ internal sealed class RaftTransport(RaftLogOptions options)
                 await _tls!.ConnectAsync(secure, route.Node).ConfigureAwait(false);
             }
 
-            return new Connection(stream, Task.CompletedTask, options.RequestTimeout);
+            return stream;
         }
         catch
         {
@@ -146,16 +171,15 @@ internal sealed class RaftTransport(RaftLogOptions options)
         // The library sizes its frames by the pipe's buffer.
         private const int FrameBytes = 16 << 10;
 
-        private readonly Stream _stream;
+        private readonly RaftStream _stream;
         private readonly TaskCompletionSource _closed =
             new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-        public Connection(Stream stream, Task handshake, TimeSpan limit)
+        public Connection(RaftStream stream)
         {
             _stream = stream;
-            var limited = new RaftStream(stream, handshake, limit);
-            Input = PipeReader.Create(limited);
-            Output = PipeWriter.Create(limited, new StreamPipeWriterOptions(minimumBufferSize: FrameBytes));
+            Input = PipeReader.Create(stream);
+            Output = PipeWriter.Create(stream, new StreamPipeWriterOptions(minimumBufferSize: FrameBytes));
             Transport = this;
         }
 

@@ -134,6 +134,12 @@ internal sealed class TestNode : IMetadataPeers
     /// <summary>Whether it is cut off from the other nodes, except for log traffic.</summary>
     public bool IsCutOff { get; set; }
 
+    /// <summary>The address of a node that never answers this one, except in the log.</summary>
+    public string? Unanswered { get; set; }
+
+    /// <summary>Completes when a request of this node hangs.</summary>
+    public TaskCompletionSource Hung { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
     /// <summary>How many replies to proposals to this node are lost.</summary>
     public int AnswersToLose { get; set; }
 
@@ -180,10 +186,11 @@ internal sealed class TestNode : IMetadataPeers
     }
 
     Task<CommandAnswer> IMetadataPeers.ProposeAsync(
-        string address, ReadOnlyMemory<byte> command, CancellationToken cancellationToken) =>
+        string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken) =>
         AskAsync(address, "propose", async (node, metadata) =>
         {
-            CommandAnswer answer = await metadata.ProposeHereAsync(command, cancellationToken);
+            CommandAnswer answer = await (isRelayed ? metadata.RelayAsync(command, cancellationToken)
+                : metadata.ProposeHereAsync(command, cancellationToken));
             if (node.AnswersToLose > 0)
             {
                 node.AnswersToLose--;
@@ -195,11 +202,14 @@ internal sealed class TestNode : IMetadataPeers
 
     Task<MetadataView> IMetadataPeers.WatchAsync(
         string address, ulong revision, CancellationToken cancellationToken) =>
-        AskAsync(address, "watch", (node, metadata) => metadata.ViewAsync(
+        Unanswered == address ? HangAsync<MetadataView>(cancellationToken)
+        : AskAsync(address, "watch", (node, metadata) => metadata.ViewAsync(
             revision, s_longPoll, withSecrets: false, cancellationToken));
 
-    Task<ulong> IMetadataPeers.BarrierAsync(string address, CancellationToken cancellationToken) =>
-        AskAsync(address, "barrier", (node, metadata) => metadata.BarrierHereAsync(cancellationToken));
+    Task<ulong> IMetadataPeers.BarrierAsync(
+        string address, bool isRelayed, CancellationToken cancellationToken) =>
+        AskAsync(address, "barrier", (node, metadata) => isRelayed
+            ? metadata.RelayBarrierAsync(cancellationToken) : metadata.BarrierHereAsync(cancellationToken));
 
     Task IMetadataPeers.InviteAsync(
         string address, IReadOnlyList<string> voters, CancellationToken cancellationToken) =>
@@ -217,10 +227,21 @@ internal sealed class TestNode : IMetadataPeers
             return 0;
         });
 
+    private Task<T> HangAsync<T>(CancellationToken cancellationToken)
+    {
+        Hung.TrySetResult();
+        return new TaskCompletionSource<T>().Task.WaitAsync(cancellationToken);
+    }
+
     private async Task<T> AskAsync<T>(
         string address, string what, Func<TestNode, ClusterMetadata, Task<T>> ask)
     {
         await Task.Yield();
+        if (Unanswered == address)
+        {
+            return await HangAsync<T>(CancellationToken.None);
+        }
+
         TestNode? node = _cluster.Nodes.FirstOrDefault(node => node.Address == address);
         if (node?._metadata is not { } metadata || node.IsCutOff || IsCutOff)
         {
