@@ -301,6 +301,10 @@ internal sealed partial class ClusterHistory
                 if (_log is not null)
                 {
                     CheckConfiguration(primary);
+                    if (_writer?.Options.Epoch > primary.Options.Epoch)
+                    {
+                        break; // It has heard of its start late. The host stays with the newer writer.
+                    }
                 }
 
                 if (primary.Machine.SizeBytes < (long)_world.Checker.Blocks * _options.BlockBytes)

@@ -27,6 +27,9 @@ internal sealed class SimulatedLog(
     /// <summary>Whether late commands are kept back.</summary>
     public bool HoldsLate { get; set; }
 
+    /// <summary>Commands that may still be committed.</summary>
+    public int LateCount => _late.Count;
+
     /// <summary>Called before a change, with the state that it leads to.</summary>
     public required Action<LogState> OnChange { get; init; }
 

@@ -164,6 +164,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 3", WhatWasHotIsNotKnown) { World = s_checked },
         new("section 3", ChecksumsAreSyncedBeforeTheyCount) { World = s_checked },
         .. SnapshotSchedules(),
+        .. WitnessSchedules(),
     ];
 
     private readonly WorldPools _pools = new();
@@ -219,6 +220,14 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AMarkSurvivesAWriterChange), nameof(Mistake.VersionsOfTheRing))]
     [InlineData(nameof(AGroupIsHeldTogether), nameof(Mistake.HoldIgnored))]
     [InlineData(nameof(AGhostVersionHidesNoWrite), nameof(Mistake.GhostHidesWrite))]
+    [InlineData(nameof(TwoOfThreeAtOnceStop), nameof(Mistake.TooFewSurvivors))]
+    [InlineData(nameof(AVoidedReplicaIsNotAlone), nameof(Mistake.SurvivorNotWhole))]
+    [InlineData(nameof(AHalfCopiedReplicaIsNotAlone), nameof(Mistake.SurvivorNotWhole))]
+    [InlineData(nameof(SurvivorsThatDifferWait), nameof(Mistake.SurvivorsDiffer))]
+    [InlineData(nameof(AnExclusionWhoseAnswerIsLost), nameof(Mistake.ServedWhileProposed))]
+    [InlineData(nameof(BothWantToBeAlone), nameof(Mistake.ExcludedByFormerWriter))]
+    [InlineData(nameof(TheSurvivorGoesOnAlone), nameof(Mistake.ExclusionNotRecorded))]
+    [InlineData(nameof(WhatTwoHadOutlastsTheLoneOne), nameof(Mistake.SurvivorsNotFlushed))]
     [InlineData(nameof(ClaimsCountPerRegion), nameof(Mistake.ClaimPerReplica))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.VoidForgotten))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.NotVoided))]
