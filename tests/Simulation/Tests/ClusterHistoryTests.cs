@@ -57,6 +57,10 @@ public sealed class ClusterHistoryTests : IDisposable
     }
 
     [Fact]
+    public void HistoriesWithAWitnessHaveAnExclusion() => Assert.All(Enumerable.Range(1, 100), seed =>
+        Assert.NotEqual(0, SimulatedHistory.Run(HistoryKind.Witness, (ulong)seed, _pools).Exclusions));
+
+    [Fact]
     public void OneSeedIsOneHistory()
     {
         using var others = new WorldPools();
