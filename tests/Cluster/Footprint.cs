@@ -35,8 +35,8 @@ internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
         }
     }
 
-    // Open descriptors. A non-native build keeps opening more of its own assemblies.
-    private static string[] Open(int process) =>
+    /// <summary>Open descriptors. A non-native build keeps opening more of its own assemblies.</summary>
+    public static string[] Open(int process) =>
     [
         .. Directory.GetFileSystemEntries($"/proc/{process}/fd")
             .Select(one => new FileInfo(one).LinkTarget ?? "").Where(
@@ -45,14 +45,15 @@ internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
 
     /// <summary>Measures a daemon.</summary>
     /// <param name="process">Its process.</param>
-    public static Footprint Of(int process)
+    public static Footprint Of(int process) => new(Open(process).Length, KibibytesOf(process, "RssAnon:"));
+
+    /// <summary>The most memory that a process has had resident, with its program and libraries.</summary>
+    public static long PeakKiBOf(int process) => KibibytesOf(process, "VmHWM:");
+
+    private static long KibibytesOf(int process, string field)
     {
-        const string Field = "RssAnon:";
         string line = File.ReadLines($"/proc/{process}/status").First(
-            one => one.StartsWith(Field, StringComparison.Ordinal));
-        string number = line[Field.Length..].Trim().Split(' ')[0];
-        return new Footprint(
-            Open(process).Length,
-            long.Parse(number, CultureInfo.InvariantCulture));
+            one => one.StartsWith(field, StringComparison.Ordinal));
+        return long.Parse(line[field.Length..].Trim().Split(' ')[0], CultureInfo.InvariantCulture);
     }
 }

@@ -18,6 +18,12 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
     private Process? _server;
     private string? _device;
 
+    /// <summary>How long each write to the disk takes, from the next time that it gets power.</summary>
+    public int WriteMs { get; set; }
+
+    /// <summary>Whether it answers flushes without carrying them out, from then too.</summary>
+    public bool IgnoresFlushes { get; set; }
+
     private string Image => Path.Combine(directory, "disk.img");
 
     private string Served => Path.Combine(directory, "disk", "served");
@@ -43,7 +49,8 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         // In the background: otherwise nbdkit ends with the thread that has started it, at any time.
         _ = await RunAsync(
             "sh", "-c", "\"$@\" >/dev/null 2>&1", "sh", "nbdkit", "--pidfile", process, "--unix", socket,
-            "--filter=cache", "file", Image, "cache=writeback", "cache-min-block-size=4K");
+            "--filter=delay", "--filter=cache", "file", Image, $"delay-write={WriteMs}ms",
+            IgnoresFlushes ? "cache=unsafe" : "cache=writeback", "cache-min-block-size=4K");
         await Wait.UntilAsync(
             async () => File.Exists(process) && int.TryParse(
                 await File.ReadAllTextAsync(process), CultureInfo.InvariantCulture, out _cache),

@@ -115,6 +115,11 @@ internal sealed class JoinCommands
                 .Nodes.FirstOrDefault(one => one.Id == node.Id) ?? node;
         }
 
+        if (isNew && request.Token is not null)
+        {
+            await TwoNodeNotice.TellAsync(session).ConfigureAwait(false);
+        }
+
         return session.Answer(isNew, node, AdminJson.Default.NodeView, (view, output) => output.Say(
             $"{view.Name} ({view.Address}) is " + (isNew && request.Token is null
                 ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"

@@ -10,27 +10,16 @@ internal static class NodeCheck
 {
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
 
-    /// <summary>
-    /// Checks the renewal of the node's certificate; null if no daemon replies or it has no node.
-    /// </summary>
+    /// <summary>This host's node; null if no daemon replies or it has no node.</summary>
     /// <param name="daemon">The daemon.</param>
     /// <param name="time">Clock.</param>
-    public static async Task<CheckReport?> CertificateAsync(IClusterOperations daemon, TimeProvider time)
+    public static async Task<NodeView?> OwnAsync(IClusterOperations daemon, TimeProvider time)
     {
         using var limit = new CancellationTokenSource(s_limit, time);
         try
         {
             ClusterView cluster = await daemon.StatusAsync(limit.Token).ConfigureAwait(false);
-            NodeView? own = cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node);
-            return own?.CertificateExpiresAt is not { } end ? null
-                : own.CertificateProblem is { } problem
-                ? new CheckReport("certificate", CheckReport.Warning,
-                    $"the certificate of node {own.Name} expires on {ClockGap.Text(end)} and cannot " +
-                    $"be renewed: {problem}",
-                    "check that the metadata voters are reachable: qublk node list")
-                : new CheckReport("certificate", CheckReport.Ok,
-                    $"the certificate of node {own.Name} is valid until {ClockGap.Text(end)} and " +
-                    "is renewed automatically", null);
+            return cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node);
         }
         catch (Exception failure) when (
             failure is OperationCanceledException || ExitCodes.Of(failure) is not null)
@@ -38,4 +27,15 @@ internal static class NodeCheck
             return null;
         }
     }
+
+    /// <summary>Checks the renewal of a node's certificate; null if nothing is known of that.</summary>
+    public static CheckReport? CertificateOf(NodeView? own) => own?.CertificateExpiresAt is not { } end ? null
+        : own.CertificateProblem is { } problem
+        ? new CheckReport("certificate", CheckReport.Warning,
+            $"the certificate of node {own.Name} expires on {ClockGap.Text(end)} and cannot " +
+            $"be renewed: {problem}",
+            "check that the metadata voters are reachable: qublk node list")
+        : new CheckReport("certificate", CheckReport.Ok,
+            $"the certificate of node {own.Name} is valid until {ClockGap.Text(end)} and " +
+            "is renewed automatically", null);
 }

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Node.Daemon;
 
 namespace Ublk.Node.Cli;
 
@@ -7,6 +8,7 @@ namespace Ublk.Node.Cli;
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(LevelReport))]
 [JsonSerializable(typeof(HostReport))]
+[JsonSerializable(typeof(CheckReport))]
 [JsonSerializable(typeof(ReplicaReport))]
 [JsonSerializable(typeof(ReplicaVerdict))]
 [JsonSerializable(typeof(MetadataReport))]

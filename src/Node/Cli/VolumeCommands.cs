@@ -51,6 +51,11 @@ internal sealed class VolumeCommands(CompletionNames names)
             (VolumeView view, bool isNew) = await (sources.Read(session) is { } source
                 ? new FillRun(session, wait, wanted, source).CreateAsync()
                 : CreateAsync(session, wait, wanted)).ConfigureAwait(false);
+            if (isNew && view.Replicas.Count <= 2)
+            {
+                await TwoNodeNotice.TellAsync(session).ConfigureAwait(false);
+            }
+
             return session.Answer(
                 isNew, await session.SettleAsync(wait, view).ConfigureAwait(false),
                 AdminJson.Default.VolumeView, (volume, output) => output.Say(AdminTables.Summary(volume) +

@@ -41,6 +41,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <inheritdoc cref="NodeWatch.LiveAt"/>
     public IReadOnlyList<LiveNode> LiveAt(long nowMs) => _watch.LiveAt(nowMs);
 
+    /// <inheritdoc cref="NodeWatch.SilenceOf"/>
+    public NodeSilence SilenceOf(uint node, long nowMs) => _watch.SilenceOf(node, nowMs);
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     /// <param name="nowMs">The current time.</param>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);

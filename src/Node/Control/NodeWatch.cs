@@ -1,4 +1,5 @@
 using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Control;
 
@@ -168,6 +169,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
         return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs;
     }
+
+    /// <summary>How long a node has been silent (<see cref="IsSilent"/>).</summary>
+    /// <param name="node">Its number.</param>
+    /// <param name="nowMs">The current time.</param>
+    public NodeSilence SilenceOf(uint node, long nowMs) => !IsSilent(node, nowMs) ? default
+        : new(nowMs - Math.Max(HeardMs(node), _steadyMs!.Value), BeatOf(node) is { IsPausing: true });
 
     /// <summary>Whether a node has been silent long enough to rebuild its replicas elsewhere.</summary>
     /// <param name="node">Its number.</param>

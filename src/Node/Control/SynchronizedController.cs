@@ -65,6 +65,16 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>How long a node has been silent.</summary>
+    /// <param name="node">Its number.</param>
+    public NodeSilence SilenceOf(uint node)
+    {
+        lock (_lock)
+        {
+            return _controller.SilenceOf(node, NowMs);
+        }
+    }
+
     /// <summary>Plans the next actions.</summary>
     /// <param name="state">The cluster state.</param>
     /// <param name="voters">The metadata voters.</param>

@@ -181,6 +181,17 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         one => one.Name == node && one.Standing != NodeStanding.Removed) ??
         throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
 
+    /// <summary>Refuses, on a witness, work that the asked node does itself.</summary>
+    /// <param name="why">What a witness does not do.</param>
+    public void RequireDataNode(string why)
+    {
+        if (Metadata.State.Node(Node.Identity.Node) is { IsWitness: true } own)
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"node {own.Name} is a witness: {why}; run the command on a data node");
+        }
+    }
+
     /// <summary>A node that is to get a replica or a volume.</summary>
     public static NodeRecord DataNodeIn(ClusterState state, string node) =>
         NodeIn(state, node) is var found && WitnessRules.ProblemOf(state, found) is { } problem

@@ -34,6 +34,11 @@ internal sealed partial class ClusterOperations
     public async Task<VolumeView> CreateVolumeAsync(
         VolumeRequest request, CancellationToken cancellationToken)
     {
+        if (request.Filling is not null)
+        {
+            _cluster.RequireDataNode("it fills no volume");
+        }
+
         for (int attempt = 1; ; attempt++)
         {
             try

@@ -9,9 +9,13 @@ namespace Ublk.Node.Daemon;
 /// </summary>
 internal static class DiskProbe
 {
+    /// <summary>Name of the check that the directory is on a disk at all.</summary>
+    public const string Filesystem = "filesystem";
+
     private const int BlockBytes = 4096;
     private const int FileBytes = 16 << 20;
     private const int Writes = 200;
+    private const int FewestWrites = 10;
     private const int LongBytes = 1 << 20;
 
     /// <summary>Flash needs longer than this to persist a page, so a faster write was not durable.</summary>
@@ -21,6 +25,9 @@ internal static class DiskProbe
     private const double SlowUs = 20_000;
 
     private const long LittleBytes = 1L << 30;
+
+    // A slow card would take minutes for all the writes.
+    private static readonly TimeSpan s_measureLimit = TimeSpan.FromSeconds(2);
 
     private static readonly string[] s_forgetful = ["tmpfs", "ramfs", "rootfs"];
 
@@ -34,13 +41,15 @@ internal static class DiskProbe
         try
         {
             var drive = new DriveInfo(Path.GetFullPath(directory));
+            DiskPath? way;
             using (FileStream file = File.Create(path))
             {
+                way = DiskPath.Of(file);
                 file.Write(new byte[FileBytes]);
                 file.Flush(flushToDisk: true);
             }
 
-            return [FileSystem(drive), Room(drive), .. Speed(path, time)];
+            return [FileSystem(drive), Room(drive), .. Speed(path, way, time)];
         }
         catch (Exception failure) when (failure is DirectoryNotFoundException or DriveNotFoundException)
         {
@@ -62,10 +71,10 @@ internal static class DiskProbe
 
     private static CheckReport FileSystem(DriveInfo drive) =>
         s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
-            ? new("filesystem", CheckReport.Failed,
+            ? new(Filesystem, CheckReport.Failed,
                 $"{drive.DriveFormat}: in memory, lost at the next reboot",
                 "choose a directory on a disk")
-            : new("filesystem", CheckReport.Ok, drive.DriveFormat, null);
+            : new(Filesystem, CheckReport.Ok, drive.DriveFormat, null);
 
     private static CheckReport Room(DriveInfo drive)
     {
@@ -75,15 +84,16 @@ internal static class DiskProbe
                 "volumes need free space for their data");
     }
 
-    private static IEnumerable<CheckReport> Speed(string path, TimeProvider time)
+    private static IEnumerable<CheckReport> Speed(string path, DiskPath? way, TimeProvider time)
     {
         using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
         double[] plain = Measure(file, isDurable: false, time);
         double[] durable = Measure(file, isDurable: true, time);
-        double median = durable[Writes / 2], slowest = durable[Writes * 99 / 100];
+        double median = durable[durable.Length / 2], slowest = durable[durable.Length * 99 / 100];
+        double cached = plain[plain.Length / 2];
         string detail = $"4 KiB in {median:0} us, 99 of 100 within {slowest:0} us " +
-            $"({plain[Writes / 2]:0.0} us without waiting for the disk)";
-        yield return median - plain[Writes / 2] < ImpossibleUs
+            $"({cached:0.0} us without waiting for the disk)";
+        yield return median - cached < ImpossibleUs
             ? new("durable writes", CheckReport.Warning, detail,
                 "no disk is so fast: a cache probably acknowledges writes before they are durable. Check " +
                 "the cache mode of the virtual machine's disk, and any write-back caches without a battery")
@@ -92,14 +102,17 @@ internal static class DiskProbe
                 "flushes of a volume wait for the slowest replica of its quorum; use a faster disk")
             : new("durable writes", CheckReport.Ok, detail, null);
         yield return new("long writes", CheckReport.Ok, $"{LongWrites(file, time):0} MiB/s, durable", null);
+        yield return DiskRules.Flushes(way, median);
+        yield return DiskRules.Votes(median, slowest);
     }
 
     // Sorted latencies in microseconds. The blocks were written earlier, so allocation is not measured.
     private static double[] Measure(FileHandle file, bool isDurable, TimeProvider time)
     {
         byte[] block = new byte[BlockBytes];
-        double[] spent = new double[Writes];
-        for (int i = 0; i < Writes; i++)
+        var spent = new List<double>();
+        long first = time.GetTimestamp();
+        for (int i = 0; i < Writes && (i < FewestWrites || time.GetElapsedTime(first) < s_measureLimit); i++)
         {
             block[0] = (byte)i;
 
@@ -108,11 +121,10 @@ internal static class DiskProbe
             long begun = time.GetTimestamp();
             Check(file.WriteAt(block, at));
             Check(isDurable ? file.Sync() : 0);
-            spent[i] = time.GetElapsedTime(begun).TotalMicroseconds;
+            spent.Add(time.GetElapsedTime(begun).TotalMicroseconds);
         }
 
-        Array.Sort(spent);
-        return spent;
+        return [.. spent.Order()];
     }
 
     private static double LongWrites(FileHandle file, TimeProvider time)

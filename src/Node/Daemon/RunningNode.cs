@@ -173,7 +173,8 @@ internal sealed class RunningNode : IAsyncDisposable
         metadata = await StartMetadataAsync(directory, settings, credentials, peers, time, log)
             .ConfigureAwait(false);
         NodeLives lives = NodeLives.Begin(directory);
-        NodeLoops loops = await StartLoopsAsync(
+        bool isWitness = metadata.State.Node(identity.Node) is { IsWitness: true };
+        NodeLoops loops = isWitness ? NodeLoops.None() : await StartLoopsAsync(
             identity with { Address = address }, lives, settings, credentials, surroundings, log)
             .ConfigureAwait(false);
         var node = new NodeId(identity.Node);
@@ -189,7 +190,7 @@ internal sealed class RunningNode : IAsyncDisposable
             Addresses = book,
             Loops = loops,
             Replicas = replicas,
-            Driver = OpenDriver(time),
+            Driver = isWitness ? null : OpenDriver(time),
             Run = run,
             Hook = new VolumeHook(settings.Hook, run, surroundings.Events, log, time),
             WindowBytes = settings.WindowBytes,
@@ -240,7 +241,8 @@ internal sealed class RunningNode : IAsyncDisposable
             new CertificateKeeper(
                 identity, credentials, certifier, new AuthorityKeeper(metadata, levels, time),
                 host.Events, log, time),
-            server, VoterKeeper.Start(metadata, peers, time, log), control, settings.Peers, shelf)
+            server, VoterKeeper.Start(metadata, peers, control.SilenceOf, time, log), control,
+            settings.Peers, shelf)
         {
             Freezes = freezes,
             Agent = agent,

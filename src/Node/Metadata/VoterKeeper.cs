@@ -11,13 +11,17 @@ namespace Ublk.Node.Metadata;
 internal sealed class VoterKeeper : IAsyncDisposable
 {
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_alertPeriod = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_shortestPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_longestPause = TimeSpan.FromMinutes(1);
 
     private readonly ClusterMetadata _metadata;
     private readonly IMetadataPeers _peers;
+    private readonly Func<uint, NodeSilence> _silenceOf;
+    private readonly VoterWatch _watch = new();
     private readonly TimeProvider _time;
+    private readonly long _began;
     private readonly ILogger _logger;
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly CancellationTokenSource _ending = new();
@@ -27,11 +31,15 @@ internal sealed class VoterKeeper : IAsyncDisposable
     // finds out by itself; otherwise it does no harm.
     private readonly HashSet<string> _guests = new(StringComparer.Ordinal);
 
-    private VoterKeeper(ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time, ILogger logger)
+    private VoterKeeper(
+        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf, TimeProvider time,
+        ILogger logger)
     {
         _metadata = metadata;
         _peers = peers;
+        _silenceOf = silenceOf;
         _time = time;
+        _began = time.GetTimestamp();
         _logger = logger;
         _running = Task.Run(RunAsync);
     }
@@ -39,11 +47,12 @@ internal sealed class VoterKeeper : IAsyncDisposable
     /// <summary>Starts the keeper.</summary>
     /// <param name="metadata">This node's metadata; must outlive the keeper.</param>
     /// <param name="peers">The client for other nodes.</param>
+    /// <param name="silenceOf">The silence of a node, by its number. Any thread.</param>
     /// <param name="time">Clock.</param>
     /// <param name="logger">Receives events for operators.</param>
     public static VoterKeeper Start(
-        ClusterMetadata metadata, IMetadataPeers peers, TimeProvider time, ILogger logger) =>
-        new(metadata, peers, time, logger);
+        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf, TimeProvider time,
+        ILogger logger) => new(metadata, peers, silenceOf, time, logger);
 
     /// <summary>
     /// Replaces a permanently lost voter with another node or, if there is none, with the same node after it
@@ -86,7 +95,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
 
             ClusterState state = _metadata.State;
             HashSet<string> reachable = await ReachableAsync(state, cancellationToken).ConfigureAwait(false);
-            IReadOnlyList<string> fit = VoterPlan.Candidates(state, voters, reachable.Contains);
+            IReadOnlyList<string> fit = VoterPlan.Candidates(state, voters, reachable.Contains, _watch);
             string by = fit.Count > 0 ? fit[0] : reachable.Contains(lost) ? lost
                 : throw new CommandException(ExitCode.Failure,
                     $"no other node is reachable to replace {lost}; add one, or bring " +
@@ -132,7 +141,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
     // Waits for a change, or for the next periodic check.
     private async Task ChangedAsync(ulong revision, CancellationToken ending)
     {
-        using var limit = new CancellationTokenSource(s_period, _time);
+        using var limit = new CancellationTokenSource(_watch.IsAlert ? s_alertPeriod : s_period, _time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, ending);
         try
         {
@@ -148,6 +157,8 @@ internal sealed class VoterKeeper : IAsyncDisposable
         await _turn.WaitAsync(ending).ConfigureAwait(false);
         try
         {
+            // Also on a follower, so that it knows whom to doubt when it becomes the leader.
+            _watch.See(_metadata.State, _silenceOf, (long)_time.GetElapsedTime(_began).TotalMilliseconds);
             while (_metadata.IsLeader)
             {
                 VoterStep step = await NextAsync(ending).ConfigureAwait(false);
@@ -170,14 +181,15 @@ internal sealed class VoterKeeper : IAsyncDisposable
     private async Task<VoterStep> NextAsync(CancellationToken ending)
     {
         ClusterState state = _metadata.State;
-        VoterStep step = VoterPlan.Next(state, _metadata.Voters, _metadata.Address, _ => true);
+        VoterStep step = VoterPlan.Next(
+            state, _metadata.Voters, _metadata.Address, address => !_watch.IsAbsent(address), _watch);
         if (step.Kind == VoterStepKind.None)
         {
             return step;
         }
 
         HashSet<string> reachable = await ReachableAsync(state, ending).ConfigureAwait(false);
-        return VoterPlan.Next(state, _metadata.Voters, _metadata.Address, reachable.Contains);
+        return VoterPlan.Next(state, _metadata.Voters, _metadata.Address, reachable.Contains, _watch);
     }
 
     private async Task ChangeAsync(VoterStep step, CancellationToken cancellationToken)
@@ -188,7 +200,18 @@ internal sealed class VoterKeeper : IAsyncDisposable
             _ = _guests.Add(leaving);
         }
 
-        await _metadata.ChangeVotersAsync(step, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await _metadata.ChangeVotersAsync(step, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception failure) when (step.Joining is [var joining] &&
+            failure is MetadataException or RaftException { Error: RaftError.Membership })
+        {
+            // The next attempt must not wait for the same node again.
+            _watch.Fail(joining, hasLeftTwo: _metadata.Voters.Count < VoterPlan.Three);
+            throw;
+        }
+
         IReadOnlyList<string> voters = _metadata.Voters;
         _logger.VotersChanged(step.Kind, voters);
     }
@@ -196,7 +219,7 @@ internal sealed class VoterKeeper : IAsyncDisposable
     private async Task DismissGuestsAsync(CancellationToken ending)
     {
         _guests.ExceptWith(_metadata.Voters);
-        foreach (string guest in _guests.ToArray())
+        foreach (string guest in _guests.Where(guest => !_watch.IsAbsent(guest)).ToArray())
         {
             try
             {

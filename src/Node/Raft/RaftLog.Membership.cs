@@ -90,6 +90,7 @@ internal sealed partial class RaftLog
 
                 if (canBegin)
                 {
+                    await RequireFollowerAsync(from, cancellationToken).ConfigureAwait(false);
                     await RemoveAsync(from, cancellationToken).ConfigureAwait(false);
                 }
 
@@ -179,6 +180,18 @@ internal sealed partial class RaftLog
         await FollowedAsync(voter, isMember: false, cancellationToken).ConfigureAwait(false);
     }
 
+    // A voter that is alive can commit its own removal, and leave the leader with one that is not.
+    private async Task RequireFollowerAsync(EndPoint leaving, CancellationToken cancellationToken)
+    {
+        (long term, _) = await LeadAsync(cancellationToken).ConfigureAwait(false);
+        RaftClusterMember staying =
+            _raft.Members.First(member => member.IsRemote && !member.EndPoint.Equals(leaving));
+        if (!await TellVoterAsync(staying, term, cancellationToken).ConfigureAwait(false))
+        {
+            throw Refused($"{leaving} stays a voter, because {staying.EndPoint} does not follow the log");
+        }
+    }
+
     // The library activates a committed configuration with a delay.
     private async Task FollowedAsync(EndPoint voter, bool isMember, CancellationToken cancellationToken)
     {
@@ -191,13 +204,13 @@ internal sealed partial class RaftLog
         // A voter uses a configuration once it learns that it is committed. If the leader were lost before
         // that, the others would keep asking the old voters, whose votes may not be enough.
         (long term, _) = await LeadAsync(cancellationToken).ConfigureAwait(false);
-        await Task.WhenAll(_raft.Members.Where(member => member.IsRemote)
+        _ = await Task.WhenAll(_raft.Members.Where(member => member.IsRemote)
             .Select(member => TellVoterAsync(member, term, cancellationToken))).ConfigureAwait(false);
     }
 
     // The library's rounds end once a majority replies. Our own heartbeat checks a specific voter: it is
     // accepted only if the voter has the last committed entry, which is of this leader's term.
-    private async Task TellVoterAsync(
+    private async Task<bool> TellVoterAsync(
         IRaftClusterMember voter, long term, CancellationToken cancellationToken)
     {
         long committed = _wal.LastCommittedEntryIndex;
@@ -212,7 +225,7 @@ internal sealed partial class RaftLog
                 if (answer.Value.Result is
                     HeartbeatResult.Replicated or HeartbeatResult.ReplicatedWithLeaderTerm)
                 {
-                    return;
+                    return true;
                 }
             }
             catch (MemberUnavailableException)
@@ -220,5 +233,7 @@ internal sealed partial class RaftLog
                 await Task.Delay(s_addPause, _options.Time, cancellationToken).ConfigureAwait(false);
             }
         }
+
+        return false;
     }
 }

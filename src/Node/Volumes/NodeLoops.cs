@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Node.Common;
 using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -63,9 +64,11 @@ internal sealed class NodeLoops
     private readonly NodeLoop[] _loops;
     private readonly Lock _lock = new();
     private readonly List<LoopSeat> _seats = [];
-    private readonly IConnectionListener _listener;
-    private readonly SessionAcceptor _acceptor;
+    private readonly IConnectionListener? _listener;
+    private readonly SessionAcceptor? _acceptor;
     private Task _accepting = Task.CompletedTask;
+
+    private NodeLoops() => _loops = [];
 
     private NodeLoops(
         NodeLoop[] loops, IConnectionListener listener, NodeLoopOptions options, TimeProvider time)
@@ -77,6 +80,9 @@ internal sealed class NodeLoops
             new SessionAcceptorOptions { MaxSessions = NodeLoop.MaxConnections },
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
+
+    /// <summary>For a witness: no thread, no io_uring and no port.</summary>
+    public static NodeLoops None() => new();
 
     /// <summary>Starts the loops and binds the address; peers wait until <see cref="Open"/>.</summary>
     /// <param name="options">The loops' settings.</param>
@@ -106,7 +112,7 @@ internal sealed class NodeLoops
     }
 
     /// <summary>Accepts connections. Assign replicas to loops first, or peers will not find them.</summary>
-    public void Open() => _accepting = _acceptor.ListenAsync(_listener);
+    public void Open() => _accepting = _acceptor?.ListenAsync(_listener!) ?? _accepting;
 
     /// <summary>The TLS server name of connections for a volume.</summary>
     /// <param name="volume">The volume.</param>
@@ -123,7 +129,8 @@ internal sealed class NodeLoops
         {
             NodeLoop home = _seats.Find(seat => seat.Volume == volume)?.Home ??
                 _loops.MinBy(loop => _seats.Where(seat => seat.Home == loop).DistinctBy(seat => seat.Volume)
-                    .Count())!;
+                    .Count()) ??
+                throw new CommandException(ExitCode.Usage, "this node is a witness, and has no volumes");
             var seat = new LoopSeat(volume, home, Return);
             _seats.Add(seat);
             return seat;
@@ -137,7 +144,7 @@ internal sealed class NodeLoops
     /// <summary>Stops accepting sessions and stops each loop (<see cref="NodeLoop.StopAsync"/>).</summary>
     public async Task StopAsync()
     {
-        await _listener.UnbindAsync().ConfigureAwait(false);
+        await (_listener?.UnbindAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
         await _accepting.ConfigureAwait(false);
         await Task.WhenAll(Array.ConvertAll(_loops, loop => loop.StopAsync())).ConfigureAwait(false);
     }

@@ -1,3 +1,4 @@
+using Ublk.Node.Cli;
 using Ublk.Node.Common;
 using Ublk.Node.Daemon;
 using Ublk.Tests.Unit.Uring;
@@ -14,8 +15,8 @@ public sealed class DiskProbeTests
         using var directory = new TempDirectory(AppContext.BaseDirectory);
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(directory.Root, TimeProvider.System);
         Assert.Equal(
-            ["filesystem", "room", "durable writes", "long writes"], checks.Select(check => check.Name),
-            StringComparer.Ordinal);
+            ["filesystem", "room", "durable writes", "long writes", "flushes", "votes"],
+            checks.Select(check => check.Name), StringComparer.Ordinal);
         Assert.Matches(@"^4 KiB in \d+ us, 99 of 100 within \d+ us \(\d+\.\d us", checks[2].Detail);
         Assert.Matches(@"^\d+ MiB/s", checks[3].Detail);
         Assert.Empty(Directory.EnumerateFileSystemEntries(directory.Root));
@@ -31,6 +32,61 @@ public sealed class DiskProbeTests
         Assert.Equal("choose a directory on a disk", checks[0].Advice);
         Assert.Equal(CheckReport.Warning, checks[2].Result);
         Assert.Contains("no disk is so fast", checks[2].Advice);
+    }
+
+    [Theory]
+    [InlineData("ext4 /dev/x rw,nobarrier", "sda", 5000, "failed", "mounted with nobarrier")]
+    [InlineData("overlay x rw,lowerdir=/a,fsync=volatile", "sda", 5000, "failed", "fsync=volatile")]
+    [InlineData("overlay x rw,lowerdir=/a", "sda", 5000, "warning", "overlay hides the disk")]
+    [InlineData("fuse.sshfs x rw", "sda", 5000, "warning", "hides the disk")]
+    [InlineData("ext4 /dev/x rw", "sda", 5000, "ok", "sda has a write cache, and is sent flushes")]
+    [InlineData("ext4 /dev/x rw", "sda", 300, "warning", "too fast for sda, if it is a spinning disk")]
+    [InlineData("ext4 /dev/x rw", "vda", 300, "ok", "only a power cut proves it")]
+    [InlineData("ext4 /dev/x rw", "mmcblk0", 50, "warning", "too fast for mmcblk0, if it is a card")]
+    public void FlushesAreFollowedToTheDevice(
+        string filesystem, string device, int medianUs, string result, string detail)
+    {
+        using var sys = new TempDirectory(AppContext.BaseDirectory);
+        string queue = Directory.CreateDirectory($"{sys.Root}/{device}/queue").FullName;
+        string partition = Directory.CreateDirectory($"{sys.Root}/{device}/part").FullName;
+        File.WriteAllText($"{queue}/write_cache", "write back\n");
+        File.WriteAllText($"{queue}/rotational", "1\n");
+        File.WriteAllText($"{partition}/partition", "1\n");
+        _ = Directory.CreateSymbolicLink($"{sys.Root}/8:1", $"{device}/part");
+        CheckReport check = DiskRules.Flushes(
+            DiskPath.Parse($"36 35 8:1 / /mnt rw,noatime master:1 - {filesystem}", sys.Root), medianUs);
+        Assert.Equal(result, check.Result);
+        Assert.Contains(detail, check.Detail);
+    }
+
+    [Theory]
+    [InlineData(30, 200, "ok")]
+    [InlineData(30, 1500, "warning")]
+    [InlineData(1000, 1500, "failed")]
+    public void AVoterMustAnswerInTime(int medianMs, int slowestMs, string result) =>
+        Assert.Equal(result, DiskRules.Votes(medianMs * 1000, slowestMs * 1000).Result);
+
+    [Theory]
+    [InlineData(10, 10, -1, 0)]
+    [InlineData(15, 10, -1, 0)] // The screen missed the last numbers.
+    [InlineData(7, 10, -1, 3)]
+    [InlineData(2990, 3000, -1, 10)] // Writes of the round before are in their place.
+    [InlineData(3000, 3000, 3001, 0)]
+    [InlineData(3000, 3000, 2995, 1)]
+    public void APowerCutMayDamageOnlyTheWriteUnderWay(int written, int printed, int torn, int lost)
+    {
+        byte[] file = new byte[PowerCutTrial.Blocks * 4096];
+        for (int number = 1; number <= written; number++)
+        {
+            PowerCutTrial.BlockOf(number).CopyTo(file, number % PowerCutTrial.Blocks * 4096);
+        }
+
+        if (torn >= 0)
+        {
+            file[(torn % PowerCutTrial.Blocks * 4096) + 512] ^= 1;
+        }
+
+        Assert.Equal(lost, PowerCutTrial.Lost(file, printed));
     }
 
     [Fact]

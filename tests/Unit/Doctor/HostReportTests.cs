@@ -15,11 +15,11 @@ public sealed class HostReportTests
     ];
 
     [Theory]
-    [InlineData("full", "node nbd ublk zero-copy resize quiesce safe-stop")]
-    [InlineData("full", "node nbd ublk zero-copy resize", HostChecks.Quiesce, HostChecks.SafeStop)]
-    [InlineData("copying", "node nbd ublk quiesce safe-stop", HostChecks.ZeroCopy, HostChecks.Resize)]
-    [InlineData("nbd-only", "node nbd", HostChecks.Device)]
-    [InlineData("unusable", "", HostChecks.Connections, HostChecks.Device)]
+    [InlineData("full", "node nbd ublk zero-copy resize quiesce safe-stop witness")]
+    [InlineData("full", "node nbd ublk zero-copy resize witness", HostChecks.Quiesce, HostChecks.SafeStop)]
+    [InlineData("copying", "node nbd ublk quiesce safe-stop witness", HostChecks.ZeroCopy, HostChecks.Resize)]
+    [InlineData("nbd-only", "node nbd witness", HostChecks.Device)]
+    [InlineData("unusable", "witness", HostChecks.Connections, HostChecks.Device)]
     public void AFailedCheckCostsOnlyWhatDependsOnIt(string verdict, string working, params string[] failed)
     {
         HostReport report = HostReport.Of(
@@ -30,6 +30,16 @@ public sealed class HostReportTests
     [Fact]
     public void ANodeNeedsADisk() => Assert.Equal("nbd", Working(
         HostReport.Of([Check(HostChecks.Connections, isOk: true)], [Check("filesystem", isOk: false)])));
+
+    [Theory]
+    [InlineData(true, "witness-only", "witness")]
+    [InlineData(false, "unusable", "")]
+    public void AWitnessNeedsOnlyADiskThatKeepsItsWord(bool isOk, string verdict, string working)
+    {
+        HostReport report = HostReport.Of(
+            [Check(HostChecks.Connections, isOk: false)], [Check("flushes", isOk)], isWitness: true);
+        Assert.Equal((verdict, working), (report.Verdict, Working(report)));
+    }
 
     [Fact]
     public void TheJsonKeepsTheMembersOfTheFirstRelease()

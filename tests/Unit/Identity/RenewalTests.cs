@@ -77,13 +77,14 @@ public sealed class RenewalTests
         NodeView own = status.Nodes.Single(node => node.Name == "b");
         Assert.Contains(cluster.Nodes[0].Address, own.CertificateProblem);
         Assert.True(own.CertificateExpiresAt - cluster.Clock.GetUtcNow() > TimeSpan.FromDays(25));
-        CheckReport? check = await NodeCheck.CertificateAsync(left.Operations, TimeProvider.System);
+        CheckReport? check =
+            NodeCheck.CertificateOf(await NodeCheck.OwnAsync(left.Operations, TimeProvider.System));
         Assert.Equal(("certificate", CheckReport.Warning), (check!.Name, check.Result));
 
         await cluster.Nodes[0].StartAsync();
         cluster.Clock.Offset += TimeSpan.FromHours(2);
         await cluster.PassAsync(TimeSpan.Zero);
-        check = await NodeCheck.CertificateAsync(left.Operations, TimeProvider.System);
+        check = NodeCheck.CertificateOf(await NodeCheck.OwnAsync(left.Operations, TimeProvider.System));
         Assert.Equal(CheckReport.Ok, check!.Result);
     }
 }

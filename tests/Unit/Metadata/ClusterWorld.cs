@@ -15,7 +15,9 @@ internal sealed class ClusterWorld
     public ClusterState State { get; private set; } = ClusterState.Empty;
 
     /// <summary>A cluster of so many nodes, named a, b, c and so on.</summary>
-    public static ClusterWorld Of(int nodes)
+    /// <param name="nodes">How many.</param>
+    /// <param name="witnesses">The names of those that are witnesses; not a.</param>
+    public static ClusterWorld Of(int nodes, string witnesses = "")
     {
         var world = new ClusterWorld();
         world.Done(new MakeCluster(Id(0xc1), Authority, Candidate("a")));
@@ -23,7 +25,8 @@ internal sealed class ClusterWorld
         for (int i = 1; i < nodes; i++)
         {
             string name = ((char)('a' + i)).ToString();
-            CommandAnswer admitted = world.Done(new AdmitNode("t", Hash("secret"), 1, Candidate(name)));
+            CommandAnswer admitted = world.Done(new AdmitNode(
+                "t", Hash("secret"), 1, Candidate(name) with { IsWitness = witnesses.Contains(name) }));
             Assert.Equal((uint)i + 1, admitted.Number);
         }
 

@@ -162,7 +162,8 @@ internal sealed class TestNode : IMetadataPeers
             },
             this);
         _keeper = hasKeeper
-            ? VoterKeeper.Start(_metadata, this, TimeProvider.System, NullLogger.Instance) : null;
+            ? VoterKeeper.Start(_metadata, this, _ => default, TimeProvider.System, NullLogger.Instance)
+            : null;
     }
 
     public async Task StopAsync()

@@ -159,6 +159,20 @@ public sealed class VoterKeeperTests
         Assert.Equal(3, leader.Metadata.Voters.Count);
     }
 
+    // The removal would be committed, and leave the leader with a voter that is down.
+    [Fact]
+    public async Task ALiveVoterStaysWhileTheOtherIsDown()
+    {
+        await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(4);
+        TestNode leader = await cluster.LeaderAsync();
+        TestNode[] followers = [.. cluster.Nodes.Where(node => node != leader && node.Metadata.IsVoter)];
+        await followers[0].StopAsync();
+        RaftException refused = await Assert.ThrowsAsync<RaftException>(
+            () => ReplaceAsync(cluster, followers[1].Address));
+        Assert.Contains("does not follow the log", refused.Message, StringComparison.Ordinal);
+        await leader.DoneAsync(Volume("v", 1));
+    }
+
     [Fact]
     public async Task WhoIsAVoterIsNotDismissed()
     {

@@ -72,13 +72,105 @@ public sealed class VoterPlanTests
         Assert.Equal("Undo -b", Next(world, "ab"));
     }
 
+    [Theory]
+    [InlineData(3, "c", "a", "", "Grow +c +b")]
+    [InlineData(2, "b", "a", "", "None")]
+    [InlineData(5, "de", "a", "", "Grow +d +b")]
+    [InlineData(4, "d", "abc", "", "Replace -c +d")]
+    [InlineData(4, "d", "cab", "", "Replace -b +d")]
+    [InlineData(4, "d", "abc", "b", "Replace -b +d")]
+    [InlineData(4, "d", "abc", "d", "None")]
+    [InlineData(4, "d", "abd", "", "None")]
+    [InlineData(5, "de", "abd", "", "None")]
+    public void OneWitnessVotes(int nodes, string witnesses, string voters, string silent, string step) =>
+        Assert.Equal(step, Next(Of(nodes, witnesses), voters, silent));
+
+    [Fact]
+    public void AWitnessTakesThePlaceOfTheVoterThatIsMissedLeast()
+    {
+        ClusterWorld world = Of(4, witnesses: "d");
+        Change(world, 1, domain: "r1");
+        Change(world, 2, domain: "r1");
+        Assert.Equal("Replace -b +d", Next(world, "abc"));
+        Change(world, 3, NodeStanding.Draining);
+        Assert.Equal("Replace -c +d", Next(world, "abc"));
+        Change(world, 4, NodeStanding.Cordoned);
+        Assert.Equal("None", Next(world, "abc"));
+    }
+
+    [Theory]
+    [InlineData("d", 9_999, false, "None")]
+    [InlineData("d", 10_000, false, "Replace -b +c")]
+    [InlineData("d", 59_999, true, "None")]
+    [InlineData("d", 60_000, true, "Replace -b +c")]
+    [InlineData("", 599_999, false, "None")]
+    [InlineData("", 600_000, false, "Replace -b +c")]
+    public void ASilentVoterIsReplaced(string witnesses, long silentMs, bool isAnnounced, string step)
+    {
+        ClusterWorld world = Of(4, witnesses);
+        Assert.Equal(step, Next(world, "abd", "b", Watch(world, 2, new NodeSilence(silentMs, isAnnounced))));
+    }
+
+    [Fact]
+    public void AVolumeThatMayDegradeShortensTheLimit()
+    {
+        ClusterWorld world = Of(4);
+        world.Done(Volume("v", 1, 2, 3) with { Degrade = DegradePolicy.Auto });
+        Assert.Equal("Replace -b +c", Next(world, "abd", "b", Watch(world, 2, new NodeSilence(10_000))));
+    }
+
+    [Theory]
+    [InlineData("")] // It has just returned.
+    [InlineData("bc")] // The spare is down too.
+    [InlineData("bd")] // So is the voter that would stay.
+    public void AReplacementNeedsEveryoneElse(string silent)
+    {
+        ClusterWorld world = Of(4, witnesses: "d");
+        Assert.Equal("None", Next(world, "abd", silent, Watch(world, 2, new NodeSilence(10_000))));
+    }
+
+    [Fact]
+    public void AWitnessThatWasAwayVotesAgainAfterAMinute()
+    {
+        ClusterWorld world = Of(4, witnesses: "d");
+        VoterWatch watch = Watch(world, 4, new NodeSilence(10_000));
+        Assert.Equal("Replace -d +c", Next(world, "abd", "d", watch));
+        watch.See(world.State, _ => default, 59_999);
+        Assert.Equal("None", Next(world, "abc", "", watch));
+
+        // As the only spare it is taken at once.
+        Assert.Equal("Complete +d", Next(world, "ab", "c", watch));
+        watch.See(world.State, _ => default, 60_000);
+        Assert.Equal("Replace -c +d", Next(world, "abc", "", watch));
+    }
+
+    [Fact]
+    public void AWitnessThatCannotBeAddedLeavesItsPlaceToAnother()
+    {
+        ClusterWorld world = Of(4, witnesses: "d");
+        var watch = new VoterWatch();
+        watch.Fail(AddressOf('d'), hasLeftTwo: true);
+        Assert.Equal("Complete +c", Next(world, "ab", "", watch));
+        watch.See(world.State, _ => default, 599_999);
+        Assert.Equal("None", Next(world, "abc", "", watch));
+    }
+
+    private static VoterWatch Watch(ClusterWorld world, uint silent, NodeSilence silence)
+    {
+        var watch = new VoterWatch();
+        watch.See(world.State, node => node == silent ? silence : default, 0);
+        return watch;
+    }
+
     // Voters are named by letters, the first one leads.
-    private static string Next(ClusterWorld world, string voters, string silent = "")
+    private static string Next(
+        ClusterWorld world, string voters, string silent = "", VoterWatch? watch = null)
     {
         string[] addresses = [.. voters.Select(AddressOf)];
         VoterStep step = VoterPlan.Next(
             world.State, addresses, addresses[0],
-            address => !silent.Select(AddressOf).Contains(address, StringComparer.Ordinal));
+            address => !silent.Select(AddressOf).Contains(address, StringComparer.Ordinal),
+            watch ?? new VoterWatch());
         IEnumerable<string> leaving = step.Leaving is { } gone ? [$"-{gone[0]}"] : [];
         return string.Join(' ', leaving.Concat(step.Joining.Select(address => $"+{address[0]}"))
             .Prepend($"{step.Kind}"));

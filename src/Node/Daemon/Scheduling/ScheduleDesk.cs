@@ -33,6 +33,11 @@ internal sealed class ScheduleDesk(ClusterAccess cluster, TimeProvider time) : I
                 $"{cluster.Node.Identity.Name}, so run the command on node {node}");
         }
 
+        if (schedule is not null)
+        {
+            cluster.RequireDataNode("it runs no backups");
+        }
+
         BackupScheduleRecord? wanted =
             schedule is null ? null : SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
         return ChangeAsync(

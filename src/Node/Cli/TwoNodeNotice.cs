@@ -1,0 +1,41 @@
+using Ublk.Node.Contracts;
+
+namespace Ublk.Node.Cli;
+
+/// <summary>Tells the operator of a cluster of two nodes what it can and cannot survive.</summary>
+internal static class TwoNodeNotice
+{
+    /// <summary>Prints the notice on standard error, if it applies; never with --json.</summary>
+    public static async Task TellAsync(AdminSession session)
+    {
+        if (!session.Output.IsJson && await Repetition.FindAsync(
+            () => session.Cluster.NodesAsync(session.Ended)).ConfigureAwait(false) is { } nodes &&
+            Of(nodes) is { } notice)
+        {
+            session.Output.Remark(notice);
+        }
+    }
+
+    /// <summary>The notice; null unless there are two nodes, and one of them is the only voter.</summary>
+    public static string? Of(IReadOnlyList<NodeView> nodes)
+    {
+        if (nodes.Count != 2 || nodes.Where(node => node.IsVoter).ToArray() is not [var voter])
+        {
+            return null;
+        }
+
+        return nodes.FirstOrDefault(node => node.IsWitness) is { } witness
+            ? $"note: witness {witness.Name} helps only when a second data node has joined. Until then " +
+                "this cluster survives the loss of neither its data node nor that node's disk."
+            : $"""
+                note: this cluster has two nodes and no witness.
+                  It survives: the loss of either disk, with the data of every volume that has two replicas.
+                  It does not survive by itself: a node that is down. With a write quorum of 2, I/O waits
+                    until the node returns or an operator accepts its loss. Nothing fails over.
+                  Only {voter.Name} keeps the metadata: while it is down, nothing can be attached or changed.
+                    Keep a copy of its data directory, without 'replicas'.
+                  To go on with one node, add a small third machine:
+                    qublk node join TOKEN --address HOST --witness
+                """;
+    }
+}
