@@ -191,3 +191,29 @@ tests:
         exp_samples:
           - {labels: '{alertname="QublkBackupOverdue", volume="old"}', value: 1}
           - {labels: '{alertname="QublkBackupFailed", volume="web"}', value: 1}
+
+  - name: a silent witness and a lone replica leave no spare, and a short exclusion raises nothing
+    interval: 1m
+    input_series:
+      - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x70}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="a"}', values: 1x70}
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="db", code="cannot-degrade",
+          severity="warning"}
+        values: 1x70
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="web", code="one-complete-replica",
+          severity="warning"}
+        values: 1x70
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="web", code="replica-excluded",
+          severity="warning"}
+        values: 1x70
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="QublkNoSpareReplica", code="cannot-degrade"}', value: 1}
+          - {labels: '{alertname="QublkNoSpareReplica", code="one-complete-replica"}', value: 1}
+          - {labels: '{alertname="QublkVolumeDegraded", code="replica-excluded"}', value: 1}

@@ -90,11 +90,13 @@ groups:
           command: qublk volume replace-replica {{ $labels.volume }} REPLICA
 
       - alert: QublkNoSpareReplica
-        expr: job:qublk_volume_finding:max{code=~"quorum-just-met|one-complete-replica|served-while-copying"}
+        expr: |
+          job:qublk_volume_finding:max{
+            code=~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade"}
         for: 10m
         annotations:
           summary: Volume {{ $labels.volume }} cannot spare another replica ({{ $labels.code }}).
-          description: Stop no node now. The command prints the remedy for each replica that is not in sync.
+          description: Stop no node now. The command prints the remedy for each replica or voter that is away.
           command: qublk volume explain {{ $labels.volume }}
 
       - alert: QublkBackupOverdue
@@ -119,7 +121,7 @@ groups:
         expr: |
           job:qublk_volume_finding:max{severity="warning",
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
-            code!~"quorum-just-met|one-complete-replica|served-while-copying",
+            code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
             code!~"metadata-no-leader|node-disk-nearly-full|node-certificate-expire[sd]",
             code!~"backup-overdue|backup-failed|trial-restore-failed"}
         for: 1h

@@ -33,6 +33,13 @@ internal static class AdminTables
             output.Say($"node {node.Name} is in maintenance {Maintenance(node)}");
         }
 
+        foreach (NodeView node in cluster.Nodes.Where(one => one is
+            { IsWitness: true, IsVoter: true, IsReachable: false } && cluster.Leader is not null))
+        {
+            output.Say($"witness {node.Name} does not answer: if another voter fails, no volume can fail " +
+                "over or go on without a replica; start its daemon");
+        }
+
         if (cluster.Nodes.Select(one => one.Version).OfType<string>()
             .ToHashSet(StringComparer.Ordinal).Count > 1)
         {
@@ -164,7 +171,8 @@ internal static class AdminTables
             volumes.Select(volume => new[]
             {
                 volume.Name, Sizes.Format(volume.SizeBytes), volume.Health,
-                $"{volume.Replicas.Count(VolumeWaits.IsWell)} of {volume.Replicas.Count}",
+                $"{volume.Replicas.Count(one => one.IsWell() && one.IsExcluded != true)} of " +
+                $"{volume.Replicas.Count}",
                 Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
                 volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
                 volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
@@ -173,6 +181,11 @@ internal static class AdminTables
         foreach (VolumeView volume in volumes.Where(volume => volume.Filling is not null))
         {
             output.Say($"volume {volume.Name} is {Filling(volume)}");
+        }
+
+        foreach (VolumeView volume in volumes.Where(one => one.WantedQuorum is not null))
+        {
+            output.Say($"volume {volume.Name} {Exclusion(volume)}");
         }
     }
 
@@ -183,6 +196,10 @@ internal static class AdminTables
         if (volume.Outlook is { } outlook)
         {
             output.Row("until in sync", outlook);
+        }
+        else if (volume.WantedQuorum is not null)
+        {
+            output.Row("until in sync", $"it {Exclusion(volume)}");
         }
 
         if (volume.Filling is not null)
@@ -199,6 +216,9 @@ internal static class AdminTables
             ? "writes fail" : "requests wait");
         output.Row("failover", volume.Failover == FailoverPolicy.Auto
             ? "auto: the cluster attaches it to another node if its node fails" : "manual");
+        output.Row("degrade", volume.Degrade != DegradePolicy.Auto ? "never"
+            : volume.IsLatched == true ? "auto, but not before all replicas have been in sync together"
+            : "auto: it goes on without a replica that is away, if that loses no write");
         output.Row("configuration", $"{volume.Configuration}{(volume.IsChanging ? ", changing" : "")}");
         if (volume.Attachment is { } attachment)
         {
@@ -222,7 +242,8 @@ internal static class AdminTables
         output.Table(["REPLICA", "NODE", "STAGE", "MISSING", "NOTE"], volume.Replicas.Select(replica => new[]
         {
             replica.Id.ToString(), replica.Node,
-            ValueWords.Of(replica.Stage) + (replica.Decides ? "" : ", learning"),
+            ValueWords.Of(replica.Stage) + (replica.Decides ? ""
+                : replica.IsExcluded == true ? ", excluded" : ", learning"),
             Missing([replica]), Note(replica),
         }));
     }
@@ -267,6 +288,11 @@ internal static class AdminTables
     private static string Filling(VolumeView volume) =>
         $"not yet filled from {volume.Filling}; if its 'volume create' was cut off, repeat it, or " +
         $"give up: qublk volume delete {volume.Name}";
+
+    private static string Exclusion(VolumeView volume) =>
+        (volume.Replicas.Where(one => one.Decides).ToArray() is [{ } lone]
+            ? $"depends on the disk of node {lone.Node} alone" : "has replicas that are excluded") +
+        $"; see 'qublk volume explain {volume.Name}'";
 
     private static string OwnerOf(string image, ClusterView cluster) =>
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Ublk.Node.Contracts;
 
 /// <summary>What the loss of a node would do to a volume, most severe last.</summary>
@@ -19,7 +21,9 @@ internal sealed record WhatIfView(bool IsSafe, IReadOnlyList<NodeLossView> Losse
 /// <summary>What would happen if this node died now.</summary>
 /// <param name="Node">Its name.</param>
 /// <param name="KeepsMetadata">Whether the metadata would keep its majority.</param>
-/// <param name="Volumes">The volumes that it serves or stores, and those that stand still already.</param>
+/// <param name="Volumes">
+/// The volumes that it serves or stores, those that count on its vote, and those that stand still already.
+/// </param>
 internal sealed record NodeLossView(string Node, bool KeepsMetadata, IReadOnlyList<VolumeFateView> Volumes);
 
 /// <summary>What would happen to one volume.</summary>
@@ -33,6 +37,10 @@ internal sealed record VolumeFateView(string Volume, WhatIfOutcome Outcome, stri
 
     /// <summary>About how long its I/O would pause for that; null without a failover.</summary>
     public int? PauseSeconds { get; init; }
+
+    /// <summary>Whether it would go on with one replica, the others being excluded.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsAlone { get; init; }
 
     /// <summary>The command that prevents the stop, or else ends it; null for none.</summary>
     public string? Command { get; init; }

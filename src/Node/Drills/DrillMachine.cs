@@ -97,12 +97,18 @@ internal sealed class DrillMachine(DrillOrder order, long beganNs)
     private DrillStage AfterBaseline(DrillMoment moment)
     {
         long overNs = moment.NowNs - _enteredNs - (_request.SteadySeconds * Second);
+
+        // A replica that answered late at the attachment is excluded for some seconds.
+        bool isWhole = !order.Roles.Degrades || moment.InSyncNs is not null;
         Abort ??= moment.Errors > 0 ? "requests failed before the fault"
-            : overNs > GraceNs ? $"only {moment.Writes} writes were acknowledged before the fault" : null;
+            : overNs <= GraceNs ? null : isWhole
+            ? $"only {moment.Writes} writes were acknowledged before the fault"
+            : "the replicas were not in sync before the fault";
 
         // A few more than the verdict needs: it does not count those that overlap the fault's start.
         return Abort is not null ? DrillStage.Judging
-            : overNs >= 0 && moment.Writes > DrillRules.WritesBefore * 1.05 ? DrillStage.Arming : Stage;
+            : overNs >= 0 && isWhole && moment.Writes > DrillRules.WritesBefore * 1.05
+            ? DrillStage.Arming : Stage;
     }
 
     private DrillStage AfterEnding(DrillMoment moment)

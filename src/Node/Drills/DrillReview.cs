@@ -69,7 +69,8 @@ internal sealed class DrillReview
         Judgement judgement = HistoryJudge.Judge(History.Requests, _evidence.IsHistoryComplete, fenced);
 
         // The load flushes few of its writes, and the others may be lost if a quorum loses power.
-        if (_evidence.Nodes.Count(node => node.HasRebooted) >= _order.Roles.WriteQuorum)
+        if (_evidence.Nodes.Count(node => node.HasRebooted) >=
+            (_order.Roles.Degrades ? 1 : _order.Roles.WriteQuorum))
         {
             Violation[] left = [.. judgement.Violations.Where(one => !one.IsOldValue)];
             judgement = judgement with { Violations = left };
@@ -80,7 +81,8 @@ internal sealed class DrillReview
             Abort = machine.Abort, AreImagesEqual = _evidence.AreImagesEqual,
             IsHistoryComplete = _evidence.IsHistoryComplete, HasRecovered = machine.HasRecovered,
             Stuck = machine.IsStuck ? UndoOf(_evidence.Drill, _evidence.Fault) : null,
-            MissingProof = ["it began"], LacksFailover = _order.Scenario.Silences && hosts.Count < 2,
+            MissingProof = ["it began"],
+            LacksFailover = _order.Scenario.Silences && !_order.Roles.HitsWitness && hosts.Count < 2,
         };
         DrillReport report = Outline();
         if (_evidence.Fault is { BeganNs: not null } fault)
@@ -212,7 +214,9 @@ internal sealed class DrillReview
 
     private string[] ShownBy(VerdictFacts facts) =>
     [
-        _order.Scenario.Proves,
+        _order.Roles.HitsWitness ? "writes go on while the witness has that fault" : _order.Scenario.Proves,
+        .. _evidence.Seen.Findings.Contains(FindingCode.ReplicaExcluded)
+            ? (string[])["the volume excluded a replica, and took it back by itself"] : [],
         $"none of {History.Requests.Count(one => one.IsAcknowledged)} acknowledged writes was lost, and " +
         "no read was stale or torn",
         $"all {_order.Roles.Replicas.Count} images were equal at the end",

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
@@ -27,6 +28,14 @@ internal sealed record DrillRoles
     /// <summary>The node that a move gives the volume to, or the nodes whose links are hit.</summary>
     public required IReadOnlyList<uint> Others { get; init; }
 
+    /// <summary>Whether the drill volume survives the fault by excluding one of its two replicas.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool Degrades { get; init; }
+
+    /// <summary>Whether the fault hits a witness, which neither stores nor serves the drill volume.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HitsWitness { get; init; }
+
     /// <summary>Whether the drill volume is a device with a filesystem, instead of an NBD export.</summary>
     public bool IsMounted { get; init; }
 
@@ -39,10 +48,19 @@ internal sealed record DrillRoles
         Scenario scenario = Scenarios.Named(request.Scenario);
         uint[] active =
         [
-            .. state.Nodes.Where(node => node.Standing == NodeStanding.Active).Select(node => node.Id)
+            .. state.Nodes.Where(node => node.TakesData).Select(node => node.Id)
                 .OrderBy(node => node < coordinator).ThenBy(node => node),
         ];
-        bool hitsHost = scenario.Moves || scenario.HitsNode;
+        bool hitsWitness = state.Node(named ?? 0) is { IsWitness: true } &&
+            scenario.Harm != Harm.MetadataRestore;
+        if (hitsWitness && !scenario.HitsNode)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{scenario.Name} cannot hit node {request.Node}: a witness stores and serves no volume; " +
+                "name a data node, or run a drill of level 3, see 'qublk drill list'");
+        }
+
+        bool hitsHost = (scenario.Moves || scenario.HitsNode) && !hitsWitness;
         VolumeRecord? volume = request.Volume is { } name ? state.Volume(name) : null;
         uint[] replicas = volume is null
             ? [.. active.OrderBy(node => node != named).Take(UsualReplicas)]
@@ -66,6 +84,9 @@ internal sealed record DrillRoles
         return new DrillRoles
         {
             Target = target, Host = host, Replicas = replicas, WriteQuorum = quorum,
+            HitsWitness = hitsWitness,
+            Degrades = scenario.LosesReplica &&
+                DegradeRules.UsualFor(state, replicas.Length) == DegradePolicy.Auto,
             Holder = scenario.Moves ? coordinator : scenario.HitsLink ? host : target,
             Others = scenario.Moves ? [.. away.Take(1)]
                 : scenario.Harm == Harm.QuorumLost ? [.. away.Take(replicas.Length - quorum + 1)] : [target],

@@ -69,8 +69,15 @@ internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
             nodes.Where(node => node.FreeBytes < node.TotalBytes / 10)
                 .Select(node => $"less than 10 % of the disk of node {node.Name} is free: make room"));
         yield return Check("clocks", "each node's clock is known within 50 ms",
-            facts.Clocks.Where(clock => clock.Value is not { UncertaintyNs: <= MostUncertaintyNs })
+            facts.Clocks.Where(clock => clock.Value is not { UncertaintyNs: <= MostUncertaintyNs } &&
+                    (clock.Value is null || !IsWitness(clock.Key)))
                 .Select(clock => $"node {clock.Key} answers too slowly to compare clocks within 50 ms"));
+        if (IsWitness(facts.View.Node))
+        {
+            yield return Check("data-node", "a data node coordinates",
+                [$"node {facts.View.Node} is a witness: give this command on a data node"]);
+        }
+
         if (_scenario.HitsNode)
         {
             yield return Check("coordinator", "the fault spares the coordinator",
@@ -107,11 +114,10 @@ internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
         {
             yield return Check("quorum", $"each volume keeps its write quorum without node {Target.Name}",
             [
-                .. Unless(_roles.Replicas.Count > _roles.WriteQuorum, "this drill needs three active nodes"),
-                .. Reached.Where(volume => volume.Attachment is not null &&
-                    volume.Replicas.Count(replica => replica.Node != _roles.Target) <
-                    volume.Configuration.Group.WriteQuorum).Select(volume =>
-                    $"volume {volume.Name} would lose its quorum: qublk volume add-replica {volume.Name}"),
+                .. Unless(_roles.Replicas.Count > _roles.WriteQuorum || _roles.Degrades || _roles.HitsWitness,
+                    "this drill needs three active nodes, or two and a witness"),
+                .. Reached.Where(volume => LosesQuorum(volume) && !Excludes(volume))
+                    .Select(volume => $"volume {volume.Name} would lose its quorum: {MendOf(volume).Line}"),
             ]);
         }
 
@@ -126,6 +132,24 @@ internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
                 .Except(order.Request.AcceptIoErrors, StringComparer.Ordinal).Select(name =>
                 $"users of volume {name} would get I/O errors: agree with --accept-io-errors {name}"));
     }
+
+    // Its clock dates no request, and its link may be slow.
+    private bool IsWitness(string? node) => facts.View.Nodes.Any(one => one.Name == node && one.IsWitness);
+
+    private bool LosesQuorum(VolumeRecord volume) => volume.Attachment is not null &&
+        volume.Replicas.Count(replica => replica.Node != _roles.Target) <
+        volume.Configuration.Group.WriteQuorum;
+
+    private bool Excludes(VolumeRecord volume) => _scenario.LosesReplica && LosesQuorum(volume) &&
+        volume.MayExclude && WriterNeeds.ShortageOf(volume, one => one.Node != _roles.Target) is null;
+
+    private Advice MendOf(VolumeRecord volume) => volume switch
+    {
+        { IsLatched: true } => OperatorCommand.Explain(volume.Name),
+        { Replicas.Count: > 1, MayExclude: false } when _roles.Degrades =>
+            OperatorCommand.Degrade(volume.Name),
+        _ => OperatorCommand.AddReplica(volume.Name),
+    };
 
     private bool IsServedByTarget(VolumeRecord volume) => volume.Attachment?.Node == _roles.Target;
 
@@ -146,6 +170,11 @@ internal sealed class Prechecks(DrillOrder order, PrecheckFacts facts)
             : volume.Attachment is null ? "is detached, and stays so"
             : _scenario.Harm is Harm.DiskSlow or Harm.Lossy ? "goes on, and may be slower"
             : $"goes on without a replica on node {Target.Name}";
+        if (Excludes(volume) && volume.Replicas.Count == DegradeRules.Pair)
+        {
+            effect += "; it may have only one replica until 10 s after the other is in sync again";
+        }
+
         return GetsErrors(volume) ? $"{effect}; its users on node {Target.Name} get I/O errors" : effect;
     }
 }

@@ -57,7 +57,7 @@ internal static class AttachmentCauses
     private static IEnumerable<Finding> Detached(VolumeSituation s)
     {
         if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.Filling: null } &&
-            s.Deciding.All(replica => replica.CanAnswer))
+            s.Deciding.All(replica => replica.CanAnswer) && !s.Excluded.Any())
         {
             yield return Findings.Of(FindingCode.Detached, Severity.Ok,
                 $"{Where(s)}, and all of its {Phrase.Count(s.Deciding.Count(), "replica")} can be " +
@@ -67,7 +67,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> DetachedDegraded(VolumeSituation s)
     {
-        List<string> away = [.. s.Deciding.Where(replica => !replica.CanAnswer)
+        List<string> away = [.. s.Deciding.Where(replica => !replica.CanAnswer).Union(s.Excluded)
             .Select(replica => replica.Away)];
         if (s is not { Phase: VolumePhase.Detached, CanRecover: true } || s.HasEveryWrite && away.Count == 0)
         {
@@ -78,7 +78,7 @@ internal static class AttachmentCauses
         (string text, Advice? then) = s.HasEveryWrite
             ? ($"but {Phrase.And(away)} cannot be used now. The volume can be attached with every " +
                 "acknowledged write; unavailable replicas resync later", Attach(s))
-            : away.Count == 0
+            : s.Deciding.All(replica => replica.CanAnswer)
             ? ($"and can be attached, but {MayBeLost}. No other replica could still have them", Attach(s))
             : ($"and {Phrase.And(away)} cannot be used now. The volume could be attached, but {MayBeLost}. " +
                 $"The unavailable replicas may have them: {mend}", command);
@@ -93,7 +93,7 @@ internal static class AttachmentCauses
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.DetachedTooFew, Severity.Critical,
                 $"{Where(s)}, and cannot be attached: {Shortfall.ToBegin(s)}. Nothing is lost by waiting; " +
-                $"{mend}.{Shortfall.LastResort(s)}", command);
+                $"{mend}.{Shortfall.WayOut(s)}", command);
         }
     }
 
@@ -112,7 +112,7 @@ internal static class AttachmentCauses
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.TakeoverImpossible, Severity.Critical,
                 what + $"It cannot be attached elsewhere: {Shortfall.ToBegin(s)}. Nothing is lost by " +
-                $"waiting; {mend}.{Shortfall.LastResort(s)}", command);
+                $"waiting; {mend}.{Shortfall.WayOut(s)}", command);
         }
         else if (s is { IsCurrent: true, HasEveryWrite: true } && s.NodeToAttach is { } target)
         {

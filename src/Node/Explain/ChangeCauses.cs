@@ -12,7 +12,8 @@ internal static class ChangeCauses
 
     private static IEnumerable<Finding> Members(VolumeSituation s)
     {
-        if (s.Phase is VolumePhase.Creating or VolumePhase.Deleting ||
+        // The writer takes replicas out and back by itself; ExclusionCauses tells of that.
+        if (s.Phase is VolumePhase.Creating or VolumePhase.Deleting || s.Excluded.Any() ||
             s.Facts.Record.Configuration.Next is not { } next)
         {
             yield break;
@@ -29,7 +30,7 @@ internal static class ChangeCauses
                 "once the volume is served.",
                 OperatorCommand.Show(s.Volume));
         }
-        else if (!s.CanServe)
+        else if (!s.CanServe && !s.Survival.GoesOn)
         {
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.ChangeStuck, Severity.Warning,
@@ -61,7 +62,7 @@ internal static class ChangeCauses
     private static IEnumerable<Finding> Pending(VolumeSituation s)
     {
         VolumeRecord record = s.Facts.Record;
-        bool isToldElsewhere = s.Writer?.SizeBytes < record.Configuration.SizeBytes;
+        bool isToldElsewhere = s.Writer?.SizeBytes < record.Configuration.SizeBytes || s.Excluded.Any();
         if (record.Standing == VolumeStanding.Ready && record.Configuration.Next is null &&
             record.InForce < record.Configuration.Number && !isToldElsewhere)
         {

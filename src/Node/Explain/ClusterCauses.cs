@@ -17,11 +17,11 @@ internal static class ClusterCauses
     {
         if (!s.Facts.MetadataAnswer)
         {
-            List<NodeView> silent = [.. Voters(s).Where(node => !node.IsReachable)];
-            int needed = Voters(s).Count() / 2 + 1;
+            List<NodeView> silent = [.. s.Voters.Where(node => !node.IsReachable)];
+            int needed = s.Voters.Count / 2 + 1;
             string who = silent.Count == 0 ? $"node {s.Facts.AskedNode} cannot reach a leader"
-                : $"{needed} of {Voters(s).Count()} metadata voters must answer; unreachable: " +
-                $"{Phrase.And(silent.Select(node => $"node {node.Name}"))}";
+                : $"{needed} of {s.Voters.Count} metadata voters must answer; unreachable: " +
+                $"{Phrase.And(silent.Select(Phrase.Node))}";
             string mend = silent.Count == 0 ? "Check the state of the metadata."
                 : "Start the daemon on each unreachable node.";
             yield return Findings.Of(FindingCode.NoLeader, Severity.Warning,
@@ -35,14 +35,15 @@ internal static class ClusterCauses
     // Not reported for a single voter: that risk is obvious.
     private static IEnumerable<Finding> AtRisk(VolumeSituation s)
     {
-        int voters = Voters(s).Count();
-        List<NodeView> silent = [.. Voters(s).Where(node => !node.IsReachable)];
-        if (s.Facts.MetadataAnswer && silent.Count > 0 && voters - silent.Count == voters / 2 + 1)
+        int voters = s.Voters.Count;
+        List<NodeView> silent = [.. s.Voters.Where(node => !node.IsReachable)];
+        if (s.Facts.MetadataAnswer && silent.Count > 0 && voters - silent.Count == voters / 2 + 1 &&
+            !ExclusionCauses.LacksVoter(s))
         {
             yield return Findings.Of(FindingCode.LeaderAtRisk, Severity.Note,
                 $"only {voters - silent.Count} of {voters} metadata voters answer: if one more fails, the " +
                 $"metadata cannot be changed and volume {s.Volume} cannot be attached elsewhere. " +
-                $"Unreachable: {Phrase.And(silent.Select(node => $"node {node.Name}"))}.",
+                $"Unreachable: {Phrase.And(silent.Select(Phrase.Node))}.",
                 OperatorCommand.StartDaemon(silent[0].Name));
         }
     }
@@ -120,9 +121,6 @@ internal static class ClusterCauses
             $"{Phrase.And(node.Orphans.Select(Phrase.OneLine))}. They are unused and take up space. " +
             $"{OperatorCommand.Clean(node.Name)} deletes those whose volume is healthy.",
             OperatorCommand.ShowNode(node.Name)));
-
-    private static IEnumerable<NodeView> Voters(VolumeSituation s) =>
-        s.Facts.Nodes.Where(node => node.IsVoter);
 
     private static IEnumerable<(NodeView Node, ReplicaStanding Replica)> WithReplicas(VolumeSituation s) =>
         s.Replicas.Where(replica => replica.IsNodeReachable).Select(replica => (replica.NodeView!, replica));

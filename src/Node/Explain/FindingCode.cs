@@ -152,20 +152,22 @@ internal static class FindingCode
     /// <remarks>Wait. <c>qublk volume show VOLUME</c> shows the progress.</remarks>
     public const string ServedWhileCopying = "served-while-copying";
 
-    /// <summary>Only one replica is sure to have every acknowledged write.</summary>
-    /// <remarks>
-    /// Restore the other replicas. Do not stop or change its node until another is in sync.
-    /// </remarks>
+    /// <summary>Only one replica is sure to have every acknowledged write, or one goes on alone.</summary>
+    /// <remarks>Restore the others. Do not stop or change its node until another is back in sync.</remarks>
     public const string OneCompleteReplica = "one-complete-replica";
 
     /// <summary>Just enough replicas are in sync. Losing one more stops writes.</summary>
     /// <remarks>Follow the findings for the replicas that are not in sync.</remarks>
     public const string QuorumJustMet = "quorum-just-met";
 
+    /// <summary>The witness or another voter is silent, so the loss of a replica stops writes.</summary>
+    /// <remarks>Run <c>systemctl start qublk</c> on that node. Stop no other node until then.</remarks>
+    public const string CannotDegrade = "cannot-degrade";
+
     /// <summary>Every write needs all replicas, so losing any replica stops writes.</summary>
     /// <remarks>
-    /// With two replicas, run <c>qublk volume add-replica VOLUME</c>. With more, set a majority with
-    /// <c>qublk volume set VOLUME --quorum COUNT</c>.
+    /// With two replicas, run <c>qublk volume add-replica VOLUME</c>, or add a witness and run
+    /// <c>qublk volume set VOLUME --degrade auto</c>. With more, set a majority with <c>--quorum COUNT</c>.
     /// </remarks>
     public const string ToleratesNoLoss = "tolerates-no-loss";
 
@@ -265,6 +267,10 @@ internal static class FindingCode
     /// <remarks>No action is needed. It resyncs when the volume is served.</remarks>
     public const string ReplicaMemoryLost = "replica-memory-lost";
 
+    /// <summary>The volume goes on without a replica, which returns after 10 s in sync.</summary>
+    /// <remarks>Start its node, end its maintenance, or attach the volume, as the finding says.</remarks>
+    public const string ReplicaExcluded = "replica-excluded";
+
     /// <summary>A new replica does not count toward the quorum yet.</summary>
     /// <remarks>Wait. <c>qublk volume show VOLUME</c> shows the progress.</remarks>
     public const string ReplicaLearning = "replica-learning";
@@ -345,9 +351,7 @@ internal static class FindingCode
     /// <summary>
     /// The metadata has no reachable leader. I/O continues, but volumes cannot be attached, moved or changed.
     /// </summary>
-    /// <remarks>
-    /// Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk status</c>.
-    /// </remarks>
+    /// <remarks>Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk status</c>.</remarks>
     public const string NoLeader = "metadata-no-leader";
 
     /// <summary>Just enough metadata voters answer. Losing one more blocks all changes.</summary>

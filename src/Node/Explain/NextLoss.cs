@@ -5,7 +5,7 @@ namespace Ublk.Node.Explain;
 /// <summary>The effect of losing a replica of a served volume, most severe last.</summary>
 internal enum LossOutcome
 {
-    /// <summary>I/O continues as before.</summary>
+    /// <summary>I/O continues, at most after a pause in which the replica is excluded.</summary>
     GoesOn,
     /// <summary>I/O continues; a write to a missing region waits until the region is copied.</summary>
     GoesOnSlower,
@@ -20,6 +20,9 @@ internal enum LossOutcome
 /// <param name="Whose">The replicas whose loss has that outcome.</param>
 internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStanding> Whose)
 {
+    /// <summary>Whether I/O goes on only because the volume would exclude the lost replica.</summary>
+    public bool Excludes { get; private init; }
+
     /// <summary>Computes the outcome; null while the volume is not served.</summary>
     /// <param name="s">The volume.</param>
     public static NextLoss? Of(VolumeSituation s)
@@ -31,7 +34,10 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         }
 
         LossOutcome worst = there.Max(replica => Of(s, replica));
-        return new NextLoss(worst, [.. there.Where(replica => Of(s, replica) == worst)]);
+        return new NextLoss(worst, [.. there.Where(replica => Of(s, replica) == worst)])
+        {
+            Excludes = worst == LossOutcome.GoesOn && s.Spare <= 0,
+        };
     }
 
     /// <summary>Describes the outcome in a clause that can follow "until then".</summary>
@@ -41,19 +47,26 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         string who = Whose.Count > 1 ? "one more replica" : Whose[0].Label;
         return Outcome switch
         {
+            LossOutcome.GoesOn when Excludes =>
+                "the loss of one more replica pauses I/O for a few seconds, and the others go on",
             LossOutcome.GoesOn => $"I/O can survive the loss of {Phrase.Count(s.Spare, "more replica")}",
             LossOutcome.GoesOnSlower =>
                 $"the loss of {who} slows writes down but does not stop them",
             LossOutcome.StandsStill => $"the loss of {who} " +
                 (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
                     ? "suspends writes" : "makes writes fail"),
+            _ when s.Lone is { } lone => Outlook.Alone(s, lone),
             _ => $"the loss of the disk of {who} can lose acknowledged writes",
         };
     }
 
     /// <summary>What happens to I/O without a replica whose disk stays whole.</summary>
     public static LossOutcome OfService(VolumeSituation s, ReplicaStanding lost) =>
-        s.Groups.Max(group => Of(group, lost));
+        s.Groups.Max(group => Of(group, lost)) switch
+        {
+            LossOutcome.StandsStill when Survival.Of(s, lost).GoesOn => LossOutcome.GoesOn,
+            var outcome => outcome,
+        };
 
     private static LossOutcome Of(VolumeSituation s, ReplicaStanding lost) =>
         s.Groups.All(group => LosesData(group, lost)) ? LossOutcome.LosesData : OfService(s, lost);

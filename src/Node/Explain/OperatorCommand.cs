@@ -12,6 +12,8 @@ internal static class OperatorCommand
 
     public static Advice CreateToken { get; } = new("qublk token create");
 
+    public static Advice JoinAsWitness { get; } = new("qublk node join TOKEN --address HOST --witness");
+
     public static Advice StartDaemon(string node) => new("systemctl start qublk", node);
 
     public static Advice RestartDaemon(string node) => new("systemctl restart qublk", node);
@@ -63,6 +65,9 @@ internal static class OperatorCommand
 
     /// <summary>Turns on automatic failover.</summary>
     public static Advice FailOver(string volume) => new($"qublk volume set {volume} --failover auto");
+
+    /// <summary>Lets a volume go on without replicas that are away.</summary>
+    public static Advice Degrade(string volume) => new($"qublk volume set {volume} --degrade auto");
 
     public static Advice SetQuorum(string volume, int replicas) =>
         new($"qublk volume set {volume} --quorum {replicas}");

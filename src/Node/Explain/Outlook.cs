@@ -7,12 +7,16 @@ namespace Ublk.Node.Explain;
 /// <summary>How much data replicas are missing, the time to resync, and the risk until then.</summary>
 internal static class Outlook
 {
-    /// <summary>One sentence; null if all replicas are in sync or the volume is not served.</summary>
+    /// <summary>One sentence; null if the volume is not served, or is whole and in sync.</summary>
     /// <param name="s">The volume.</param>
     public static string? Of(VolumeSituation s)
     {
-        List<string> parts = [.. s.Deciding.Where(replica => !replica.IsInSync).Select(replica =>
-            Missing(s, replica) is { } missing ? $"{replica.Label}: {missing}" : replica.Away)];
+        List<string> parts =
+        [
+            .. s.Deciding.Where(replica => replica is { IsInSync: false, IsExcluded: false }).Select(
+                one => Missing(s, one) is { } missing ? $"{one.Label}: {missing}" : one.Away),
+            .. s.Excluded.Select(one => $"{one.Label} is excluded: {ExclusionCauses.Return(s, one)}"),
+        ];
         if (s.Phase != VolumePhase.Serving || parts.Count == 0)
         {
             return null;
@@ -33,6 +37,15 @@ internal static class Outlook
         return s.NextLoss is { } next && (s.CanServe || next.Outcome == LossOutcome.LosesData)
             ? $"{stands}{(s.CanServe ? "" : ", and ")}{next.Describe(s)}" : stands;
     }
+
+    /// <summary>What a volume risks while one replica is all that it has, as a clause.</summary>
+    /// <param name="s">The volume.</param>
+    /// <param name="lone">The replica.</param>
+    public static string Alone(VolumeSituation s, ReplicaStanding lone) =>
+        s.Facts.Record.Acknowledges == Acknowledgement.Durable || s.Phase == VolumePhase.Detached
+        ? $"the loss of the disk of node {lone.Node} loses the volume"
+        : $"a power cut of node {lone.Node} loses the writes that were not flushed, and the loss of its " +
+            "disk loses the volume";
 
     /// <summary>How much a replica is missing, and the copy rate; null if unknown.</summary>
     /// <param name="s">The volume.</param>

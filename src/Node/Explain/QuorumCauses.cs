@@ -22,7 +22,7 @@ internal static class QuorumCauses
 
         (string mend, Advice command) = Shortfall.BringBack(s);
         string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}." +
-            Shortfall.LastResort(s);
+            Shortfall.WayOut(s);
         yield return s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
             ? Findings.Of(FindingCode.QuorumLostSuspended, Severity.Critical,
                 $"volume {s.Volume} has suspended writes, and suspends reads too when its lease ends: {what}",
@@ -34,7 +34,15 @@ internal static class QuorumCauses
 
     private static IEnumerable<Finding> OneComplete(VolumeSituation s)
     {
-        if (s.NextLoss is { Outcome: LossOutcome.LosesData, Whose: [{ } only] } && s.Deciding.Count() > 1)
+        if (s is { NextLoss.Outcome: LossOutcome.LosesData, Lone: { } lone })
+        {
+            yield return Findings.Of(FindingCode.OneCompleteReplica, Severity.Warning,
+                $"volume {s.Volume} goes on alone with {lone.Label}: {Outlook.Alone(s, lone)}. Do not " +
+                "stop or change that node until another replica is back.",
+                ExclusionCauses.CommandFor(s, s.Excluded.First()));
+        }
+        else if (s.NextLoss is { Outcome: LossOutcome.LosesData, Whose: [{ } only] } &&
+            s.Deciding.Count() > 1)
         {
             (string mend, Advice command) = Shortfall.BringBack(s);
             yield return Findings.Of(FindingCode.OneCompleteReplica, Severity.Warning,
@@ -63,13 +71,15 @@ internal static class QuorumCauses
     private static IEnumerable<Finding> JustMet(VolumeSituation s)
     {
         GroupStanding? group = s.Groups.FirstOrDefault(
-            group => group.Spare == 0 && group.InSync < group.Replicas);
+            group => group.Spare == 0 &&
+                (group.InSync < group.Replicas || s.Excluded.Any(one => !one.Decides)));
         if (s.Spare == 0 && group is not null && s.NextLoss is { Outcome: LossOutcome.StandsStill } next)
         {
+            ReplicaStanding[] away = [.. group.Members.Where(one => !one.IsInSync).Union(s.Excluded)];
             yield return Findings.Of(FindingCode.QuorumJustMet, Severity.Warning,
                 $"volume {s.Volume} has only {Phrase.Count(group.WriteQuorum, "replica")} of " +
-                $"{group.Replicas} in sync, the minimum for a write: {next.Describe(s)}. Not in sync: " +
-                $"{Phrase.And(NotInSync(group))}.", OperatorCommand.Show(s.Volume));
+                $"{group.InSync + away.Length} in sync, the minimum for a write: {next.Describe(s)}. Not " +
+                $"in sync: {Phrase.And(away.Select(one => one.Away))}.", OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -86,19 +96,21 @@ internal static class QuorumCauses
 
     private static IEnumerable<Finding> NoLoss(VolumeSituation s)
     {
-        if (IsSteady(s, out GroupStanding group) && group.Replicas > 1 && group.WriteQuorum == group.Replicas)
+        if (IsSteady(s, out GroupStanding group) && group.Replicas > 1 &&
+            group.WriteQuorum == group.Replicas && ExclusionCauses.WhyNoLoss(s) is var (why, instead))
         {
             string then = s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
                 ? "suspends its writes" : "makes its writes fail";
             int majority = group.Replicas / 2 + 1;
-            (string mend, Advice command) = majority == group.Replicas ? OneMore(s)
-                : ($"A write quorum of {majority} would be enough.",
-                    WhenWritten(s, OperatorCommand.SetQuorum(s.Volume, majority)));
+            (string mend, Advice command) = majority < group.Replicas
+                ? ($"A write quorum of {majority} would be enough.",
+                    WhenWritten(s, OperatorCommand.SetQuorum(s.Volume, majority)))
+                : ($"{why} With a third replica, a majority is enough. {OneMore(s).Text}",
+                    (s.NodeForReplica(_ => true) is null ? instead : null) ?? OneMore(s).Command);
             yield return Findings.Of(FindingCode.ToleratesNoLoss, Severity.Note,
                 $"a write to volume {s.Volume} needs all of its {group.Replicas} replicas: the loss of any " +
                 $"one {then}. Until that replica is back, you cannot attach the volume again or replace a " +
-                $"replica. {mend}" + (majority == group.Replicas ? " Then a majority is enough." : ""),
-                command);
+                $"replica. {mend}", command);
         }
     }
 
@@ -135,14 +147,11 @@ internal static class QuorumCauses
         s is { Phase: VolumePhase.Serving, IsCurrent: true, CanServe: true }
         ? command : OperatorCommand.Show(s.Volume);
 
-    private static IEnumerable<string> NotInSync(GroupStanding group) =>
-        group.Members.Where(replica => !replica.IsInSync).Select(replica => replica.Away);
-
-    // During a membership change, N and W are about to change.
+    // During a membership change or an exclusion, N and W are about to change.
     private static bool IsSteady(VolumeSituation s, out GroupStanding group)
     {
         group = s.Groups[0];
-        return s.Groups.Count == 1 && group.Replicas > 0 &&
+        return s.Groups.Count == 1 && group.Replicas > 0 && !s.Excluded.Any() &&
             s.Phase is not (VolumePhase.Creating or VolumePhase.Deleting);
     }
 }

@@ -10,16 +10,19 @@ internal static class ReplicaCauses
 
     // Root causes come first: an unreachable node also explains why its replica is not open.
     private static readonly ReplicaCause[] s_causes =
-        [NodeSilent, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, Closed, MemoryLost, Learning, Behind,
-            Resyncing, Unknown];
+        [NodeSilent, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, Closed];
+
+    // For an excluded replica, ExclusionCauses tells how far it has come.
+    private static readonly ReplicaCause[] s_stages = [MemoryLost, Learning, Behind, Resyncing, Unknown];
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Damaged, First];
 
     private static IEnumerable<Finding> First(VolumeSituation s) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? []
-        : s.Replicas.Select(replica => s_causes.Select(cause => cause(s, replica)).FirstOrDefault(
-            finding => finding is not null)).OfType<Finding>();
+        : s.Replicas.Select(replica => s_causes.Concat(replica.IsExcluded ? [] : s_stages)
+            .Select(cause => cause(s, replica)).FirstOrDefault(finding => finding is not null))
+            .OfType<Finding>();
 
     private static Finding? NodeSilent(VolumeSituation s, ReplicaStanding replica)
     {
@@ -68,7 +71,8 @@ internal static class ReplicaCauses
         "its files belong to another replica, or were formatted again.");
 
     private static Finding? Closed(VolumeSituation s, ReplicaStanding replica) =>
-        replica.IsOpen || replica.IsUnknown ? null : Bad(FindingCode.ReplicaClosed, replica,
+        replica.IsOpen || replica.IsUnknown || (replica.IsExcluded && s.Phase == VolumePhase.Beginning)
+        ? null : Bad(FindingCode.ReplicaClosed, replica,
             $"{Of(s, replica)} is closed{Why(replica)}, although node {replica.Node} answers; " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. Opening it is retried periodically. Check the status " +
             "of its node.", OperatorCommand.ShowNode(replica.Node));
@@ -137,7 +141,8 @@ internal static class ReplicaCauses
         replica.Fault == fault && !(replica.IsInSync && s.Writer is not null);
 
     private static Finding Bad(string code, ReplicaStanding replica, string text, Advice? command) =>
-        Findings.Of(code, replica.Decides ? Severity.Warning : Severity.Note, text, command);
+        Findings.Of(
+            code, replica.Decides || replica.IsExcluded ? Severity.Warning : Severity.Note, text, command);
 
     private static string Of(VolumeSituation s, ReplicaStanding replica) =>
         $"replica {replica.Id} of volume {s.Volume} on node {replica.Node}";

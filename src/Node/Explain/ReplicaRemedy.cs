@@ -11,18 +11,19 @@ internal static class ReplicaRemedy
     /// <returns>A sentence, and a command.</returns>
     public static (string Text, Advice Command) Of(VolumeSituation s, ReplicaStanding replica)
     {
-        if (!replica.Decides)
+        if (replica is { Decides: false, IsExcluded: false })
         {
             return ("It does not count toward the quorum yet.", OperatorCommand.Show(s.Volume));
         }
 
         (string first, Advice command) = Shortfall.BringBack(s, except: replica);
+        int quorum = s.Facts.Record.Wanted?.WriteQuorum ?? s.Groups[0].WriteQuorum;
         return s.ReplacementOf(replica) switch
         {
             Replacement.Safe when !s.HasSpareNode => (
                 "The other replicas have every acknowledged write, but no node is free for a replacement. " +
                 "Once its disk works, remove this replica, which deletes its files, and rebuild it with " +
-                $"{OperatorCommand.AddReplica(s.Volume, replica.Node, s.Groups[0].WriteQuorum)}.",
+                $"{OperatorCommand.AddReplica(s.Volume, replica.Node, quorum)}.",
                 OperatorCommand.RemoveReplica(s.Volume, replica.Id)),
             Replacement.Safe => (
                 "The other replicas have every acknowledged write, so this one can be replaced.",
@@ -50,7 +51,7 @@ internal static class ReplicaRemedy
 
     /// <summary>A space and what to do if a silent node stays away; empty if nothing is safe.</summary>
     public static string IfNodeIsLost(VolumeSituation s, ReplicaStanding replica) =>
-        !replica.Decides || s.ReplacementOf(replica) != Replacement.Safe ? ""
+        s.ReplacementOf(replica) != Replacement.Safe ? ""
         : " If the node never returns, the other replicas have every acknowledged write: " +
             (s.HasSpareNode ? "" : "once another node has joined, ") +
             $"{OperatorCommand.Replace(s.Volume, replica.Id)} replaces this one. If the host has lost its " +

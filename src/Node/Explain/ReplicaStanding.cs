@@ -28,6 +28,9 @@ internal sealed class ReplicaStanding
             : facts.Nodes.FirstOrDefault(node => node.Name == View.Node);
         Node = View?.Node ?? NodeView?.Name ?? $"number {record?.Node ?? 0}";
         _stage = View?.Stage;
+        ConfigurationRecord now = facts.Record.Configuration;
+        IsExcluded = facts.Record.Wanted?.Replicas.Contains(id) == true &&
+            !(now.Group.Replicas.Contains(id) && (now.Next ?? now.Group).Replicas.Contains(id));
     }
 
     public uint Id { get; }
@@ -36,6 +39,9 @@ internal sealed class ReplicaStanding
     public string Node { get; }
 
     public bool Decides { get; }
+
+    /// <summary>Whether it is expected back in the group, even if it is just leaving or returning.</summary>
+    public bool IsExcluded { get; }
 
     /// <summary>Its node; null for one that the cluster does not know.</summary>
     public NodeView? NodeView { get; }
@@ -93,6 +99,7 @@ internal sealed class ReplicaStanding
             ReplicaFault.StoreDamaged => "its metadata is corrupt",
             ReplicaFault.WrongReplica => "its files belong to another replica",
             _ => IsResyncing ? "it is resyncing" : IsBehind ? "it is behind"
+                : IsOpen && IsExcluded ? "it is excluded"
                 : IsOpen ? "it is open" : IsUnknown ? "its state is not known" : "it is closed",
         };
 

@@ -1,3 +1,5 @@
+using Ublk.Replication.Runtime;
+
 namespace Ublk.Node.Explain;
 
 /// <summary>Describes how many replicas a quorum lacks, and which ones.</summary>
@@ -43,19 +45,27 @@ internal static class Shortfall
         };
 
     /// <summary>
-    /// A space and the way out if one whole replica is left and the nodes of all others are silent; else
-    /// empty. For volumes that lack their quorum.
+    /// For a volume that lacks its quorum: a space, why it does not go on with fewer replicas, and the last
+    /// resort. Empty if there is nothing to say of either.
     /// </summary>
-    public static string LastResort(VolumeSituation s)
+    public static string WayOut(VolumeSituation s) =>
+        ExclusionCauses.WhyItWaits(s) + (s.Survival.GoesOn ? "" : LastResort(s));
+
+    // There is one if a single replica without gaps is left, and the nodes of all others are silent.
+    private static string LastResort(VolumeSituation s)
     {
-        List<ReplicaStanding> left = [.. s.Deciding.Where(one => one.IsNodeReachable || one.IsOpen)];
-        if (left is not [{ IsNodeReachable: true, IsOpen: true, View.MissingRegions: null or 0 } kept])
+        ReplicaStanding[] wanted = [.. s.Deciding.Union(s.Excluded)];
+        List<ReplicaStanding> left = [.. wanted.Where(one => one.IsNodeReachable || one.IsOpen)];
+
+        // Without a writer nobody reports a stage, and a new writer does not ask an excluded replica.
+        if (left is not [{ IsNodeReachable: true, View.MissingRegions: null or 0 } kept] ||
+            !(kept.CanAnswer || kept is { Decides: false, Fault: ReplicaFault.None }))
         {
             return "";
         }
 
         // A silent writer may still run, even on a node without a replica.
-        List<string> off = [.. s.Deciding.Where(one => one != kept).Select(one => one.Node)
+        List<string> off = [.. wanted.Where(one => one != kept).Select(one => one.Node)
             .Union(s.Phase == VolumePhase.Silent ? [s.AttachedNode!] : [], StringComparer.Ordinal)];
         return off.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
             : $" As a last resort, if {Phrase.And(off.Select(node => $"node {node}"))} " +
@@ -77,7 +87,8 @@ internal static class Shortfall
             int there = group.Members.Count(counts);
             if (there < quorum(group))
             {
-                string which = !isJoint ? "" : i == 0 ? "former " : "new ";
+                string which = isJoint ? (i == 0 ? "former " : "new ")
+                    : situation.Excluded.Any() ? "remaining " : "";
                 int away = group.Replicas - there;
                 string some = away > quorum(group) - there ? $"{quorum(group) - there} of " : "";
                 string verb = there != 1 ? have : have == "do" ? "does" : "is";

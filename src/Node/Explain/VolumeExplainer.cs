@@ -14,6 +14,7 @@ internal static class VolumeExplainer
         .. WriterCauses.All,
         .. FailoverCauses.All,
         .. ScrubCauses.All,
+        .. ExclusionCauses.All,
         .. ChangeCauses.All,
         .. ReplicaCauses.All,
         .. QuorumCauses.Numbers,
@@ -43,6 +44,8 @@ internal static class VolumeExplainer
         int replicas = s.Deciding.Count();
         string all = replicas == 1 ? "its one replica is" : $"all of its {replicas} replicas are";
         string spare = s.Spare > 0 ? $"I/O can survive the loss of {Phrase.Count(s.Spare, "replica")}."
+            : s.NextLoss is { Excludes: true }
+            ? "If one is lost, I/O pauses for a few seconds and goes on without it."
             : "The loss of any replica would stop its I/O.";
         return Findings.Of(FindingCode.Healthy, Severity.Ok,
             $"volume {s.Volume} is served on node {s.AttachedNode}, and {all} in sync. {spare}", null);

@@ -79,6 +79,18 @@ internal sealed class VolumeSituation
 
     public IEnumerable<ReplicaStanding> Deciding => Replicas.Where(replica => replica.Decides);
 
+    public IEnumerable<ReplicaStanding> Excluded => Replicas.Where(replica => replica.IsExcluded);
+
+    /// <summary>The one replica that is left while the others are excluded; otherwise null.</summary>
+    public ReplicaStanding? Lone =>
+        Excluded.Any() && Deciding.Where(one => !one.IsExcluded).ToArray() is [{ } only] ? only : null;
+
+    /// <summary>The metadata voters.</summary>
+    public IReadOnlyList<NodeView> Voters => field ??= [.. Facts.Nodes.Where(node => node.IsVoter)];
+
+    /// <summary>Whether it can go on without the replicas that are away now.</summary>
+    public Survival Survival => field ??= Survival.Of(this);
+
     /// <summary>Whether the metadata is current and can be changed.</summary>
     public bool IsCurrent => Facts.MetadataAnswer;
 
@@ -87,7 +99,7 @@ internal sealed class VolumeSituation
 
     /// <summary>Whether a new writer may begin, and is sure to find every acknowledged write.</summary>
     public bool HasEveryWrite =>
-        CanPromise && Groups.All(group => group.Sound >= group.RecoveryQuorum);
+        CanPromise && Groups.All(group => group.Sound >= group.RecoveryQuorum) || Survival.GoesOn;
 
     /// <summary>
     /// Whether the reachable replicas have every write that is guaranteed to survive: R are not voided, or
@@ -124,28 +136,29 @@ internal sealed class VolumeSituation
     /// A node to attach the volume to, preferably one with a reachable replica; null if there is none.
     /// </summary>
     public string? NodeToAttach => Facts.Nodes
-        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
+        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
             node.Name != AttachedNode)
-        .OrderByDescending(node => Replicas.Any(
-            replica => replica.Node == node.Name && replica is { CanAnswer: true, IsVoided: false }))
+        .OrderByDescending(node => Replicas.Any(replica => replica.Node == node.Name &&
+            replica is { CanAnswer: true, IsVoided: false, IsExcluded: false }))
         .ThenByDescending(node => node.Name == Facts.AskedNode).ThenBy(node => node.Id)
         .FirstOrDefault()?.Name;
 
     /// <summary>A node that can hold another replica; null if there is none.</summary>
     /// <param name="isWanted">Filters the candidates.</param>
     public string? NodeForReplica(Func<NodeView, bool> isWanted) => Facts.Nodes
-        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active } &&
+        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
             !HasReplicaOn(node.Name) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
 
     /// <summary>Whether a replacement has a place: a free node, or a replica that was begun.</summary>
     public bool HasSpareNode => NodeForReplica(_ => true) is not null ||
-        Replicas.Any(replica => replica is { Decides: false, CanAnswer: true });
+        Replicas.Any(replica => replica is { Decides: false, CanAnswer: true, IsExcluded: false });
 
     /// <summary>Determines whether a replica can be replaced.</summary>
     public Replacement ReplacementOf(ReplicaStanding replica)
     {
-        List<GroupStanding> groups = [.. Groups.Where(group => group.Members.Contains(replica))];
+        List<GroupStanding> groups =
+            [.. Groups.Where(group => replica.IsExcluded || group.Members.Contains(replica))];
         bool isSettled = Facts.Record.Configuration.Next is null &&
             Facts.Record.InForce == Facts.Record.Configuration.Number;
         return Phase != VolumePhase.Serving || !IsCurrent || !isSettled || groups.Count == 0

@@ -53,7 +53,8 @@ internal static class WriterCauses
             yield return Findings.Of(FindingCode.ClaimingNoEpoch, Severity.Critical,
                 $"node {s.AttachedNode} cannot begin to serve volume {s.Volume}: it could not get an epoch " +
                 $"from the cluster's metadata ({Phrase.OneLine(problem)}). I/O waits, and resumes " +
-                "automatically when the metadata is available.", OperatorCommand.Status);
+                "automatically when the metadata is available." + (s.CanRecover ? "" : Shortfall.WayOut(s)),
+                OperatorCommand.Status);
         }
         else if (!s.CanRecover)
         {
@@ -61,8 +62,14 @@ internal static class WriterCauses
             yield return Findings.Of(
                 s.CanPromise ? FindingCode.ClaimingMemoryLost : FindingCode.ClaimingTooFew, Severity.Critical,
                 $"{what}, but cannot get it: {Shortfall.ToBegin(s)}. I/O waits, and no replica is changed " +
-                $"meanwhile; {mend}.{Shortfall.LastResort(s)}",
+                $"meanwhile; {mend}.{Shortfall.WayOut(s)}",
                 command);
+        }
+        else if (!s.CanPromise)
+        {
+            yield return Findings.Of(FindingCode.Claiming, Severity.Warning,
+                $"{what}, in order to exclude those that are away. I/O waits, and no acknowledged write is " +
+                $"lost.{ExclusionCauses.WhyItWaits(s)}", OperatorCommand.Show(s.Volume));
         }
         else
         {

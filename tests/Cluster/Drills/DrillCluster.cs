@@ -24,14 +24,19 @@ internal sealed class DrillCluster
     /// <summary>Runs a test on a new cluster.</summary>
     /// <param name="consent">The setting "drills".</param>
     /// <param name="test">The test.</param>
-    public static async Task RunAsync(string consent, Func<DrillCluster, Task> test)
+    public static Task RunAsync(string consent, Func<DrillCluster, Task> test) =>
+        RunAsync(consent, hasWitness: false, test);
+
+    /// <summary>The same. Gamma may be a witness, which takes part only in drills of level 3.</summary>
+    public static async Task RunAsync(string consent, bool hasWitness, Func<DrillCluster, Task> test)
     {
         bool isApart = consent == "node";
         Assert.SkipWhen(isApart && !Signals.IsRoot, "network namespaces and small disks need root");
         await using TestCluster all = await TestCluster.StartAsync(
             isApart: isApart, diskMebibytes: isApart ? 400 : 0, set: node =>
             {
-                node.Settings["drills"] = consent;
+                node.IsWitness = hasWitness && node.Name == "gamma";
+                node.Settings["drills"] = node.IsWitness && !isApart ? "off" : consent;
 
                 // The test is the service manager that starts a killed daemon again.
                 node.Program = ["env", $"NOTIFY_SOCKET={node.Run}/none", .. node.Program];
@@ -41,7 +46,8 @@ internal sealed class DrillCluster
         {
             await all.GuardAsync(async () =>
             {
-                await Task.WhenAll(all.Nodes.Select(cluster.StartAgentAsync).ToArray());
+                await Task.WhenAll(all.Nodes.Where(node => isApart || !node.IsWitness)
+                    .Select(cluster.StartAgentAsync).ToArray());
                 await test(cluster);
             });
         }

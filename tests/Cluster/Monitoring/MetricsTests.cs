@@ -107,7 +107,10 @@ public sealed class MetricsTests : IDisposable
                 series.ContainsKey("qublk_volume_spare_replicas{volume=db}"));
         }
 
-        Assert.All(MetricCatalog.All, metric => Assert.Contains($"# TYPE {metric.Name} ", all));
+        // Only a cluster with a witness has these two.
+        Assert.All(
+            MetricCatalog.All.Except([MetricCatalog.ExcludedReplicas, MetricCatalog.Witness]),
+            metric => Assert.Contains($"# TYPE {metric.Name} ", all));
     }
 
     // A frozen daemon accepts connections and never answers, so a scrape that waited for it would not end.

@@ -78,6 +78,15 @@ public sealed class TroubleTests
     }
 
     [Fact]
+    public void AnExcludedReplicaStaysInTrouble()
+    {
+        VolumeRecord volume = s_volume with { Wanted = new GroupRecord([1, 2, 3, 4], 2) };
+        ClusterState state = s_state with { Volumes = [volume] };
+        Assert.Equal("replica-out-of-sync", KindsOf(VolumeTroubles.Of(state, volume, writer: null)));
+        Assert.Empty(VolumeTroubles.OfReplaced(state, [new("replica-out-of-sync", "db", 4)]));
+    }
+
+    [Fact]
     public void ADiskAtAMarkTellsOnce() => Assert.Equal(
         "disk-nearly-full disk-full disk-not-full disk-has-room",
         KindsOf([.. ((long[])[500, 99, 101, 99, 0, 2, 0, 50, 110, 130])

@@ -25,9 +25,9 @@ internal static partial class ExplanationRules
         Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
         Verb($"qublk volume remove-replica {Name} [0-9]+"),
         Verb($"qublk volume accept-loss {Name} --keep {Name}( --is-off {Name})+"),
-        Verb($"qublk node join TOKEN --address HOST --replaces {Name}"),
+        Verb($"qublk node join TOKEN --address HOST (--replaces {Name}|--witness)"),
         Verb($"qublk volume (move|unshare) {Name} {Name}"),
-        Verb($"qublk volume set {Name} (--failover auto|--quorum [0-9]+)"),
+        Verb($"qublk volume set {Name} (--failover auto|--degrade auto|--quorum [0-9]+)"),
         Verb($"qublk volume replace-replica {Name} [0-9]+( --node {Name})?"),
         Verb($"qublk volume attach {Name} --node {Name}( --ublk)?( --nbd( /[^ ]+| '[^']+')?)?( --takeover)?"),
         Verb("qublk replica check (/[^ ]+|'[^']+')"),
@@ -66,6 +66,7 @@ internal static partial class ExplanationRules
         Assert.Contains(health, s_healths, StringComparer.Ordinal);
         Assert.True(findings.All(finding => finding.Code != FindingCode.Healthy) || health == "healthy");
         Assert.True(health != "healthy" || findings.All(finding => finding.Severity != "critical"));
+        Assert.True(health != "healthy" || !facts.Record.IsExcluded(2));
         Assert.True(health != "suspended" || findings.Any(finding => finding.Severity != "note"));
     }
 
@@ -96,7 +97,7 @@ internal static partial class ExplanationRules
             Assert.DoesNotContain(facts.Nodes, node => node.Name == attached && node.IsReachable &&
                 node.Standing != NodeStanding.Removed);
             Assert.True(facts.MetadataAnswer);
-            Assert.All(GroupsOf(facts), group => Assert.True(
+            Assert.True(MayExclude(facts, id => MayAnswer(facts, id)) || GroupsOf(facts).All(group =>
                 group.Replicas.Count(id => MayAnswer(facts, id)) >=
                 Math.Max(group.WriteQuorum, group.Replicas.Count + 1 - group.WriteQuorum)));
             Assert.Contains("every acknowledged write", finding.Text, StringComparison.Ordinal);
@@ -117,7 +118,8 @@ internal static partial class ExplanationRules
             uint id = uint.Parse(match.Groups[1].Value);
             Assert.True(facts.Writer is
                 { Stage: PrimaryStage.Serving, Scrub: null or { BlocksNotRepaired: 0 } });
-            List<GroupRecord> deciding = [.. GroupsOf(facts).Where(group => group.Replicas.Contains(id))];
+            List<GroupRecord> deciding =
+                [.. GroupsOf(facts).Where(one => one.Replicas.Contains(id) || facts.Record.IsExcluded(id))];
             Assert.NotEmpty(deciding);
             Assert.All(deciding, group => Assert.True(
                 group.Replicas.Count(other => other != id && IsInSync(facts, other)) >=
@@ -151,8 +153,10 @@ internal static partial class ExplanationRules
                         : replica with { Stage = ReplicaStage.Closed })],
                 },
             });
-            Assert.True(next.Outcome >= LossOutcome.StandsStill || after.CanServe, $"without {lost}");
-            Assert.True(next.Outcome > LossOutcome.GoesOn || after.Spare >= 0, $"without {lost}");
+            bool excludes = MayExclude(facts, id => id != lost.Id && IsInSync(facts, id));
+            Assert.True(
+                next.Outcome >= LossOutcome.StandsStill || after.CanServe || excludes, $"without {lost}");
+            Assert.True(next.Outcome > LossOutcome.GoesOn || after.Spare >= 0 || excludes, $"without {lost}");
         }
 
         Assert.True(
@@ -167,6 +171,10 @@ internal static partial class ExplanationRules
     private static IEnumerable<GroupRecord> GroupsOf(VolumeFacts facts) =>
         facts.Record.Configuration.Next is { } next
             ? [facts.Record.Configuration.Group, next] : [facts.Record.Configuration.Group];
+
+    private static bool MayExclude(VolumeFacts facts, Func<uint, bool> isLeft) =>
+        facts is { MetadataAnswer: true, Record: { MayExclude: true, Configuration.Group: var group } } &&
+        group.Replicas.Count(isLeft) > group.Replicas.Count - group.WriteQuorum;
 
     private static bool IsInSync(VolumeFacts facts, uint id) =>
         facts.View.Replicas.Any(replica => replica.Id == id && replica.Stage == ReplicaStage.InSync);

@@ -27,6 +27,8 @@ internal sealed class RandomFacts(int[] choices)
         VolumeStory story = VolumeStory.Of(replicas, Math.Min(replicas, Pick(8)));
         story = Among(0, 1) == 0 ? story : story.Joined("spare", 9);
         story = Among(0, 0, 1) == 0 ? story : story.Learner(8, "spare", 9, Pick(50));
+        story = Among(0, 1) == 0 ? story : story.Degrading();
+        story = replicas == 1 || Among(0, 0, 1) == 0 ? story : story.Excluding(2);
         VolumeFacts facts = story.Facts;
         facts = facts with
         {
@@ -72,6 +74,7 @@ internal sealed class RandomFacts(int[] choices)
         Standing = Among(NodeStanding.Active, NodeStanding.Active, NodeStanding.Active, NodeStanding.Cordoned,
             NodeStanding.Draining, NodeStanding.Removed),
         Domain = Among("", "", "rack-1", "rack-2"), IsVoter = Among(true, false),
+        IsWitness = Among(false, false, true),
         Version = Among("0.1.0", "0.1.0", "0.2.0", null),
         FreeBytes = Among(600L, 600, 90, 0, 1) * VolumeStory.Gibibyte,
         TotalBytes = Among(1000L, 1000, 1, 0) * VolumeStory.Gibibyte,
@@ -105,7 +108,7 @@ internal sealed class RandomFacts(int[] choices)
         Acknowledges = Among(Acknowledgement.Applied, Acknowledgement.Durable),
         OnQuorumLoss = Among(QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         Failover = Among(FailoverPolicy.Manual, FailoverPolicy.Auto),
-        InForce = Among(3u, 3u, 2u),
+        InForce = Among(3u, 3u, 2u), IsLatched = Among(false, false, true),
         Configuration = record.Configuration with
         {
             SizeBytes = Among(2L, 3L) * VolumeStory.Gibibyte,

@@ -29,6 +29,10 @@ public sealed class TroubleshootingPageTests
         `qublk volume accept-loss VOLUME --keep NODE --is-off NODE`. It can lose acknowledged writes; read
         [OPERATIONS](OPERATIONS.md) first.
 
+        A volume with `--degrade auto` goes on without a replica that is away. If it waits all the same, its
+        critical finding says why: the metadata has no majority, the replica that is left is excluded or not
+        whole, or the replicas have not been in sync together since a recovery. See [WITNESS](WITNESS.md).
+
         This page is generated from the comments in `src/Node/Explain/FindingCode.cs`. To update it, run
         `TroubleshootingPageTests` with `QUBLK_GOLDEN=write`.
 

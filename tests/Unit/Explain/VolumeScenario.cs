@@ -7,5 +7,7 @@ namespace Ublk.Tests.Unit.Explain;
 internal sealed record VolumeScenario(string Name, string Health, VolumeStory Story)
 {
     public static IReadOnlyList<VolumeScenario> All { get; } =
-        [.. AttachmentScenarios.All, .. ReplicaScenarios.All, .. ClusterScenarios.All];
+    [
+        .. AttachmentScenarios.All, .. ReplicaScenarios.All, .. ClusterScenarios.All, .. WitnessScenarios.All,
+    ];
 }

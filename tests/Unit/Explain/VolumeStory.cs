@@ -186,6 +186,21 @@ internal sealed record VolumeStory(VolumeFacts Facts)
             replica => next.Contains(replica.Id) ? replica with { Decides = true } : replica)],
     });
 
+    /// <summary>It may exclude replicas.</summary>
+    public VolumeStory Degrading() => Record(record => record with { Degrade = DegradePolicy.Auto });
+
+    /// <summary>It goes on without a replica, and expects it back.</summary>
+    public VolumeStory Excluding(uint id)
+    {
+        GroupRecord whole = Facts.Record.Configuration.Group;
+        uint[] left = [.. whole.Replicas.Where(other => other != id)];
+        var group = new GroupRecord(left, Math.Min(whole.WriteQuorum, left.Length));
+        return Record(record => record with { Wanted = whole })
+            .Configuration(configuration => configuration with { Group = group })
+            .View(view => view with { WriteQuorum = group.WriteQuorum, WantedQuorum = whole.WriteQuorum })
+            .Replica(id, replica => replica with { Decides = false, IsExcluded = true });
+    }
+
     private static IEnumerable<string> NamesOf(int count) =>
         new[] { "alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta" }.Take(count);
 

@@ -64,6 +64,23 @@ public sealed class MetricSampleTests
     }
 
     [Fact]
+    public void APairSparesOneReplicaWhileItsWitnessAnswers()
+    {
+        VolumeStory pair = WitnessScenarios.Pair;
+        Assert.Equal(
+            [1, 1, 0, 0, 0, 0, -1],
+            new[]
+            {
+                pair, pair.Detached(), pair.Away("gamma"), pair.Away("gamma").Detached(), pair.Silent(),
+                WitnessScenarios.Alone, pair.Excluding(2).Silent(),
+            }.Select(SpareOf));
+        Assert.Equal(
+            [null, 0, 1],
+            new[] { s_healthy, pair, WitnessScenarios.Alone }.Select(story => ClusterSamples.Of(story.Facts)
+                .SingleOrDefault(sample => sample.Metric == MetricCatalog.ExcludedReplicas)?.Value));
+    }
+
+    [Fact]
     public void SamplesAgreeWithTheExplainerOnAnyFacts() => Gen.Int[0, 999].Array[0, 240].Sample(
         choices =>
         {

@@ -174,7 +174,7 @@ internal sealed class DrillDesk : IDrillOperations
 
         DrillRoles roles = DrillRoles.Choose(request, snapshot.State, _services.Self,
             request.Node is { } name ? ClusterAccess.NodeIn(snapshot.State, name).Id : null);
-        bool isMounted = Scenarios.Named(request.Scenario).Harm == Harm.Restart &&
+        bool isMounted = Scenarios.Named(request.Scenario).Harm == Harm.Restart && !roles.HitsWitness &&
             snapshot.ReportOf(roles.Host)?.HasDevices == true;
         return new DrillOrder(
             $"{_services.Time.GetUtcNow():yyyyMMdd-HHmmss}-{HexIds.NextText()[..4]}", request,
@@ -232,6 +232,7 @@ internal sealed class DrillDesk : IDrillOperations
             HasChecksums = model?.HasChecksums ?? order.Scenario.Harm == Harm.Rot,
             Acknowledges = model?.Acknowledges ?? default,
             Failover = order.Scenario.Silences ? FailoverPolicy.Auto : FailoverPolicy.Manual,
+            Degrade = order.Roles.Degrades ? DegradePolicy.Auto : DegradePolicy.Never,
         };
     }
 }

@@ -36,8 +36,11 @@ internal sealed class DrillParticipant(DrillServices services)
             ImageOf(order) ?? throw new CommandException(ExitCode.NotFound, "this node has no such image"))));
         routes.MapOrder(DrillQuestions.StartLoad, async order =>
         {
-            _ = await AdmitAsync(order, order.Roles.Target == services.Self).ConfigureAwait(false);
-            _ = await _agent.AskAsync(DrillQuestions.StartLoad, WithLocal(order)).ConfigureAwait(false);
+            if (!LooksOn(order))
+            {
+                _ = await AdmitAsync(order, order.Roles.Target == services.Self).ConfigureAwait(false);
+                _ = await _agent.AskAsync(DrillQuestions.StartLoad, WithLocal(order)).ConfigureAwait(false);
+            }
         });
         routes.MapOrder(DrillQuestions.Arm, ArmAsync);
         routes.MapOrder(DrillQuestions.Begin, order => order.Scenario.IsHeldByAgent
@@ -46,7 +49,8 @@ internal sealed class DrillParticipant(DrillServices services)
             [DrillQuestions.StopLoad, DrillQuestions.Sweep, DrillQuestions.Close];
         foreach (Question<DrillOrder, Nothing> question in passed)
         {
-            routes.MapOrder(question, order => _agent.AskAsync(question, order));
+            routes.MapOrder(
+                question, order => LooksOn(order) ? Task.CompletedTask : _agent.AskAsync(question, order));
         }
 
         routes.MapOrder(DrillQuestions.Release, none => _agent.AskAsync(DrillQuestions.Release, none));
@@ -71,6 +75,11 @@ internal sealed class DrillParticipant(DrillServices services)
         return DrillServices.ProblemOfAsync(_agent.AskAsync(DrillQuestions.Stop, stop));
     }
 
+    // A witness that is not the target needs no agent and no consent. It gives only its audit records, which
+    // the report needs if it leads the metadata.
+    private bool LooksOn(DrillOrder order) =>
+        order.Roles.Target != services.Self && Node.Metadata.State.Node(services.Self) is { IsWitness: true };
+
     private string? RefusalOf(DrillOrder order, bool isTarget) =>
         order.Scenario.RefusalOf(services.Settings.Drills, isTarget) ??
         (services.Files.IsForbidden ? "an operator has forbidden drills; to lift that: qublk drill allow"
@@ -83,8 +92,9 @@ internal sealed class DrillParticipant(DrillServices services)
 
     private async Task<Readiness> ReadyAsync(DrillOrder order)
     {
-        string? problem = RefusalOf(order, order.Roles.Target == services.Self);
-        if (problem is null && order.Scenario.Harm != Harm.MetadataRestore)
+        bool looksOn = LooksOn(order);
+        string? problem = looksOn ? AuditProblem : RefusalOf(order, order.Roles.Target == services.Self);
+        if (problem is null && !looksOn && order.Scenario.Harm != Harm.MetadataRestore)
         {
             problem = (await _agent.AskAsync(DrillQuestions.Ready, WithLocal(order))
                 .ConfigureAwait(false)).Problem;
@@ -173,7 +183,8 @@ internal sealed class DrillParticipant(DrillServices services)
     private async Task<NodeSight> LookAsync(LookOrder look)
     {
         FaultState? own = _slot.Look(look);
-        Task<NodeSight> asked = _agent.AskAsync(DrillQuestions.Look, look);
+        Task<NodeSight> asked = LooksOn(look.Order) ? Task.FromResult(new NodeSight { Count = 0 })
+            : _agent.AskAsync(DrillQuestions.Look, look);
         NodeSight sight = await DrillServices.ProblemOfAsync(asked).ConfigureAwait(false) is { } problem
             ? new NodeSight { Problem = problem } : await asked.ConfigureAwait(false);
         return sight with

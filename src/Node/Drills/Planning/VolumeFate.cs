@@ -21,6 +21,9 @@ internal sealed class VolumeFate(VolumeFacts before)
     // From the controller's decision to the first write on the new host.
     private const int AttachMs = 1000;
 
+    // What a writer waits for a replica before it excludes it, and the exclusion itself.
+    private const int ExcludeMs = 2000;
+
     private readonly VolumeSituation _now = new(before);
     private bool? _isServed;
     private VolumeFateView? _standstill;
@@ -43,7 +46,10 @@ internal sealed class VolumeFate(VolumeFacts before)
 
         if (attachment?.Node != lost && volume.Replicas.All(replica => replica.Node != lost))
         {
-            return null;
+            return _now.NextLoss is { Excludes: true } && _now.Voters.Any(voter => voter.Id == lost) &&
+                new VolumeSituation(factsWithout(volume)).NextLoss is { Excludes: false }
+                ? new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
+                    "stays writable, but the next failure would stop it") : null;
         }
 
         VolumeFacts after = factsWithout(volume);
@@ -54,6 +60,19 @@ internal sealed class VolumeFate(VolumeFacts before)
                 then.CanRecover ? "is detached, and could be attached" : CannotAttach);
         }
 
+        bool excludes = then.Survival.GoesOn && (attachment.Node == lost ? !then.CanPromise : !then.CanServe);
+        ReplicaStanding? lone = excludes && then.Survival.Left is [{ } only] ? only : null;
+        string without = lone is not null ? $" with one replica: {Outlook.Alone(then, lone)}"
+            : excludes ? " without that replica" : "";
+        if (attachment.Node != lost && excludes)
+        {
+            return new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
+                $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
+            {
+                IsAlone = lone is not null,
+            };
+        }
+
         if (attachment.Node != lost)
         {
             return !then.CanServe ? Stops(after, "stops")
@@ -61,6 +80,18 @@ internal sealed class VolumeFate(VolumeFacts before)
                     then.Spare < 0 ? Slower : "stays writable");
         }
 
+        return WithoutHost(lost, after, then, forecast, excludes ? ExcludeMs : 0) switch
+        {
+            { Outcome: WhatIfOutcome.FailsOver } fate =>
+                fate with { Text = fate.Text + without, IsAlone = lone is not null },
+            var fate => fate,
+        };
+    }
+
+    private VolumeFateView WithoutHost(
+        uint lost, VolumeFacts after, VolumeSituation then, FailoverForecast forecast, int excludeMs)
+    {
+        VolumeRecord volume = before.Record;
         if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint Node, long AfterMs) next))
         {
             return WithoutFailover(after, then, forecast);
@@ -78,7 +109,7 @@ internal sealed class VolumeFate(VolumeFacts before)
         }
 
         string host = before.Nodes.First(node => node.Id == next.Node).Name;
-        int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs) / 1000.0);
+        int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs + excludeMs) / 1000.0);
         return new VolumeFateView(
             volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then node {host} serves it")
         {

@@ -11,6 +11,8 @@ internal static class ClusterSamples
 {
     public static IEnumerable<Sample> Of(ClusterSnapshot snapshot) => snapshot.Nodes
         .Select(node => new Sample(MetricCatalog.NodeReachable, [node.Name], node.IsReachable ? 1 : 0))
+        .Concat(snapshot.Nodes.Where(node => node.IsWitness)
+            .Select(node => new Sample(MetricCatalog.Witness, [node.Name], 1)))
         .Concat(snapshot.State.Volumes.SelectMany(volume => Of(snapshot.FactsOf(volume))));
 
     public static IEnumerable<Sample> Of(VolumeFacts facts)
@@ -25,6 +27,12 @@ internal static class ClusterSamples
         if (facts.Record.Standing == VolumeStanding.Ready)
         {
             yield return new(MetricCatalog.SpareReplicas, [volume], SpareOf(new VolumeSituation(facts)));
+        }
+
+        if (facts.Record is { Degrade: DegradePolicy.Auto } or { Wanted: not null })
+        {
+            yield return new(MetricCatalog.ExcludedReplicas, [volume],
+                facts.Record.Replicas.Count(replica => facts.Record.IsExcluded(replica.Id)));
         }
 
         if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null })
@@ -45,9 +53,21 @@ internal static class ClusterSamples
         }
     }
 
+    // Exclusions count for one loss only: the next depends on the voters that are left by then.
+    private static int SpareOf(VolumeSituation s) => (s.Phase, QuorumSpareOf(s)) switch
+    {
+        (VolumePhase.Serving, 0) when s.NextLoss is { Excludes: true } => 1,
+        (not VolumePhase.Serving, <= 0) when s.Survival.GoesOn =>
+            s.Survival.Left.All(lost => Survival.Of(s, lost).GoesOn) ? 1 : 0,
+        (_, int spare) => spare,
+    };
+
     // A served volume needs W replicas in sync in each group. Any other needs what it takes to attach it:
     // promises, and one of the three ways of VolumeSituation.CanRecover to find the writes.
-    private static int SpareOf(VolumeSituation s) => s.Phase == VolumePhase.Serving ? s.Spare : Math.Min(
+    private static int QuorumSpareOf(VolumeSituation s) =>
+        s.Phase == VolumePhase.Serving ? s.Spare : SpareToAttach(s);
+
+    private static int SpareToAttach(VolumeSituation s) => Math.Min(
         s.Groups.Min(group => group.Answering - group.PromiseQuorum),
         ((int[])
         [

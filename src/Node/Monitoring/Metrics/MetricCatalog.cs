@@ -78,6 +78,13 @@ internal static class MetricCatalog
     public static Metric NodeReachable { get; } = new(
         "qublk_node_reachable", Gauge, "1 if a node answered in time, else 0.", "node");
 
+    public static Metric ExcludedReplicas { get; } = new(
+        "qublk_volume_excluded_replicas", Gauge,
+        "Replicas that a volume goes on without, and expects back.", "volume");
+
+    public static Metric Witness { get; } = new(
+        "qublk_node_witness", Gauge, "1 for each node that is a witness.", "node");
+
     public static Metric BackupSuccess { get; } = new(
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
@@ -92,7 +99,9 @@ internal static class MetricCatalog
 
     /// <summary>What the metadata leader exports, and every node that knows no leader.</summary>
     public static IReadOnlyList<Metric> OfCluster { get; } =
-        [Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess];
+    [
+        Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
+    ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];
 }

@@ -101,6 +101,12 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "attached, moved or created.";
         }
 
+        string[] alone = [.. Names(fates.Where(one => one.Fate.IsAlone).Select(one => one.Fate.Volume))];
+        if (alone.Length > 0)
+        {
+            yield return $"A loss could leave {Volumes(alone)} with one replica until the node is back.";
+        }
+
         string[] slower =
             [.. Names(fates.Where(one => one.Fate.Text == VolumeFate.Slower).Select(one => one.Fate.Volume))];
         if (slower.Length > 0)

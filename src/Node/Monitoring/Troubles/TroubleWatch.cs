@@ -125,7 +125,7 @@ internal sealed class TroubleWatch(MonitoringServices services)
             .. DiskTroubles.OfSpace(name, disk.AvailableFreeSpace, disk.TotalSize, replicas),
             .. from volume in state.Volumes.Where(IsWatched)
                from replica in byVolume[volume.Id]
-               where volume.Configuration.HasVoter(replica.Name.Replica)
+               where VolumeTroubles.IsNeeded(volume, replica.Name.Replica)
                from sighting in DiskTroubles.OfReplica(name, volume, replica)
                select sighting,
             .. VolumeTroubles.OfReplaced(state, open),

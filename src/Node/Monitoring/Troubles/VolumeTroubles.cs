@@ -14,17 +14,19 @@ internal static class VolumeTroubles
     public static IEnumerable<Sighting> Of(ClusterState state, VolumeRecord volume, AttachmentReport? writer)
     {
         bool isServing = writer?.Stage == PrimaryStage.Serving;
-        ReplicaRecord[] voters = [.. volume.Replicas.Where(one => volume.Configuration.HasVoter(one.Id))];
+        ReplicaRecord[] needed = [.. volume.Replicas.Where(one => IsNeeded(volume, one.Id))];
         PlaceReport? PlaceOf(uint replica) => writer?.Places.FirstOrDefault(
-            place => voters.Any(one => one.Id == replica && one.Place == place.Place));
+            place => needed.Any(one => one.Id == replica && one.Place == place.Place));
         string Label(ReplicaRecord replica) =>
             $"replica {replica.Id} of volume {volume.Name} on node " +
             (state.Node(replica.Node)?.Name ?? $"{replica.Node}");
 
-        foreach (ReplicaRecord replica in voters)
+        foreach (ReplicaRecord replica in needed)
         {
             var trouble = new Trouble("replica-out-of-sync", volume.Name, replica.Id);
-            yield return !isServing || PlaceOf(replica.Id) is not { } place ? new Sighting(trouble, null)
+            yield return volume.IsExcluded(replica.Id)
+                ? new Sighting(trouble, true, $"{Label(replica)} is out of sync (excluded); {Advice(volume)}")
+                : !isServing || PlaceOf(replica.Id) is not { } place ? new Sighting(trouble, null)
                 : place.Stage == ReplicaStage.InSync
                 ? new Sighting(trouble, false, $"{Label(replica)} is in sync again")
                 : new Sighting(trouble, true,
@@ -38,10 +40,14 @@ internal static class VolumeTroubles
     /// <summary>A replica's number is never reused, so one that is gone ends its trouble.</summary>
     public static IEnumerable<Sighting> OfReplaced(ClusterState state, IEnumerable<Trouble> open) => open
         .Where(trouble => trouble.Replica > 0 && state.Volume(trouble.Subject) is { } volume &&
-            !volume.Configuration.HasVoter(trouble.Replica))
+            !IsNeeded(volume, trouble.Replica))
         .Select(trouble => new Sighting(trouble, false,
             $"replica {trouble.Replica} of volume {trouble.Subject} is no longer needed: it was replaced " +
             "or removed"));
+
+    /// <summary>Whether a replica votes, or is expected back.</summary>
+    public static bool IsNeeded(VolumeRecord volume, uint replica) =>
+        volume.Configuration.HasVoter(replica) || volume.IsExcluded(replica);
 
     public static string Advice(VolumeRecord volume) => $"see 'qublk volume explain {volume.Name}'";
 

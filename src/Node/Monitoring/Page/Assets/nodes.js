@@ -53,12 +53,14 @@ function tile(node) {
 function card(node, loss) {
   const troubles = troublesOf(node);
   const [tone, text] = troubles[0] ?? ['good', 'up'];
-  const role = node.isLeader ? 'metadata leader' : node.isVoter && 'metadata voter';
+  const roles = [node.isWitness && 'witness',
+    node.isLeader ? 'metadata leader' : node.isVoter && 'metadata voter'];
   return h('li', { key: node.id, class: `card node ${tone}`, 'data-node': node.name },
     h('div', { class: 'title' }, h('h3', {}, node.name), status(tone, text)),
     troubles.slice(1).map(more => h('p', { key: 'trouble' }, status(...more))),
-    h('p', { class: 'dim' }, [node.address, node.domain, role].filter(Boolean).join(' · ')),
-    h('p', {}, button('filter', `node:${node.name}`, { class: 'link', title: 'Show these volumes' },
+    h('p', { class: 'dim' }, [node.address, node.domain, ...roles].filter(Boolean).join(' · ')),
+    h('p', {}, node.isWitness ? 'Votes only, stores nothing' : button('filter', `node:${node.name}`,
+      { class: 'link', title: 'Show these volumes' },
       `${count(node.replicas, 'replica')}, serves ${count(node.attachments, 'volume')}`)),
     node.isReachable ? [
       h('progress', {

@@ -34,7 +34,8 @@ export function volumesView({ cluster, health, volumes, matching }, view) {
       command('qublk volume create NAME --size 10G'));
   }
 
-  const columns = cluster.nodes.length <= mostColumns ? cluster.nodes.map(node => node.name) : [];
+  const stores = cluster.nodes.filter(node => !node.isWitness).map(node => node.name);
+  const columns = stores.length <= mostColumns ? stores : [];
   const silent = new Set(cluster.nodes.filter(node => !node.isReachable).map(node => node.name));
   const isComplete = volumes.length >= matching;
   return [
@@ -101,7 +102,8 @@ function place(volume, replica, isHost, isSilent) {
   const missing = Math.min((replica.missingRegions ?? 0) * regionBytes, volume.sizeBytes);
   return h('li', { key: replica.id, class: `place ${tone}`, 'data-node': replica.node },
     title(replica.node, isHost),
-    status(tone, replica.decides ? word : `${word}, no vote`),
+    replica.isExcluded ? status(tone === 'critical' ? tone : 'warning', `${word}, excluded`)
+      : status(tone, replica.decides ? word : `${word}, no vote`),
     missing > 0 && [
       h('progress', {
         max: volume.sizeBytes, value: volume.sizeBytes - missing,
@@ -120,7 +122,8 @@ function details(volume, findings) {
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd],
     ['Write quorum', `${volume.writeQuorum} of ${replicas.filter(replica => replica.decides).length}`],
-    ['Failover', volume.failover], ['Checksums', volume.hasChecksums ? 'on' : 'off'],
+    ['Failover', volume.failover], ['Degrade', volume.degrade],
+    ['Checksums', volume.hasChecksums ? 'on' : 'off'],
     ['If one more replica is lost', nextLosses[volume.nextLoss]],
   ];
   return h('div', { key: 'details', class: 'details' },
