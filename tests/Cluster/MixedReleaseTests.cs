@@ -7,7 +7,7 @@ namespace Ublk.Tests.Cluster;
 /// <summary>Nodes that run the current program and a released one form one cluster.</summary>
 public sealed partial class MixedReleaseTests
 {
-    private const int Busy = 6;
+    private const int Usage = 2, Busy = 6;
 
     /// <summary>Which nodes have the release's program.</summary>
     public static TheoryData<string> Released() =>
@@ -58,6 +58,7 @@ public sealed partial class MixedReleaseTests
                 .Refused(Busy, "runs an older program");
             (await cluster.Beta.AskAsync("node", "maintain", "beta")).Refused(
                 Busy, "runs an older program", "qublk node cordon beta");
+            await NeverDegradesAsync(cluster);
             TestNode first = await LeaderAsync(cluster, _ => true);
             await ChangeAsync(cluster, $"led-by-{first.Name}");
             TestNode second = await LeaderAsync(cluster, node => node.IsReleased() != first.IsReleased());
@@ -65,6 +66,22 @@ public sealed partial class MixedReleaseTests
 
             await cluster.DetachAndCompareAsync(cluster.Beta, "db");
         });
+    }
+
+    // Gamma has the release's program, and beta the current one.
+    private static async Task NeverDegradesAsync(TestCluster cluster)
+    {
+        string[] create = ["volume", "create", "pair", "--size", "8M", "--replicas", "2"];
+        string[] set = ["volume", "set", "pair", "--degrade"];
+        (await cluster.Beta.AskAsync([.. create, "--degrade", "auto"]))
+            .Refused(Busy, "runs an older program");
+        await cluster.Gamma.DoAsync(create);
+        (await cluster.Beta.AskAsync([.. set, "auto"])).Refused(Busy, "runs an older program");
+        (await cluster.Gamma.AskAsync([.. set, "auto"])).Refused(Usage, "degrade");
+        await cluster.Beta.DoAsync([.. set, "never"]);
+        Assert.Equal(
+            "never", (await cluster.Beta.VolumeAsync("pair"))!.Value.GetProperty("degrade").GetString());
+        await cluster.Gamma.DoAsync("volume", "delete", "pair", "--yes");
     }
 
     // Restarts the metadata leader until one of the wanted nodes leads.

@@ -7,6 +7,9 @@ namespace Ublk.Tests.Control;
 /// </summary>
 internal static class ControlHistory
 {
+    /// <summary>From this seed on, clusters have a witness, and their volumes may degrade.</summary>
+    public const int FirstWithWitness = 1_000_000;
+
     private const int StepMs = 100;
     private const int CoarseMs = 400;
     private const long PeaceMs = 20 * 60_000;
@@ -15,10 +18,10 @@ internal static class ControlHistory
     /// <param name="seed">The seed.</param>
     /// <returns>What was done in it, equal for two runs of one seed.</returns>
     /// <exception cref="ControlHarmException">A controller has done harm.</exception>
-    public static (int Moves, int Rebuilds, ulong Revision) Run(int seed)
+    public static (int Moves, int Rebuilds, ulong Revision, int MovesWithoutQuorum) Run(int seed)
     {
         var random = new Random(seed);
-        var world = new ControlWorld(random);
+        var world = new ControlWorld(random, hasWitness: seed >= FirstWithWitness);
         if (seed % 4 == 0)
         {
             Flap(world);
@@ -35,7 +38,7 @@ internal static class ControlHistory
         }
 
         world.Judge.Settled();
-        return (world.Judge.Moves, world.Judge.Rebuilds, world.Truth.Revision);
+        return (world.Judge.Moves, world.Judge.Rebuilds, world.Truth.Revision, world.Judge.MovesWithoutQuorum);
     }
 
     // The writer of the first volume dies repeatedly, for more than an hour.
@@ -143,6 +146,7 @@ internal static class ControlHistory
     private static void TakeOver(ControlWorld world, VolumeRecord volume)
     {
         ControlNode? to = world.Nodes.FirstOrDefault(node => world.HearsMajority(node) &&
+            !world.Truth.Node(node.Id)!.IsWitness &&
             node.Id != volume.Attachment?.Node && (volume.Attachment?.IsDevice != true || node.HasDevices));
         if (to is not null && world.Leader is not null)
         {

@@ -18,6 +18,8 @@ public sealed class ControlHistoryTests
     {
         [ControlMistake.MinorityDecides] = 47, [ControlMistake.UnfinishedLeft] = 141,
         [ControlMistake.EpochNotCompared] = 435,
+        [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness,
+        [ControlMistake.ExcludedIsForgotten] = ControlHistory.FirstWithWitness,
     };
 
     // Mistakes that hundreds of histories may miss; ClusterControllerTests covers them. They are searched for
@@ -35,7 +37,7 @@ public sealed class ControlHistoryTests
         {
             try
             {
-                (int moved, int rebuilt, ulong _) = ControlHistory.Run(seed);
+                (int moved, int rebuilt, ulong _, int _) = ControlHistory.Run(seed);
                 (moves, rebuilds) = (moves + moved, rebuilds + rebuilt);
             }
             catch (ControlHarmException harm)
@@ -46,6 +48,25 @@ public sealed class ControlHistoryTests
 
         // Histories without failovers and rebuilds would prove nothing.
         Assert.True(count < Seeds || (moves > Seeds && rebuilds > Seeds / 10), $"{moves}, {rebuilds}");
+    }
+
+    [Fact]
+    public void NoHistoryWithAWitnessEndsInHarm()
+    {
+        int alone = 0;
+        foreach (int seed in Enumerable.Range(ControlHistory.FirstWithWitness, Seeds / 2))
+        {
+            try
+            {
+                alone += ControlHistory.Run(seed).MovesWithoutQuorum;
+            }
+            catch (ControlHarmException harm)
+            {
+                Assert.Fail($"seed {seed}: {harm.Message}\nreplay it with QUBLK_CONTROL_SEED={seed}");
+            }
+        }
+
+        Assert.True(alone > Seeds, $"only {alone} failovers needed an exclusion");
     }
 
     [Fact]

@@ -19,10 +19,14 @@ internal sealed class ControlJudge(ControlWorld world)
     private readonly Dictionary<(string, uint), long> _inSyncMs = [];
     private readonly Dictionary<uint, long> _wellMs = [];
     private readonly Dictionary<uint, long> _maintainedMs = [];
+    private readonly HashSet<string> _shrunk = new(StringComparer.Ordinal);
     private long _lookedMs;
 
     /// <summary>How often volumes were attached elsewhere.</summary>
-    public int Moves => _moves.Values.Sum(times => times.Count);
+    public int Moves { get; private set; }
+
+    /// <summary>How many of those moves needed an exclusion.</summary>
+    public int MovesWithoutQuorum { get; private set; }
 
     /// <summary>How many replica rebuilds were started.</summary>
     public int Rebuilds { get; private set; }
@@ -64,6 +68,16 @@ internal sealed class ControlJudge(ControlWorld world)
 
         foreach (VolumeRecord volume in world.Truth.Volumes)
         {
+            // Failovers are limited only while the group does not heal between them.
+            if (volume.Wanted is not null)
+            {
+                _shrunk.Add(volume.Name);
+            }
+            else if (_shrunk.Remove(volume.Name))
+            {
+                _moves.Remove(volume.Name);
+            }
+
             foreach (ReplicaRecord replica in volume.Replicas.Where(one => world.IsInSync(volume, one)))
             {
                 _inSyncMs[(volume.Name, replica.Id)] = world.NowMs;
@@ -84,10 +98,16 @@ internal sealed class ControlJudge(ControlWorld world)
             $"{volume.Name} was given to node {moved.Node}, which is dead");
         Require(IsRecent(_last[moved.Node].ActiveMs), $"node {moved.Node} was to take nothing new");
         Require(!moved.IsDevice || world.Node(moved.Node).HasDevices, $"node {moved.Node} has no devices");
+        Require(!before.Node(moved.Node)!.IsWitness, $"{volume.Name} was given to the witness");
         GroupRecord group = volume.Configuration.Group;
+        Moves++;
+        MovesWithoutQuorum += volume.Replicas.Count(
+            one => group.Replicas.Contains(one.Id) && one.Node != from) < group.WriteQuorum ? 1 : 0;
         int there = volume.Replicas.Count(one =>
             group.Replicas.Contains(one.Id) && IsRecent(_last[one.Node].UpMs));
-        Require(there >= Needed(group), $"{volume.Name} was attached where {there} replicas are there");
+        // The latch may be newer than the decision.
+        Require(there >= Needed(volume with { IsLatched = false }),
+            $"{volume.Name} was attached where {there} replicas are there");
         List<long> times = _moves.TryGetValue(volume.Name, out List<long>? known) ? known
             : _moves[volume.Name] = [];
         times.Add(world.NowMs);
@@ -125,14 +145,14 @@ internal sealed class ControlJudge(ControlWorld world)
         {
             GroupRecord group = volume.Configuration.Group;
             ReplicaRecord[] dead = [.. volume.Replicas.Where(one => !world.Node(one.Node).IsUp)];
-            bool canBe = group.Replicas.Count(id => dead.All(one => one.Id != id)) >= Needed(group);
+            bool canBe = group.Replicas.Count(id => dead.All(one => one.Id != id)) >= Needed(volume);
             if (volume is not { Attachment: { } attachment, Failover: FailoverPolicy.Auto } || !canBe)
             {
                 continue;
             }
 
             bool hasOther = world.Nodes.Any(node => node.IsUp &&
-                world.Truth.Node(node.Id)!.Standing == NodeStanding.Active &&
+                world.Truth.Node(node.Id)!.TakesData &&
                 (!attachment.IsDevice || node.HasDevices));
             Require(world.Node(attachment.Node).IsUp || !hasOther, $"{volume.Name} stays on a dead node");
             if (!world.Node(attachment.Node).IsUp)
@@ -142,11 +162,15 @@ internal sealed class ControlJudge(ControlWorld world)
 
             Require(volume.Configuration.Next is null, $"a change of {volume.Name} was left");
             bool hasRoom = world.Nodes.Any(node => node.IsUp &&
-                world.Truth.Node(node.Id)!.Standing == NodeStanding.Active &&
+                world.Truth.Node(node.Id)!.TakesData &&
                 volume.Replicas.All(one => one.Node != node.Id));
             Require(dead.Length == 0 || !hasRoom, $"{volume.Name} has a replica on a dead node");
         }
     }
+
+    private static int Needed(VolumeRecord volume) =>
+        volume.Configuration.Group is var group && volume.MayExclude
+            ? group.Replicas.Count - group.WriteQuorum + 1 : Needed(group);
 
     private static int Needed(GroupRecord group) =>
         Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);

@@ -23,19 +23,19 @@ internal sealed class ControlWorld
     private long _ledUntilMs;
     private long _headlessMs;
 
-    public ControlWorld(Random random)
+    public ControlWorld(Random random, bool hasWitness)
     {
         Random = random;
         int count = random.Next(3, 7);
         Options = new ControlOptions { RebuildMs = 120_000, UnfinishedMs = 20_000 };
         Nodes = [.. Enumerable.Range(1, count).Select(id => new ControlNode(
             (uint)id, Options, random.Next(-1000, 1000)) { HasDevices = random.Next(4) > 0 })];
-        Truth = ClusterWorld.Of(count).State;
+        Truth = ClusterWorld.Of(count, hasWitness ? "c" : "").State;
         Judge = new ControlJudge(this);
         Nodes.ForEach(node => node.Start(0));
         for (int i = 0; i < 3; i++)
         {
-            AddVolume($"v{i}", random.Next(4) == 0 ? FailoverPolicy.Manual : FailoverPolicy.Auto);
+            AddVolume($"v{i}", random.Next(4) == 0 ? FailoverPolicy.Manual : FailoverPolicy.Auto, hasWitness);
         }
 
         Nodes.ForEach(node => node.View = Truth);
@@ -91,6 +91,7 @@ internal sealed class ControlWorld
         Elect();
         Judge.Look();
         Resync();
+        Regrouping.Go(this);
         Commit();
         foreach (ControlNode node in Nodes.Where(node => node.IsAwake(NowMs)))
         {
@@ -132,13 +133,15 @@ internal sealed class ControlWorld
     public void Forget(ClusterState before) => (Truth, _) = ClusterMachine.Apply(
         before, new SkipRevisions(Truth.Revision + 1));
 
-    private void AddVolume(string name, FailoverPolicy failover)
+    private void AddVolume(string name, FailoverPolicy failover, bool degrades)
     {
-        uint[] places = [.. Nodes.Select(node => node.Id)];
+        uint[] places = [.. Truth.Nodes.Where(node => !node.IsWitness).Select(node => node.Id)];
         Random.Shuffle(places);
-        Apply(ClusterWorld.Volume(name, places[..Math.Min(3, places.Length)]) with
+        int count = Math.Min(degrades ? Random.Next(2, 4) : 3, places.Length);
+        Apply(ClusterWorld.Volume(name, places[..count]) with
         {
             Id = ClusterWorld.Id((uint)name[1]), Failover = failover,
+            Degrade = degrades ? DegradePolicy.Auto : DegradePolicy.Never,
         });
         Apply(new ChangeVolume(name, Truth.Volume(name)!.Version) { Standing = VolumeStanding.Ready });
         foreach (ReplicaRecord replica in Truth.Volume(name)!.Replicas)

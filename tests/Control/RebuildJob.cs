@@ -37,14 +37,13 @@ internal sealed class RebuildJob(ControlWorld world, ControlNode by, ControlActi
 
     private string? Learn(VolumeRecord volume, uint leaving)
     {
-        GroupRecord group = volume.Configuration.Group;
+        GroupRecord group = volume.WholeGroup;
         ReplicaRecord? fresh = volume.Replicas.FirstOrDefault(one => _fresh > 0 ? one.Id == _fresh
-            : !group.Replicas.Contains(one.Id) &&
-            volume.Configuration.Next?.Replicas.Contains(one.Id) != true);
+            : !volume.IsWanted(one.Id));
         if (fresh is null)
         {
             ControlNode? place = world.Nodes.FirstOrDefault(node => world.AreJoined(by, node) &&
-                world.Truth.Node(node.Id)!.Standing == NodeStanding.Active &&
+                world.Truth.Node(node.Id)!.TakesData &&
                 volume.Replicas.All(one => one.Node != node.Id));
             return _fresh > 0 ? "the replica is no more" : place is null ? "there is no room" : world.Apply(
                 new AddReplica(volume.Name, volume.Version, new ReplicaSpecification(
@@ -64,13 +63,18 @@ internal sealed class RebuildJob(ControlWorld world, ControlNode by, ControlActi
     private string? Decide(VolumeRecord volume, out bool isOver)
     {
         ConfigurationRecord now = volume.Configuration;
-        _wanted ??= now.Next ?? now.Group;
-        isOver = now.Next is null && now.Group.Equals(_wanted) && volume.InForce == now.Number;
+        _wanted ??= volume.Wanted ?? now.Next ?? now.Group;
+        isOver = now.Next is null && volume.WholeGroup.Equals(_wanted) && volume.InForce == now.Number;
         bool isServed = volume.Attachment is { } attachment &&
             world.AreJoined(by, world.Node(attachment.Node));
         if (isOver || !isServed)
         {
             return null;
+        }
+
+        if (volume.Degrade == DegradePolicy.Auto && volume.InForce == now.Number)
+        {
+            return GroupChange.Next(volume, _ => _wanted, out Configure? step) ?? world.Apply(step!).Problem;
         }
 
         return volume.InForce < now.Number

@@ -165,6 +165,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Option<string[]> keep = Nodes("--keep", "The nodes whose replicas remain");
         Option<string[]> off = Nodes("--is-off",
             "The nodes of all other replicas. You confirm that they will never run with their data again");
+        off.Required = false;
         var plan = new Option<bool>("--plan") { Description = "Only show what may be missing" };
         return new Command("accept-loss",
             "Continue a volume after too many of its replicas are lost for good. Writes that only they had " +
@@ -174,7 +175,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         }.Changes(async session =>
         {
             string volume = session.Value(name);
-            var request = new LossRequest(session.Value(keep)!, session.Value(off)!);
+            var request = new LossRequest(session.Value(keep)!, session.Value(off) ?? []);
             LossView loss = await session.Cluster.AcceptLossAsync(
                 volume, request with { IsPlan = true }, session.Ended).ConfigureAwait(false);
             if (session.Value(plan))

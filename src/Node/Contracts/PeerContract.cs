@@ -125,6 +125,9 @@ internal sealed record ReplicaStatus
     /// </summary>
     public bool IsVoided { get; init; }
 
+    /// <summary>Number of the newest configuration that it has recorded; 0 if unknown.</summary>
+    public ulong Configuration { get; init; }
+
     /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
 

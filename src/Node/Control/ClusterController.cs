@@ -192,6 +192,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),
             Reason = $"node {host} was silent",
             NowMs = moment.UnixMs,
+            Configuration = volume.Degrade == DegradePolicy.Auto ? volume.Configuration.Number : null,
         })
         {
             HeardMs = _watch.HeardMs(attachment.Node),
@@ -230,7 +231,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     {
         GroupRecord group = volume.Configuration.Group;
         string NameOf(uint node) => moment.State.Node(node)?.Name ?? $"{node}";
-        if (lost.FirstOrDefault(one => !group.Replicas.Contains(one.Id)) is { } learner)
+        if (lost.FirstOrDefault(one => !volume.IsWanted(one.Id)) is { } learner)
         {
             // Includes a replica under construction: its rebuild notices and restarts on another node.
             return !IsFree<ForgetAction>(volume, moment.NowMs) ? null : new ForgetAction(volume.Name,
@@ -243,14 +244,14 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             return null;
         }
 
-        ReplicaRecord gone = lost[0];
+        ReplicaRecord gone = lost.MinBy(one => volume.IsExcluded(one.Id))!;
         string what = $"node {NameOf(gone.Node)} is gone with replica {gone.Id} of volume {volume.Name}";
         int inSync = volume.Replicas.Count(one => one.Id != gone.Id && group.Replicas.Contains(one.Id) &&
             held.InSync.Contains(one.Place));
-        int needed = Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
-        bool hasRoom = moment.State.Nodes.Any(node => node.Standing == NodeStanding.Active &&
+        int needed = WriterNeeds.Of(group);
+        bool hasRoom = moment.State.Nodes.Any(node => node.TakesData &&
             _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
-        bool isBegun = volume.Replicas.Any(one => !group.Replicas.Contains(one.Id));
+        bool isBegun = volume.Replicas.Any(one => !volume.IsWanted(one.Id));
         string? problem = inSync < needed
             ? $"the rebuild waits until {needed} other replicas are in sync"
             : !hasRoom && !isBegun ? "no other node is available for the replica"

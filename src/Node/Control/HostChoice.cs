@@ -81,36 +81,31 @@ internal sealed class HostChoice(NodeWatch watch)
         return _attachments.GetValueOrDefault(node);
     }
 
-    // Attaching needs max(R, W) replicas of each voting group.
     private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
     {
-        ConfigurationRecord configuration = volume.Configuration;
-        foreach (GroupRecord group in configuration.Next is { } next
-            ? [configuration.Group, next] : new[] { configuration.Group })
+        bool IsThere(ReplicaRecord replica) => watch.IsThere(replica.Node, nowMs);
+        string NodesOf(Func<ReplicaRecord, bool> which) => string.Join(", ", volume.Replicas.Where(which)
+            .Select(replica => $"node {state.Node(replica.Node)?.Name ?? $"{replica.Node}"}"));
+        if (WriterNeeds.ShortageOf(volume, IsThere) is not var (group, there, needed))
         {
-            ReplicaRecord[] away = [.. volume.Replicas.Where(
-                replica => group.Replicas.Contains(replica.Id) && !watch.IsThere(replica.Node, nowMs))];
-            int there = group.Replicas.Count - away.Length;
-            int needed = Math.Max(group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1);
-            if (there < needed)
-            {
-                return $"{there} of its {group.Replicas.Count} replicas are reachable, and {needed} are " +
-                    "needed; unreachable: " + string.Join(", ", away.Select(
-                        replica => $"node {state.Node(replica.Node)?.Name ?? $"{replica.Node}"}"));
-            }
+            return null;
         }
 
-        return null;
+        string excluded = NodesOf(replica => volume.IsExcluded(replica.Id) && IsThere(replica));
+        return $"{there} of its {group.Replicas.Count} replicas are reachable, and {needed} are needed; " +
+            $"unreachable: {NodesOf(replica => group.Replicas.Contains(replica.Id) && !IsThere(replica))}" +
+            (excluded.Length == 0 ? "" : $"; excluded, and so without the newest writes: {excluded}");
     }
 
     private bool IsFit(NodeRecord node, AttachmentRecord attachment, long nowMs) =>
-        node.Id != attachment.Node && watch.BeatOf(node.Id) is { } beat &&
+        node.Id != attachment.Node && !node.IsWitness && watch.BeatOf(node.Id) is { } beat &&
         watch.IsThere(node.Id, nowMs) &&
         node.Standing == NodeStanding.Active &&
         (!attachment.IsDevice || beat.HasDevices);
 
-    // Reads from a local replica avoid the network, and an in-sync replica can serve all reads.
+    // Reads from a local replica avoid the network, and an in-sync replica can serve all reads. An excluded
+    // one serves none until it is back.
     private static int RankOf(VolumeRecord volume, uint node, IReadOnlyList<int> inSync) =>
         volume.Replicas.FirstOrDefault(replica => replica.Node == node) is not { } replica ? 0
-        : inSync.Contains(replica.Place) ? 2 : 1;
+        : volume.IsExcluded(replica.Id) ? 1 : inSync.Contains(replica.Place) ? 3 : 2;
 }

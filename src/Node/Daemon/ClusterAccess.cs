@@ -223,7 +223,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
             attachment?.Places.Any(place => place.Place == replica.Place &&
                 place.Stage == ReplicaStage.InSync) == true)
-            ?? volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node));
+            ?? volume.Replicas.OrderBy(replica => volume.IsExcluded(replica.Id))
+                .FirstOrDefault(replica => MayHave(replica.Node));
         uint? node = best?.Node ?? snapshot.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
         return node is { } id ? snapshot.State.Node(id)! : throw new CommandException(ExitCode.Failure,
             $"no other node can take volume {volume.Name}: no active node " +

@@ -1,3 +1,4 @@
+using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 
@@ -17,6 +18,15 @@ internal sealed partial class ClusterOperations
         if (request.IsPlan || plan.IsDone)
         {
             return plan.View;
+        }
+
+        // The replicas were asked after the metadata was read, and the writer may have regrouped between.
+        if ((await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false)).Configuration !=
+            plan.Volume.Configuration)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"nothing was changed: the replicas of volume {volume} have changed meanwhile; see " +
+                $"'qublk volume explain {volume}'");
         }
 
         // From here on, an operator who stops waiting must not leave the volume half way.

@@ -27,7 +27,7 @@ internal sealed partial class ClusterOperations
         string volume, ReplicaRequest request, CancellationToken cancellationToken)
     {
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken).ConfigureAwait(false);
-        RefuseQuorum(record.Configuration.Group.Replicas.Count + 1, request);
+        RefuseQuorum(record.WholeGroup.Replicas.Count + 1, request);
         return await BeginAsync(record, "new replica", NewReplica(record, null, request), cancellationToken)
             .ConfigureAwait(false);
     }
@@ -41,7 +41,7 @@ internal sealed partial class ClusterOperations
         {
             Leaving = ReplicaIn(record, replica), WriteQuorum = request.WriteQuorum,
         };
-        RefuseQuorum(record.Configuration.Group.Replicas.Count(one => one != replica), request);
+        RefuseQuorum(record.WholeGroup.Replicas.Count(one => one != replica), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken).ConfigureAwait(false);
         return await BeginAsync(record, $"removal of replica {replica}", step, cancellationToken)
             .ConfigureAwait(false);
@@ -205,7 +205,7 @@ internal sealed partial class ClusterOperations
     {
         uint? node = request.Node is { } name ? DataNodeIn(Metadata.State, name).Id : null;
         ReplicaRecord? begun = volume.Replicas.FirstOrDefault(one =>
-            one != leaving && !volume.Configuration.HasVoter(one.Id) && one.Node == (node ?? one.Node) &&
+            one != leaving && !volume.IsWanted(one.Id) && one.Node == (node ?? one.Node) &&
             !_jobs.All.SelectMany(job => job.Steps).Any(
                 step => step.Incarnation == one.Incarnation || step.Leaving == one));
         JobStep step = JobStep.NewReplica(volume, leaving);

@@ -18,7 +18,7 @@ internal sealed partial class ClusterOperations
     {
         VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         if (settings.WriteQuorum is { } wanted &&
-            ClusterRules.ProblemOfQuorum(record.Configuration.Group.Replicas.Count, wanted) is { } problem)
+            ClusterRules.ProblemOfQuorum(record.WholeGroup.Replicas.Count, wanted) is { } problem)
         {
             throw new CommandException(ExitCode.Usage, problem);
         }
@@ -39,7 +39,7 @@ internal sealed partial class ClusterOperations
         }
 
         if (settings.WriteQuorum is { } quorum &&
-            (record.IsChanging || record.Configuration.Group.WriteQuorum != quorum))
+            (record.IsChanging || record.WholeGroup.WriteQuorum != quorum))
         {
             await WithWriterAsync(volume, target => target.DecideAsync(
                 group => group with { WriteQuorum = quorum })).ConfigureAwait(false);
@@ -58,9 +58,8 @@ internal sealed partial class ClusterOperations
     {
         ClusterSnapshot snapshot = await _cluster.ReadAsync(cancellationToken).ConfigureAwait(false);
         VolumeRecord record = VolumeIn(snapshot.State, volume);
-        GroupRecord all = record.Wanted ?? record.Configuration.Group;
         if (record is { IsLatched: true, Standing: VolumeStanding.Ready, Filling: null } &&
-            snapshot.OpenIn(record, all) == all.Replicas.Count)
+            snapshot.OpenIn(record, record.WholeGroup) == record.WholeGroup.Replicas.Count)
         {
             await WithWriterAsync(volume, _ => Polling.AskAsync(
                 () => Metadata.State.Volume(volume), static now => now is { IsLatched: true }, s_latchLimit,

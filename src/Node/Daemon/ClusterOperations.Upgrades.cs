@@ -40,15 +40,18 @@ internal sealed partial class ClusterOperations
     public async Task<JobView> MaintainAsync(
         string node, MaintenanceRequest request, CancellationToken cancellationToken)
     {
+        Stop[] stops = [];
         await _cluster.UpdateAsync(
-            state => DecideMaintenanceAsync(state, NodeIn(state, node), request.IsForced, cancellationToken),
+            async state =>
+            {
+                NodeRecord record = NodeIn(state, node);
+                stops = await StopsWithoutAsync(state, record, cancellationToken).ConfigureAwait(false);
+                return MaintenanceOf(state, record, request.IsForced ? [] : stops);
+            },
             cancellationToken).ConfigureAwait(false);
         ClusterState begun = Metadata.State;
-        var job = new JobRecord(
-            node, $"maintenance of node {node}", [.. JobStep.MovesFrom(begun, NodeIn(begun, node).Id)])
-        {
-            Result = $"node {node} can be stopped; afterwards, run: qublk node maintain {node} --end",
-        };
+        JobRecord job = MaintenanceJob.Of(
+            begun, NodeIn(begun, node), [.. stops.Select(stop => stop.Volume?.Volume).OfType<string>()]);
         return await _jobs.BeginAsync(job, cancellationToken).ConfigureAwait(false);
     }
 
@@ -62,8 +65,8 @@ internal sealed partial class ClusterOperations
     }
 
     // Checks a repeated request too: a script stops the node as soon as the command succeeds.
-    private async Task<ClusterCommand?> DecideMaintenanceAsync(
-        ClusterState state, NodeRecord node, bool isForced, CancellationToken cancellationToken)
+    private async Task<Stop[]> StopsWithoutAsync(
+        ClusterState state, NodeRecord node, CancellationToken cancellationToken)
     {
         if (await Metadata.Levels.ProblemOfAsync(ClusterRules.SteeringLevel, cancellationToken)
             .ConfigureAwait(false) is { } problem)
@@ -76,19 +79,18 @@ internal sealed partial class ClusterOperations
 
         ClusterSnapshot now = await _cluster.SnapshotAsync(
             state, Metadata.Leader, _ => true, Patience.Long, cancellationToken).ConfigureAwait(false);
-        string[] stops = isForced ? [] :
-        [
-            .. new NodeAbsence(now.Nodes, SituationsIn(now), state.Level).StopsWithout(now.ViewOf(node))
-                .Select(stop => stop.Obstacle.Text),
-        ];
-        return stops.Length == 0
+        return [.. new NodeAbsence(now.Nodes, SituationsIn(now), state.Level).StopsWithout(now.ViewOf(node))];
+    }
+
+    private BeginMaintenance MaintenanceOf(ClusterState state, NodeRecord node, Stop[] stops) =>
+        stops.Length == 0
             ? new BeginMaintenance(
                 node.Id, _time.GetUtcNow().ToUnixTimeMilliseconds(),
                 [.. state.Nodes.Where(one => one.Maintenance is not null).Select(one => one.Id)])
             : throw new CommandException(ExitCode.Busy,
-                $"nothing was changed: without node {node.Name}, {string.Join("; ", stops)}. To accept " +
-                $"that: qublk node maintain {node.Name} --force");
-    }
+                $"nothing was changed: without node {node.Name}, " +
+                $"{string.Join("; ", stops.Select(stop => stop.Obstacle.Text))}. To accept that: " +
+                $"qublk node maintain {node.Name} --force");
 
     private static VolumeSituation[] SituationsIn(ClusterSnapshot now) =>
         [.. now.State.Volumes.Select(volume => new VolumeSituation(now.FactsOf(volume)))];

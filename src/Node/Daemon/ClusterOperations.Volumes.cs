@@ -227,7 +227,9 @@ internal sealed partial class ClusterOperations
     {
         VolumeRecord record = await _cluster.ReadVolumeAsync(volume, cancellationToken).ConfigureAwait(false);
         await _cluster.UpdateAsync(
-            state => PrepareGrowthAsync(NewestOf(record, state), request.SizeBytes, cancellationToken),
+            async state => await PrepareGrowthAsync(
+                await RegroupedAsync(NewestOf(record, state)).ConfigureAwait(false), request.SizeBytes,
+                cancellationToken).ConfigureAwait(false),
             cancellationToken).ConfigureAwait(false);
         if (NewestOf(record, Metadata.State).IsChanging)
         {
@@ -236,6 +238,12 @@ internal sealed partial class ClusterOperations
 
         return await AfterAsync(volume, cancellationToken).ConfigureAwait(false);
     }
+
+    // The writer's own changes of the group take a moment, and are no reason to refuse an operator.
+    private Task<VolumeRecord> RegroupedAsync(VolumeRecord volume) =>
+        volume is not { Wanted: not null, Attachment: not null, IsChanging: true } ? Task.FromResult(volume)
+        : Polling.AskAsync(
+            () => NewestOf(volume, Metadata.State), static now => now.IsChanging, JobWork.GoneAfter, _time);
 
     // Returns the command that records the new size; null if the volume has that size.
     private async Task<ClusterCommand?> PrepareGrowthAsync(
@@ -286,9 +294,9 @@ internal sealed partial class ClusterOperations
             }
         })).ConfigureAwait(false);
         GroupRecord group = volume.Configuration.Group;
-        int there = volume.Replicas.Zip(silent).Count(
-            pair => pair.Second is null && group.Replicas.Contains(pair.First.Id));
-        if (there < group.WriteQuorum)
+        ReplicaRecord[] there = [.. volume.Replicas.Where((_, at) => silent[at] is null)];
+        if (there.Count(replica => group.Replicas.Contains(replica.Id)) < group.WriteQuorum &&
+            !WriterNeeds.CanExcludeOthers(volume, there.Contains))
         {
             throw silent.First(failure => failure is not null)!;
         }

@@ -13,6 +13,9 @@ namespace Ublk.Node.Daemon;
 /// <param name="time">Clock.</param>
 internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvider time)
 {
+    // The writer needs two commits and a flush.
+    private static readonly TimeSpan s_asideLimit = TimeSpan.FromSeconds(60);
+
     /// <summary>Does a step, and says what was done.</summary>
     /// <exception cref="CommandException">It failed; the message says what was undone.</exception>
     public async Task<string> RunAsync(JobStep step, JobWork work)
@@ -31,6 +34,11 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
             { Standing: VolumeStanding.Ready, Name: var name })
         {
             return "the volume was deleted meanwhile";
+        }
+
+        if (step.Kind == JobStepKind.StepAside)
+        {
+            return await StepAsideAsync(name, step.Leaving!, work).ConfigureAwait(false);
         }
 
         var target = new VolumeWork(cluster, name, work, time);
@@ -61,6 +69,28 @@ internal sealed class JobSteps(ClusterAccess cluster, JobBoard board, TimeProvid
     {
         await target.DecideAsync(group => group).ConfigureAwait(false);
         return "the change is in force";
+    }
+
+    // The writer does this when it sees the maintenance. A detached volume does not change.
+    private async Task<string> StepAsideAsync(string name, ReplicaRecord replica, JobWork work)
+    {
+        long start = time.GetTimestamp();
+        while (cluster.Metadata.State is var state &&
+            state.Node(replica.Node)?.Maintenance is not null &&
+            state.Volume(name) is { MayExclude: true, Attachment: not null } volume &&
+            (volume.IsChanging || volume.Configuration.HasVoter(replica.Id)))
+        {
+            if (time.GetElapsedTime(start) > s_asideLimit)
+            {
+                throw new CommandException(ExitCode.TimedOut,
+                    $"replica {replica.Id} still votes; see 'qublk volume explain {name}'");
+            }
+
+            work.Say($"waiting until it goes on without replica {replica.Id}");
+            await work.PauseAsync(JobWork.LookPause / 5).ConfigureAwait(false);
+        }
+
+        return $"replica {replica.Id} need not be waited for";
     }
 
     private async Task<string> MoveAsync(JobStep step, VolumeWork target, JobWork work)

@@ -13,8 +13,8 @@ namespace Ublk.Node.Daemon;
 /// <param name="View">What may be missing.</param>
 internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord> Kept, LossView View)
 {
-    /// <summary>Whether only the kept replicas vote already, as after the same request.</summary>
-    public bool IsDone => !Volume.Replicas.Except(Kept).Any(one => Volume.Configuration.HasVoter(one.Id));
+    /// <summary>Whether nothing is left to do, as after the same request.</summary>
+    public bool IsDone { get; private init; }
 
     /// <summary>Checks a request against the cluster.</summary>
     /// <exception cref="CommandException">The request would lose more than it has to.</exception>
@@ -24,8 +24,8 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
         ReplicaRecord[] kept =
             [.. request.Keep.Select(node => KeptOn(snapshot, volume, node)).OrderBy(one => one.Id)];
         uint[] off = [.. request.Off.Select(node => NodeIn(snapshot.State, node).Id)];
-        foreach (ReplicaRecord lost in volume.Replicas.Except(kept)
-            .Where(one => volume.Configuration.HasVoter(one.Id)))
+        ReplicaRecord[] others = [.. volume.Replicas.Except(kept).Where(one => volume.IsWanted(one.Id))];
+        foreach (ReplicaRecord lost in others)
         {
             string node = snapshot.State.Node(lost.Node)!.Name;
             if (snapshot.StatusOf(volume, lost) is { IsOpen: true })
@@ -42,8 +42,15 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             }
         }
 
-        var plan = new LossPlan(volume, kept, ViewOf(snapshot, volume, kept));
-        return plan.IsDone || !CanContinue(snapshot, volume) ? plan
+        // Recovered metadata may have forgotten an exclusion. The replica that went on alone then refuses
+        // every writer, until the metadata has a configuration above its own.
+        bool isAhead = kept.Max(one => snapshot.StatusOf(volume, one)!.Configuration) >
+            volume.Configuration.Number;
+        var plan = new LossPlan(volume, kept, ViewOf(snapshot, volume, kept, isAhead && others.Length == 0))
+        {
+            IsDone = !isAhead && others.Length == 0 && !kept.Any(one => volume.IsExcluded(one.Id)),
+        };
+        return plan.IsDone || isAhead || !CanContinue(snapshot, volume) ? plan
             : throw new CommandException(ExitCode.Busy,
             $"volume {name} has enough replicas to continue without any loss; see " +
             $"'qublk volume explain {name}'");
@@ -53,7 +60,7 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
     {
         uint id = NodeIn(snapshot.State, node).Id;
         ReplicaRecord replica = volume.Replicas.FirstOrDefault(
-            one => one.Node == id && volume.Configuration.HasVoter(one.Id)) ?? throw new CommandException(
+            one => one.Node == id && volume.IsWanted(one.Id)) ?? throw new CommandException(
             ExitCode.NotFound,
             $"node {node} has no voting replica of volume {volume.Name}; see " +
             $"'qublk volume show {volume.Name}'");
@@ -62,15 +69,20 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             $"the replica on node {node} cannot be kept: {status?.Problem ?? "the node does not answer"}");
     }
 
-    // A new writer needs max(R, W) replicas of each group, and waits for the others if one has lost power.
-    private static bool CanContinue(ClusterSnapshot snapshot, VolumeRecord volume) =>
-        snapshot.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false } ||
-        (!volume.Replicas.Any(replica => snapshot.StatusOf(volume, replica) is { IsVoided: true }) &&
-        new[] { volume.Configuration.Group, volume.Configuration.Next }.All(group => group is null ||
-            snapshot.OpenIn(volume, group) >= Math.Max(
-                group.WriteQuorum, group.Replicas.Count - group.WriteQuorum + 1)));
+    // A new writer waits for the others if a replica has lost power, and excludes them only if it has enough
+    // whole ones.
+    private static bool CanContinue(ClusterSnapshot snapshot, VolumeRecord volume)
+    {
+        ReplicaStatus? Of(ReplicaRecord replica) => snapshot.StatusOf(volume, replica);
+        return snapshot.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false } ||
+            WriterNeeds.CanExcludeOthers(
+                volume, replica => Of(replica) is { IsOpen: true, IsVoided: false, MissingRegions: 0 }) ||
+            (!volume.Replicas.Any(one => !volume.IsExcluded(one.Id) && Of(one) is { IsVoided: true }) &&
+            WriterNeeds.ShortageOfAll(volume, replica => Of(replica) is { IsOpen: true }) is null);
+    }
 
-    private static LossView ViewOf(ClusterSnapshot snapshot, VolumeRecord volume, ReplicaRecord[] kept)
+    private static LossView ViewOf(
+        ClusterSnapshot snapshot, VolumeRecord volume, ReplicaRecord[] kept, bool keepsAll)
     {
         ReplicaStatus[] statuses = [.. kept.Select(replica => snapshot.StatusOf(volume, replica)!)];
         DateTimeOffset? last = statuses.Max(status => status.WrittenAt);
@@ -78,8 +90,13 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             volume.Configuration.SizeBytes,
             statuses.Min(status => status.MissingRegions) * StoreFormat.RegionBytes);
         string text = $"the kept data of volume {volume.Name} was last written at " +
-            $"{last?.ToString("u") ?? "an unknown time"}; writes that were in flight then, or were " +
-            "acknowledged later, may be missing" +
+            $"{last?.ToString("u") ?? "an unknown time"}; " + (keepsAll
+                ? "the metadata has forgotten a change of its replicas; all of them are kept, and the newest " +
+                "data wins, but writes that were in flight may be missing"
+                : kept.All(replica => volume.IsExcluded(replica.Id))
+                ? "the volume went on without the kept replicas, so all writes that were acknowledged " +
+                "later are lost"
+                : "writes that were in flight then, or were acknowledged later, may be missing") +
             (statuses.Any(status => status.IsVoided) ? "; so may unflushed writes before a power loss" : "") +
             (missing == 0 ? "" : $"; a resync was not finished, so {Sizes.Format(missing)} hold older data " +
                 "or zeros, and a filesystem on the volume is probably damaged");

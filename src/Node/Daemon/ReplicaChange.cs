@@ -49,7 +49,7 @@ internal sealed class ReplicaChange(
         {
             VolumeRecord volume = await target.ReadAsync().ConfigureAwait(false);
             string outcome = FreshIn(volume) is not { } fresh ? "no replica was added"
-                : volume.Configuration.HasVoter(fresh.Id) || volume.IsChanging
+                : volume.IsWanted(fresh.Id) || volume.IsChanging
                     ? $"the new replica {fresh.Id} stays"
                 : $"the change was undone: {await DropAsync(fresh).ConfigureAwait(false)}";
             throw new CommandException(failure.Code, $"{failure.Message}; {outcome}");
@@ -95,14 +95,14 @@ internal sealed class ReplicaChange(
     private async Task<string> ReplaceAsync(VolumeRecord before, ReplicaRecord leaving, ReplicaRecord fresh)
     {
         await LearnedAsync(before.Name, fresh, unlessGone: leaving).ConfigureAwait(false);
-        bool isLearner = before.Replicas.Contains(leaving) && !before.Configuration.HasVoter(leaving.Id);
+        bool isLearner = before.Replicas.Contains(leaving) && !before.IsWanted(leaving.Id);
         await target.DecideAsync(group =>
             group.Replicas.Contains(fresh.Id) || !(isLearner || group.Replicas.Contains(leaving.Id)) ? group
             : GroupOf(
                 group.Replicas.Where(one => one != leaving.Id).Append(fresh.Id),
                 step.WriteQuorum > 0 || isLearner ? step.WriteQuorum : group.WriteQuorum))
                     .ConfigureAwait(false);
-        if (!(await target.ReadAsync().ConfigureAwait(false)).Configuration.HasVoter(fresh.Id))
+        if (!(await target.ReadAsync().ConfigureAwait(false)).IsWanted(fresh.Id))
         {
             return $"replica {leaving.Id} has left the volume meanwhile, so the new " +
                 await DropAsync(fresh).ConfigureAwait(false);
@@ -130,7 +130,7 @@ internal sealed class ReplicaChange(
         }
 
         ReplicaRecord fresh = FreshIn(volume) ?? throw new ConflictException("the new replica was removed");
-        if (!volume.Configuration.HasVoter(fresh.Id))
+        if (!volume.IsWanted(fresh.Id))
         {
             work.Say(
                 $"creating replica {fresh.Id} on node {cluster.Metadata.State.Node(fresh.Node)?.Name}", 0);
@@ -154,7 +154,10 @@ internal sealed class ReplicaChange(
             _ = FreshIn(volume) ?? throw new CommandException(
                 ExitCode.NotFound, $"the new replica {replica.Id} was removed before it was in sync");
             PlaceReport? place = snapshot.PlaceOf(volume, replica);
+
+            // An excluded replica holds nothing up, so its successor need not vote before it is in sync.
             bool isGone = unlessGone is not null &&
+                (unlessGone == replica || !volume.IsExcluded(unlessGone.Id)) &&
                 snapshot.PlaceOf(volume, unlessGone)?.Stage is ReplicaStage.Closed or ReplicaStage.Behind;
             lastThere = isGone ? lastThere : time.GetTimestamp();
             if (place?.Stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > JobWork.GoneAfter)

@@ -42,19 +42,17 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
     }
 
     /// <summary>Refuses to begin a change that could never come into force.</summary>
-    /// <param name="wanted">The group after the change; null for the current one.</param>
-    public Task NeedQuorumAsync(GroupRecord? wanted = null) => work.RetryAsync(async () =>
+    public Task NeedQuorumAsync() => work.RetryAsync(async () =>
     {
         ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
         VolumeRecord volume = VolumeIn(snapshot.State, name);
-        GroupRecord group = wanted ?? volume.Configuration.Group;
+        GroupRecord group = volume.Configuration.Group;
         int there = snapshot.OpenIn(volume, group);
-        if (there < group.WriteQuorum)
+        if (there < group.WriteQuorum && !WriterNeeds.CanExcludeOthers(
+            volume, replica => snapshot.StatusOf(volume, replica) is { IsOpen: true }))
         {
-            throw new CommandException(ExitCode.TimedOut, wanted is not null
-                ? $"volume {name} would stand still: it would need {group.WriteQuorum} replicas, and reach " +
-                $"{there}; bring the others back or remove them first"
-                : $"volume {name} reaches {there} of its replicas, and needs {group.WriteQuorum}; " +
+            throw new CommandException(ExitCode.TimedOut,
+                $"volume {name} reaches {there} of its replicas, and needs {group.WriteQuorum}; " +
                 "bring the others back or, if they are lost for good, see 'qublk volume accept-loss --help'");
         }
     });
@@ -93,22 +91,25 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
         while (true)
         {
             VolumeRecord volume = await SettledAsync().ConfigureAwait(false);
-            ConfigurationRecord now = volume.Configuration;
-            ConfigurationRecord next = now.Next is { } begun ? now with { Group = begun, Next = null }
-                : now with { Next = change(now.Group) };
-            if (next.Next == now.Group)
+            if (GroupChange.Next(volume, change, out Configure? step) is { } problem)
+            {
+                throw new CommandException(ExitCode.Busy, problem);
+            }
+
+            if (step is null)
             {
                 return;
             }
 
-            // A change that cannot come into force fails before it is recorded.
-            await (next.Next is null ? Task.CompletedTask : NeedQuorumAsync(next.Next)).ConfigureAwait(false);
-            _ = await LookAsync().ConfigureAwait(false);
-            work.Say(now.Next is null ? "adding the new quorum group" : "removing the old quorum group");
+            bool isBegun = volume.Configuration.Next is not null;
             try
             {
-                await ExecuteAsync(new Configure(name, volume.Version, next with { Number = now.Number + 1 }))
-                    .ConfigureAwait(false);
+                // A change that cannot come into force fails before it is recorded.
+                GroupRecord after = step.Next.Next ?? step.Next.Group;
+                await (isBegun ? Task.CompletedTask : NeedQuorumAsync(volume, after)).ConfigureAwait(false);
+                _ = await LookAsync().ConfigureAwait(false);
+                work.Say(isBegun ? "removing the old quorum group" : "adding the new quorum group");
+                await ExecuteAsync(step).ConfigureAwait(false);
             }
             catch (ConflictException)
             {
@@ -116,6 +117,20 @@ internal sealed class VolumeWork(ClusterAccess cluster, string name, JobWork wor
             }
         }
     }
+
+    // The wait ends early if the writer regroups meanwhile: the step is then refused, and planned again.
+    private Task NeedQuorumAsync(VolumeRecord before, GroupRecord wanted) => work.RetryAsync(async () =>
+    {
+        ClusterSnapshot snapshot = await cluster.ReadAsync(work.Ending).ConfigureAwait(false);
+        VolumeRecord volume = VolumeIn(snapshot.State, name);
+        int there = snapshot.OpenIn(volume, wanted);
+        if (there < wanted.WriteQuorum && volume.Configuration.Number == before.Configuration.Number)
+        {
+            throw new CommandException(ExitCode.TimedOut,
+                $"volume {name} would stand still: it would need {wanted.WriteQuorum} replicas, and reach " +
+                $"{there}; bring the others back or remove them first");
+        }
+    });
 
     // Waits until the newest configuration is in force and, if it is joint, one group can be dropped.
     private async Task<VolumeRecord> SettledAsync()

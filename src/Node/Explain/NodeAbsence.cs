@@ -1,4 +1,5 @@
 using Ublk.Node.Contracts;
+using Ublk.Node.Metadata;
 
 namespace Ublk.Node.Explain;
 
@@ -30,12 +31,18 @@ internal sealed class NodeAbsence(
 
     /// <summary>What would stop, if the node's own volumes were attached elsewhere.</summary>
     public IEnumerable<Stop> StopsWithout(NodeView node) => VolumesOf(node)
+        .Where(volume => !CanExclude(volume, node))
         .Select(volume => StopOf(volume, node) ?? StopOfWriter(volume, node))
         .Prepend(StopOfMetadata(node)).OfType<Stop>()
         .Concat(_shared.Where(s => s.Facts.Record.AttachmentOn(node.Id) is not null).Select(s => new Stop(
             new Obstacle("migration", $"the live migration that shares volume {s.Volume} would break",
                 OperatorCommand.Explain(s.Volume).Line),
             IsUnavoidable: false)));
+
+    /// <summary>Whether a volume's writer could go on by excluding the replica on a node.</summary>
+    public static bool CanExclude(VolumeSituation s, NodeView node) => WriterNeeds.CanExcludeOthers(
+        s.Facts.Record, replica => replica.Node != node.Id && s.Replicas.Any(
+            one => one.Id == replica.Id && one is { IsInSync: true, NodeView.MaintenanceSince: null }));
 
     // A voter below the cluster's level is kept out of the log.
     private Stop? StopOfMetadata(NodeView node)
@@ -60,7 +67,7 @@ internal sealed class NodeAbsence(
             IsUnavoidable: away.Length == 0);
     }
 
-    private static Stop? StopOf(VolumeSituation s, NodeView node)
+    private Stop? StopOf(VolumeSituation s, NodeView node)
     {
         foreach (GroupStanding group in s.Groups.Where(
             group => group.Members.Any(replica => replica.Node == node.Name)))
@@ -70,9 +77,11 @@ internal sealed class NodeAbsence(
                 [.. others.Where(one => !one.IsInSync || one.NodeView?.MaintenanceSince is not null)];
             if (others.Length - away.Length < group.WriteQuorum)
             {
-                string why = away.Length == 0 ? "each write needs all its replicas"
+                away = [.. away, .. s.Replicas.Where(one => s.Facts.Record.IsExcluded(one.Id))];
+                string why = away.Length == 0 ? $"each write needs all its replicas{WayOutOf(s, others)}"
                     : Phrase.And(away.Select(one => $"{one.Label} " +
-                        (one.NodeView?.MaintenanceSince is null ? "is not in sync" : "is in maintenance")));
+                        (one.NodeView?.MaintenanceSince is not null ? "is in maintenance"
+                        : one.Decides ? "is not in sync" : "does not vote again yet")));
                 return new Stop(
                     new Obstacle("quorum", $"volume {s.Volume} would lose its quorum: {why}",
                         OperatorCommand.Explain(s.Volume).Line),
@@ -82,6 +91,11 @@ internal sealed class NodeAbsence(
 
         return null;
     }
+
+    private string WayOutOf(VolumeSituation s, ReplicaStanding[] others) =>
+        others.Length == 0 || !nodes.Any(one => one.IsWitness) ? ""
+        : s.Facts.Record.IsLatched ? ", until they have been in sync together"
+        : $" ('qublk volume set {s.Volume} --degrade auto' lets it go on with fewer)";
 
     // The next writer needs more replicas than the present one if W is less than a majority.
     private static Stop? StopOfWriter(VolumeSituation s, NodeView node)

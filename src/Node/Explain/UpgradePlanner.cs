@@ -151,6 +151,12 @@ internal sealed class UpgradePlanner(
                     (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend ? "wait" : "fail") +
                     " until the daemon is back";
             }
+            else if (NodeAbsence.CanExclude(s, node) && s.Groups[0] is { Spare: 0 } group &&
+                group.Members.Any(replica => replica.Node == node.Name))
+            {
+                yield return $"writes to volume {s.Volume} wait about 2 s; it then goes on with " +
+                    $"{Phrase.Count(group.Replicas - 1, "replica")} until this one is in sync again";
+            }
         }
     }
 

@@ -27,7 +27,7 @@ internal static class Balance
             .Of(state, rooms.Where(room => state.Node(room.Node)?.TakesData == true))
             .ToDictionary(load => load.Node);
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
-            volume.Standing == VolumeStanding.Ready && volume.Configuration.Next is null)];
+            volume is { Standing: VolumeStanding.Ready, Configuration.Next: null, Wanted: null })];
         var moves = new List<ReplicaMove>();
         while (Best(state, volumes, loads) is { } move)
         {

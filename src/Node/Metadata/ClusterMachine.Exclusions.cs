@@ -55,6 +55,10 @@ internal static partial class ClusterMachine
     {
         Configuration = configuration,
         Wanted = configuration.Next is null && configuration.Group == wanted ? null : wanted,
+
+        // A group that has healed was not flapping, so its next failover must not wait for earlier ones.
+        Failovers = volume.Wanted is not null && configuration.Next is null && configuration.Group == wanted
+            ? null : volume.Failovers,
     };
 
     private static bool Holds(GroupRecord whole, GroupRecord part) =>

@@ -299,6 +299,13 @@ internal sealed record VolumeRecord
     public bool IsExcluded(uint replica) =>
         Wanted?.Replicas.Contains(replica) == true && !Configuration.HasVoter(replica);
 
+    /// <summary>Whether a replica votes, or is expected back: it is no mere learner.</summary>
+    public bool IsWanted(uint replica) => Configuration.HasVoter(replica) || IsExcluded(replica);
+
+    /// <summary>The group with its excluded replicas, which is what an operator changes.</summary>
+    [JsonIgnore]
+    public GroupRecord WholeGroup => Wanted ?? Configuration.Group;
+
     /// <summary>Whether a node shares it, and does not have the turn.</summary>
     public bool IsStandby(uint node) => Sharing?.Standby.Node == node;
 

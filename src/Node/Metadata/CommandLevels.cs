@@ -38,6 +38,8 @@ internal static class CommandLevels
             ReplaceNode { Admit.Node.IsWitness: true } or CreateVolume { Degrade: DegradePolicy.Auto } or
             ChangeVolume { Degrade: DegradePolicy.Auto } or Configure { Wanted: not null } or
             AttachVolume { Configuration: not null } => ClusterRules.WitnessLevel,
+        BeginJob { Job.Steps: { } steps } when steps.Any(step => step?.Kind == JobStepKind.StepAside) =>
+            ClusterRules.WitnessLevel,
         ScheduleSnapshots or ScheduleBackups or RecordBackup or EndFilling or
             CreateVolume { Filling: not null } => ClusterRules.BackupsLevel,
         BeginMaintenance or EndMaintenance or AddAccess or RevokeAccess or ShareVolume or UnshareVolume or

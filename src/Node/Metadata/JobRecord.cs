@@ -16,6 +16,8 @@ internal enum JobStepKind
     /// <summary>Attaches a volume to another node.</summary>
     MoveVolume,
     RemoveNode,
+    /// <summary>Waits until a replica on a node in maintenance does not vote.</summary>
+    StepAside,
 }
 
 /// <summary>One step of a job. It names a goal, so any node can repeat it after an interruption.</summary>

@@ -22,20 +22,35 @@ internal static class WriterNeeds
     /// <param name="isThere">Whether a replica is reachable and usable.</param>
     public static Shortage? ShortageOf(VolumeRecord volume, Func<ReplicaRecord, bool> isThere)
     {
-        uint[] there = [.. volume.Replicas.Where(isThere).Select(replica => replica.Id)];
-        int In(GroupRecord group) => group.Replicas.Count(there.Contains);
-        ConfigurationRecord now = volume.Configuration;
-        if (volume.MayExclude)
+        if (!volume.MayExclude)
         {
-            return ExclusionRules.AreEnough(
-                VolumeGroups.ConfigurationOf(volume), VolumeGroups.PlacesOf(volume, there))
-                ? null : new Shortage(now.Group, In(now.Group), RecoveryQuorumOf(now.Group));
+            return ShortageOfAll(volume, isThere);
         }
 
-        return new[] { now.Group, now.Next }.OfType<GroupRecord>()
-            .Select(group => new Shortage(group, In(group), Of(group)))
-            .FirstOrDefault(one => one.There < one.Needed);
+        GroupRecord group = volume.Configuration.Group;
+        uint[] there = ThereIn(volume, group, isThere);
+        return ExclusionRules.AreEnough(
+            VolumeGroups.ConfigurationOf(volume), VolumeGroups.PlacesOf(volume, there))
+            ? null : new Shortage(group, there.Length, RecoveryQuorumOf(group));
     }
+
+    /// <summary>What a new writer lacks that excludes no replica; null if it can get the volume.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="isThere">Whether a replica is reachable and usable.</param>
+    public static Shortage? ShortageOfAll(VolumeRecord volume, Func<ReplicaRecord, bool> isThere) =>
+        new[] { volume.Configuration.Group, volume.Configuration.Next }.OfType<GroupRecord>()
+            .Select(group => new Shortage(group, ThereIn(volume, group, isThere).Length, Of(group)))
+            .FirstOrDefault(one => one.There < one.Needed);
+
+    /// <summary>Whether a writer can go on with the replicas that are there, by excluding the rest.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="isThere">Whether a replica is reachable and usable.</param>
+    public static bool CanExcludeOthers(VolumeRecord volume, Func<ReplicaRecord, bool> isThere) =>
+        volume.MayExclude && ShortageOf(volume, isThere) is null;
+
+    private static uint[] ThereIn(
+        VolumeRecord volume, GroupRecord group, Func<ReplicaRecord, bool> isThere) =>
+        [.. volume.Replicas.Where(isThere).Select(replica => replica.Id).Where(group.Replicas.Contains)];
 
     private static int RecoveryQuorumOf(GroupRecord group) => group.Replicas.Count - group.WriteQuorum + 1;
 }

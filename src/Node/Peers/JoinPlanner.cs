@@ -73,7 +73,8 @@ internal sealed class JoinPlanner(
         .Where(volume => volume.Standing == VolumeStanding.Ready &&
             volume.Replicas.Any(one => one.Node == lost))
         .OrderBy(
-            volume => volume.Configuration.Group is var group && group.WriteQuorum == group.Replicas.Count)
+            volume => volume.Configuration.Group is var group && group.WriteQuorum == group.Replicas.Count &&
+                !WriterNeeds.CanExcludeOthers(volume, one => one.Node != lost))
         .ThenBy(volume => volume.Replicas.Count(one => whole.Contains(new ReplicaName(volume.Id, one.Id))))
         .ThenBy(volume => volume.Attachment is null).ThenBy(volume => volume.Configuration.SizeBytes);
 

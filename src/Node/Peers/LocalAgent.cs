@@ -75,7 +75,7 @@ internal sealed class LocalAgent : INodeAgent
     {
         (VolumeRecord volume, ReplicaRecord _) = await FindAsync(order.Name, cancellationToken)
             .ConfigureAwait(false);
-        bool decides = volume.Configuration.HasVoter(order.Name.Replica);
+        bool decides = volume.IsWanted(order.Name.Replica);
 
         // A recreated voting replica would claim data that it has lost.
         if (order.IsFirst ? volume.Standing != VolumeStanding.Creating : decides)

@@ -216,6 +216,7 @@ internal sealed class NodeReplicas
             Damage = served.Damage,
             MissingRegions = served.MissingRegions,
             IsVoided = served.IsVoided,
+            Configuration = served.Configuration,
         };
     }
 

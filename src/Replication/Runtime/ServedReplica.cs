@@ -70,6 +70,9 @@ public sealed class ServedReplica : IReplicaKeeper
     public bool IsVoided => IsOpen &&
         (Replica.Driver!.Machine.State.Condition & ReplicaCondition.Voided) != ReplicaCondition.Sound;
 
+    /// <summary>Number of the newest configuration that it has recorded; 0 while it is closed.</summary>
+    public ulong Configuration => IsOpen ? Replica.Driver!.Machine.State.Configuration?.Number ?? 0 : 0;
+
     /// <summary>Describes known data corruption; null for none.</summary>
     public string? Damage => Replica.Damage;
 

@@ -39,6 +39,10 @@ internal enum ControlMistake
     UnfinishedLeft,
     /// <summary>The replicas of a node in maintenance are rebuilt like those of a lost one.</summary>
     MaintenanceIgnored,
+    /// <summary>A witness gets a volume.</summary>
+    WitnessChosen,
+    /// <summary>An excluded replica on a lost node is treated as a learner, and so never rebuilt.</summary>
+    ExcludedIsForgotten,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

@@ -92,6 +92,31 @@ public sealed class UpgradePlannerTests
     }
 
     [Fact]
+    public void APairThatMayDegradeDoesWithoutOneReplicaAtATime()
+    {
+        VolumeStory pair = Of(2, writeQuorum: 2).Joined("gamma", 3).Record(record => record with
+        {
+            Degrade = DegradePolicy.Auto, OnQuorumLoss = QuorumLossPolicy.Error,
+        });
+        RestartView RestartOf(VolumeStory story, string name) =>
+            PlanOf(story, node => node with { IsVoter = true, IsWitness = node.Name == "gamma" })
+                .Restarts.Single(one => one.Node == name);
+        Assert.True(RestartOf(pair, "beta").IsSafe);
+        Assert.Contains("goes on with 1 replica", Assert.Single(RestartOf(pair, "beta").Effects));
+        Assert.Contains("until they have been in sync together", Assert.Single(
+            RestartOf(pair.Record(record => record with { IsLatched = true }), "beta").Obstacles).Text);
+
+        VolumeStory lone = pair.Record(record => record with
+        {
+            Wanted = record.Configuration.Group,
+            Configuration = record.Configuration with { Group = new GroupRecord([1], 1) },
+        });
+        Assert.True(RestartOf(lone, "beta").IsSafe);
+        Assert.Contains(
+            "beta does not vote again yet", Assert.Single(RestartOf(lone, "alpha").Obstacles).Text);
+    }
+
+    [Fact]
     public async Task TheExitCodeSaysWhetherToGoOn()
     {
         await using AdminHost host = await AdminHost.StartAsync();

@@ -42,6 +42,41 @@ internal sealed class ClusterWorld
         return world;
     }
 
+    /// <summary>
+    /// A cluster whose node 3 is a witness, with a volume "v" that may degrade and fail over. Its two
+    /// replicas are on node 1 and on node 2, which has it attached.
+    /// </summary>
+    public static ClusterWorld WithPair(int nodes = 3)
+    {
+        ClusterWorld world = Of(nodes, witnesses: "c");
+        world.Done(Volume("v", 1, 2) with { Degrade = DegradePolicy.Auto, Failover = FailoverPolicy.Auto });
+        world.Done(new ChangeVolume("v", world.Version("v")) { Standing = VolumeStanding.Ready });
+        world.Done(new AttachVolume("v", 2, 20, 0, 0) { Nbd = "" });
+        return world;
+    }
+
+    /// <summary>The volume "v".</summary>
+    public VolumeRecord V => State.Volume("v")!;
+
+    /// <summary>The proposal of the present writer of "v" to go on with some replicas.</summary>
+    public ExcludeReplicas Exclusion(params uint[] survivors) =>
+        new("v", V.Attachment!.Epoch, V.Configuration.Number, survivors);
+
+    /// <summary>Applies a command that changes the configuration of "v", and confirms that.</summary>
+    public void Enforce(ClusterCommand command)
+    {
+        Done(command);
+        Done(new ConfirmConfiguration("v", V.Configuration.Number));
+    }
+
+    /// <summary>Changes the group of "v" by the joint way, as its writer does.</summary>
+    public void Regroup(GroupRecord group)
+    {
+        ConfigurationRecord now = V.Configuration;
+        Enforce(new Configure("v", V.Version, now with { Number = now.Number + 1, Next = group }));
+        Enforce(new Configure("v", V.Version, now with { Number = now.Number + 2, Group = group }));
+    }
+
     public static CreateVolume Volume(string name, params uint[] nodes) => new(
         name, Id((uint)name.GetHashCode(StringComparison.Ordinal) | 1), Gibibyte, 4096,
         nodes.Length / 2 + 1, [.. nodes.Select(node => new ReplicaSpecification(node, Id(node + 0x100)))]);
