@@ -60,10 +60,9 @@ public sealed class WitnessNodeTests
         await cluster.GuardAsync(async () =>
         {
             TestNode witness = cluster.Nodes[3];
-            await witness.DoAsync(Join(witness, await cluster.TokenAsync(), "--witness"));
-            await TestCluster.UntilAsync(
-                witness, status => VotersIn(status) is [_, _, "delta"], "the witness votes");
+            await witness.DoAsync(Join(witness, await cluster.TokenAsync(), "--witness", "--wait"));
             string[] voters = VotersIn(await witness.StatusAsync());
+            Assert.True(voters is [_, _, "delta"], string.Join(' ', voters));
             TestNode[] data = [.. cluster.Nodes.Take(3).OrderBy(node => !voters.Contains(node.Name))];
             (TestNode first, TestNode second, TestNode spare) = (data[0], data[1], data[2]);
 
@@ -101,6 +100,7 @@ public sealed class WitnessNodeTests
     [Fact]
     public async Task AWitnessThatLostItsCardIsReplacedByAWitness()
     {
+        Assert.SkipUnless(Thoroughness.IsFull, "a normal run has the rule in WitnessRuleTests");
         await using TestCluster cluster = await TestCluster.StartWithWitnessAsync();
         await cluster.GuardAsync(async () =>
         {
@@ -154,6 +154,8 @@ public sealed class WitnessNodeTests
         (await witness.AskAsync("volume", "attach", "b", "--nbd")).Refused(Usage, "witness", "alpha, beta");
         (await witness.AskAsync("volume", "create", "c", "--from-image", witness.Log))
             .Refused(Usage, "is a witness");
+        (await witness.AskAsync("backup", "schedule", "set", $"{witness.Run}/repo", "b"))
+            .Refused(Usage, "it runs no backups");
         (await witness.AskAsync(Join(witness, token, "--if-not-exists"))).Refused(Busy, "keeps its role");
         await witness.DoAsync(Join(witness, token, "--if-not-exists", "--witness"));
         Assert.Contains("witness, ", (await witness.DoAsync("node", "list")).Output);

@@ -109,9 +109,10 @@ internal sealed class JoinCommands
         using var wait = new CommandWait(session);
         if (wait.IsFull)
         {
+            bool isWitness = node is { IsWitness: true, Standing: NodeStanding.Active };
             node = (await wait.UntilAsync(
                 await session.Cluster.StatusAsync(session.Ended).ConfigureAwait(false),
-                session.Cluster.StatusAsync, LackOf).ConfigureAwait(false))
+                session.Cluster.StatusAsync, cluster => LackOf(cluster, isWitness)).ConfigureAwait(false))
                 .Nodes.FirstOrDefault(one => one.Id == node.Id) ?? node;
         }
 
@@ -166,8 +167,11 @@ internal sealed class JoinCommands
     private static string Role(bool isWitness) => isWitness ? "witness" : "data";
 
     // From three nodes on, the metadata survives the loss of one only when three of them keep it.
-    private static string? LackOf(ClusterView cluster) =>
+    private static string? LackOf(ClusterView cluster, bool isWitness) =>
         cluster.Leader is null ? "the metadata has no leader yet"
+        : isWitness && cluster.Nodes.Count(node => node.IsVoter) == UsualVoters &&
+            !cluster.Nodes.Any(node => node is { IsWitness: true, IsVoter: true })
+        ? "the witness does not vote yet"
         : cluster.Nodes.Count(node => node.IsVoter) < UsualVoters && UsualVoters <=
             cluster.Nodes.Count(node => node is { IsReachable: true, Standing: NodeStanding.Active })
         ? $"fewer than {UsualVoters} nodes keep the metadata yet" : null;

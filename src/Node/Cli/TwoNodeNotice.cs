@@ -29,11 +29,12 @@ internal static class TwoNodeNotice
                 "this cluster survives the loss of neither its data node nor that node's disk."
             : $"""
                 note: this cluster has two nodes and no witness.
-                  It survives: the loss of either disk, with the data of every volume that has two replicas.
-                  It does not survive by itself: a node that is down. With a write quorum of 2, I/O waits
+                  The data of a volume with two replicas survives the loss of either disk.
+                  Its service does not survive a node that is down: with a write quorum of 2, I/O waits
                     until the node returns or an operator accepts its loss. Nothing fails over.
                   Only {voter.Name} keeps the metadata: while it is down, nothing can be attached or changed.
-                    Keep a copy of its data directory, without 'replicas'.
+                    Keep a copy of its data directory, without 'replicas', or the loss of its disk ends the
+                    cluster.
                   To go on with one node, add a small third machine:
                     qublk node join TOKEN --address HOST --witness
                 """;
