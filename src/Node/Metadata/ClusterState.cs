@@ -244,6 +244,10 @@ internal sealed record VolumeRecord
     [JsonIgnore]
     public bool MayExclude => Degrade == DegradePolicy.Auto && !IsLatched;
 
+    /// <summary>Whether its writer may change the group: replicas may leave it, or are to return.</summary>
+    [JsonIgnore]
+    public bool MayRegroup => Degrade == DegradePolicy.Auto || Wanted is not null;
+
     /// <summary>Its recent automatic failovers; null if it never had one.</summary>
     public FailoverHistory? Failovers { get; init; }
 

@@ -66,13 +66,15 @@ internal static class AttachmentRules
     /// </summary>
     /// <param name="volume">The volume, as this node knows it.</param>
     /// <param name="proposed">The last exclusion that this node has proposed since its boot.</param>
-    /// <param name="isRebooted">Whether the attachment is from before this node's boot.</param>
-    public static bool NeedsLog(VolumeRecord volume, ProposedExclusion? proposed, bool isRebooted)
+    /// <param name="mayBeOutdated">
+    /// Whether the record is from before this node's boot, or lacks epochs that the node was given.
+    /// </param>
+    public static bool NeedsLog(VolumeRecord volume, ProposedExclusion? proposed, bool mayBeOutdated)
     {
         bool isOpen = proposed?.IsOpen(volume.Attachment?.Epoch ?? 0, volume.Configuration.Number) == true;
 
         // A lone replica asks nobody else. An operator may have given it up while the node was off.
-        return isOpen || (isRebooted && (volume.Degrade == DegradePolicy.Auto || volume.Wanted is not null));
+        return isOpen || (mayBeOutdated && volume.MayRegroup);
     }
 
     /// <summary>The exception for a refused metadata command.</summary>

@@ -38,7 +38,8 @@ internal sealed partial class ServedVolume : IVolumeLog
     }
 
     private bool NeedsLog() => _host.Metadata.State.Volume(Name) is { } volume && AttachmentRules.NeedsLog(
-        volume, _excluding, isRebooted: !_isRecorded && _host.Run.ServerOf(Name) is null);
+        volume, _excluding,
+        mayBeOutdated: _isRecorded ? volume.Epoch < _known : _host.Run.ServerOf(Name) is null);
 
     private Task AllowAsync(ClusterVolumeTarget attached, ClusterState state) =>
         state.Volume(Name) is not { } volume ? Task.CompletedTask
@@ -47,8 +48,7 @@ internal sealed partial class ServedVolume : IVolumeLog
     // Returns whether it has proposed something. The record's configuration is in force at the writer.
     private async Task<bool> RegroupAsync(ClusterVolumeTarget attached, VolumeRecord volume)
     {
-        if (volume is { Degrade: DegradePolicy.Never, Wanted: null } ||
-            volume.InForce != volume.Configuration.Number)
+        if (!volume.MayRegroup || volume.InForce != volume.Configuration.Number)
         {
             return false;
         }

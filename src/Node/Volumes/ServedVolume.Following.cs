@@ -3,6 +3,7 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 
 namespace Ublk.Node.Volumes;
 
@@ -264,10 +265,10 @@ internal sealed partial class ServedVolume
         }
 
         Degrading degrading = VolumePlaces.DegradingOf(volume, state);
-        (PrimaryStage stage, ulong number, long size) = await Loop.InvokeAsync(() =>
+        (PrimaryStage stage, VolumeConfiguration? served, long size) = await Loop.InvokeAsync(() =>
         {
             attached.Allow(degrading);
-            return (attached.Stage, attached.ConfigurationNumber, attached.SizeBytes);
+            return (attached.Stage, attached.Configuration, attached.SizeBytes);
         }).ConfigureAwait(false);
         if (stage == PrimaryStage.Ended)
         {
@@ -282,18 +283,20 @@ internal sealed partial class ServedVolume
 
         await ReplacePlacesAsync(attached, volume, state).ConfigureAwait(false);
         await _frontends.ResizeAsync(size).ConfigureAwait(false);
-        if (stage != PrimaryStage.Serving)
+        if (served is null)
         {
             return true;
         }
 
-        if (number == volume.Configuration.Number)
+        // Recovered metadata may have given the writer's number to another group, and must then stay latched.
+        VolumeConfiguration recorded = VolumeGroups.ConfigurationOf(volume);
+        if ((served.Number, served.Group, served.Next) == (recorded.Number, recorded.Group, recorded.Next))
         {
             return await ConfirmAsync(volume).ConfigureAwait(false) |
                 await RegroupAsync(attached, volume).ConfigureAwait(false);
         }
 
-        if (number < volume.Configuration.Number && _change is not { IsCompleted: false })
+        if (served.Number < recorded.Number && _change is not { IsCompleted: false })
         {
             _change = ReconfigureAsync(attached, volume);
         }

@@ -1,6 +1,7 @@
 using Ublk.Frontend.Targets;
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
+using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Uring;
@@ -78,6 +79,7 @@ internal sealed partial class ServedVolume
         HasChecksums = volume.HasChecksums,
         NextEpoch = NextEpochAsync,
         Log = this,
+        DegradeTimes = _reason is null ? new DegradeTimes() : DegradeTimes.AfterFailover,
         MaxRequests = MaxRequests,
         Contention = _seat.Home.Replicas.Contention,
     };

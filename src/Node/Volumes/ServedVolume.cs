@@ -202,12 +202,24 @@ internal sealed partial class ServedVolume : IDisposable
 
     private async Task<Epoch> NextEpochAsync(Epoch above)
     {
+        // The answer to a request for epochs may have been lost.
+        if (_host.Metadata.State.Volume(Name) is { Attachment: { } given } volume && volume.Id == Id &&
+            given.Node == _host.Node.Value && given.Nonce == _host.Nonce && given.Epoch > _epochs.First)
+        {
+            AcceptEpochs(given.Epoch);
+        }
+
         if (!NeedsLog() && _epochs.TryNext(above.Value, out ulong next))
         {
             return new Epoch(next);
         }
 
         await RecordAsync(above.Value).ConfigureAwait(false);
+        if (NeedsLog())
+        {
+            throw new InvalidOperationException($"this node has yet to hear the newest state of volume {Name}");
+        }
+
         _ = _epochs.TryNext(above.Value, out next);
         return new Epoch(next);
     }

@@ -17,7 +17,7 @@ internal static class VolumePlaces
 
     /// <summary>What a volume's writer may do about absent replicas.</summary>
     public static Degrading DegradingOf(VolumeRecord volume, ClusterState state) =>
-        volume is { Degrade: DegradePolicy.Never, Wanted: null } ? Degrading.Never : new Degrading
+        !volume.MayRegroup ? Degrading.Never : new Degrading
         {
             MayExclude = volume.MayExclude,
             MayShrink = volume.Degrade == DegradePolicy.Auto,

@@ -16,7 +16,8 @@ internal sealed record ServedLife(ulong Nonce, ulong Epoch);
 /// <param name="root">The run directory of the program.</param>
 internal sealed class VolumeRunDirectory(string root)
 {
-    private static readonly string[] s_left = ["*.server", "*.device", "*.started", "*.standby"];
+    private static readonly string[] s_left =
+        ["*.server", "*.device", "*.started", "*.standby", "*.exclusion"];
 
     private readonly string _path = Path.Combine(root, "volumes");
 
@@ -191,7 +192,7 @@ internal sealed class VolumeRunDirectory(string root)
                    lines.ElementAtOrDefault(1)),
         ];
 
-    /// <summary>Volumes with a record of a server, a device, a start hook or a standby.</summary>
+    /// <summary>Volumes with a record of a server, a device, a start hook, a standby or an exclusion.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]

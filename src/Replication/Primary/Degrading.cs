@@ -26,14 +26,17 @@ public sealed record Degrading
 /// <summary>How long a writer waits before it changes the group, in nanoseconds.</summary>
 public sealed record DegradeTimes
 {
+    /// <summary>The times after a failover, when the former host has been waited for already.</summary>
+    public static DegradeTimes AfterFailover { get; } = new() { ConnectNs = 1_000_000_000 };
+
     /// <summary>
     /// How long a needed replica may be silent before the epoch ends: three heartbeats, which also outlasts
     /// the restart of a daemon.
     /// </summary>
     public long SilenceNs { get; init; } = 1_500_000_000;
 
-    /// <summary>How long a candidate waits for a replica to connect.</summary>
-    public long ConnectNs { get; init; } = 1_000_000_000;
+    /// <summary>How long a candidate waits for a replica to connect; a busy host takes seconds.</summary>
+    public long ConnectNs { get; init; } = 5_000_000_000;
 
     /// <summary>How long a spare replica is absent before it leaves, and in sync before it returns.</summary>
     public long SteadyNs { get; init; } = 10_000_000_000;

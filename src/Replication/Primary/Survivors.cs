@@ -56,11 +56,11 @@ internal sealed class Survivors(PrimaryOptions options, IPrimaryEffects effects,
             claimed = claimed.Set(place, claims[place] is not null);
         }
 
-        // Without an answer from the metadata, a failing replica is better than none.
+        // In the end, a replica that has failed once is better than none.
         bool isPatient = now - _beganAt < options.AnswerLimitNs;
         bool isNeeded = !areEnough ||
             isPatient && !options.Configuration.HasWriteQuorum(claimed.Outside(failing));
-        if (!isNeeded || Among(claims, failing) is not { IsEmpty: false } whole)
+        if (!isNeeded || Among(claims, without: isPatient ? failing : default) is not { IsEmpty: false } whole)
         {
             return false;
         }

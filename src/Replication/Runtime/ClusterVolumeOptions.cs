@@ -1,4 +1,5 @@
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -59,6 +60,9 @@ public sealed record ClusterVolumeOptions
 
     /// <summary>The metadata log; without it, no replica is ever excluded.</summary>
     public IVolumeLog? Log { get; init; }
+
+    /// <summary>How long the writer waits before it changes the group.</summary>
+    public DegradeTimes DegradeTimes { get; init; } = new();
 
     /// <summary>Shared by the volumes whose bulk writes yield to each other's commits.</summary>
     public Contention Contention { get; init; } = new();

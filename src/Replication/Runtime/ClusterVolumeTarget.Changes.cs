@@ -17,9 +17,11 @@ public sealed partial class ClusterVolumeTarget
     private TaskCompletionSource? _change;
     private Task _leaving = Task.CompletedTask;
 
-    /// <summary>Number of the configuration in force; 0 before the volume is served.</summary>
-    public ulong ConfigurationNumber =>
-        Stage == PrimaryStage.Serving ? Primary.Configuration.Number : 0;
+    /// <summary>The configuration in force; null unless the volume is served.</summary>
+    public VolumeConfiguration? Configuration => Stage == PrimaryStage.Serving ? Primary.Configuration : null;
+
+    /// <summary>Its number; 0 for none.</summary>
+    public ulong ConfigurationNumber => Configuration?.Number ?? 0;
 
     /// <summary>
     /// Whether a joint configuration that is in force may be followed by one of its new set: the metadata

@@ -10,7 +10,7 @@ public sealed partial class ClusterVolumeTarget
     private Exclusion? _exclusion;
     private bool _isReaching;
     private long _nextReachAt;
-    private long _servedAt = long.MaxValue;
+    private long _failsAt = long.MaxValue;
 
     /// <inheritdoc cref="VolumePrimary.NextGroup"/>
     public VolumeConfiguration? NextGroup => Writer.HasBegun ? Primary.NextGroup : null;
@@ -58,9 +58,14 @@ public sealed partial class ClusterVolumeTarget
             AskLog(() => _options.Log!.ReachAsync(), OnReached, OnNotReached);
         }
 
-        _servedAt = Stage == PrimaryStage.Serving ? Now : _servedAt;
-        if (_options.OnQuorumLoss == QuorumLoss.Error && _degrading.MayShrink &&
-            _servedAt < Now - (_times.PatienceNs - _times.SilenceNs))
+        if (Stage == PrimaryStage.Serving)
+        {
+            // When the epoch ends for an exclusion, writes have waited for the limit of silence already.
+            DegradeTimes times = _options.DegradeTimes;
+            _failsAt = _options.OnQuorumLoss == QuorumLoss.Error && _degrading.MayExclude
+                ? Now + times.PatienceNs - times.SilenceNs : long.MaxValue;
+        }
+        else if (Now >= _failsAt)
         {
             Writer.FailLeftChanges();
         }
@@ -86,15 +91,21 @@ public sealed partial class ClusterVolumeTarget
 
     private void AskLog(Func<Task> ask, Action onDone, Action<string> onFailed) => _ = Task.Run(async () =>
     {
+        Action then = onDone;
         try
         {
             await ask().ConfigureAwait(false);
-            _ = Loop.Post(onDone);
         }
-        catch (Exception failure) when (
-            failure is IOException or TimeoutException or InvalidOperationException)
+        catch (Exception failure) when (failure is
+            IOException or UnauthorizedAccessException or TimeoutException or InvalidOperationException)
         {
-            _ = Loop.Post(() => onFailed(failure.Message));
+            then = () => onFailed(failure.Message);
+        }
+
+        // Nothing else would begin the next attempt, so a full mailbox must not lose the answer.
+        while (!Loop.Post(then) && !IsStopping)
+        {
+            await Task.Delay(_options.Tick, _time).ConfigureAwait(false);
         }
     });
 }

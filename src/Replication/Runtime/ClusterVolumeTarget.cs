@@ -16,7 +16,6 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     private readonly ServedReplica? _local;
     private readonly VolumePlace[] _places = new VolumePlace[ReplicaMask.Places];
     private readonly TimeProvider _time;
-    private readonly DegradeTimes _times = new();
     private bool _arePeersClosed;
 
     private ClusterVolumeTarget(
@@ -158,7 +157,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             Former = _options.Former,
             Configuration = _configuration,
             Degrading = _degrading,
-            DegradeTimes = _times,
+            DegradeTimes = _options.DegradeTimes,
             Suspects = Writer.HasBegun ? Primary.Suspects : default,
             Members = [.. _places.Select(place => place.Member)],
             Local = Array.FindIndex(_places, place => place.Local is not null),

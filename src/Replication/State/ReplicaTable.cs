@@ -80,6 +80,10 @@ public sealed partial class ReplicaTable
     /// <param name="place">Its place.</param>
     public ref readonly ReplicaView this[int place] => ref _replicas[place];
 
+    /// <summary>Whether a replica votes.</summary>
+    /// <param name="place">Its place; −1 for none.</param>
+    internal bool Votes(int place) => place >= 0 && Configuration.Members.Has(place);
+
     /// <summary>Changes a replica's stage.</summary>
     /// <param name="place">Its place.</param>
     /// <param name="stage">The new stage.</param>

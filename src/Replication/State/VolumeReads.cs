@@ -160,12 +160,13 @@ internal sealed class VolumeReads
 
     // Reads the local image if it is current, otherwise a replica that has the whole range. No replica is
     // asked twice for the same range, but each may fail on a different block. A local replica that was absent
-    // is read by message, which waits until it has caught up.
+    // is read by message, which waits until it has caught up. One that does not vote may have been excluded
+    // for its disk, so neither reads nor writes wait for it.
     private void Ask(ulong id, int slot)
     {
         ref HostRequest request = ref _requests[slot];
         BlockRequest read = PartOf(ref request);
-        bool isLocal = _local >= 0 && _replicas.Knowing.Has(_local) && !request.Tried.Has(_local) &&
+        bool isLocal = _replicas.Votes(_local) && _replicas.Knowing.Has(_local) && !request.Tried.Has(_local) &&
             !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
             _effects.CanReadLocally(read.OffsetBytes, read.LengthBytes);
         int source = isLocal ? _local : SourceFor(read, request.Tried);

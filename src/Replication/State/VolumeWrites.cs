@@ -319,7 +319,7 @@ internal sealed partial class VolumeWrites
     private void TryAcknowledge(ref WindowOperation operation)
     {
         // Reads go straight to the local image as long as it has answered everything.
-        bool isLocalDone = _local < 0 || !_replicas.InStream.Has(_local) || LacksRoom(_local) ||
+        bool isLocalDone = !_replicas.Votes(_local) || !_replicas.InStream.Has(_local) || LacksRoom(_local) ||
             operation.AnsweredBy.Has(_local);
         if (!isLocalDone || !_replicas.Configuration.HasWriteQuorum(operation.AppliedBy))
         {

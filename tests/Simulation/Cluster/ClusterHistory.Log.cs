@@ -16,6 +16,7 @@ internal sealed partial class ClusterHistory
     private readonly List<(ulong Promised, ulong Number)> _exclusions = [];
     private Attachment[] _attachments = [];
     private SimulatedLog? _log;
+    private (ulong Epoch, ulong Sequence) _acknowledged;
 
     /// <summary>The metadata of a world with a witness.</summary>
     public SimulatedLog Log => _log!;
@@ -82,9 +83,10 @@ internal sealed partial class ClusterHistory
     {
         _world.Network.HealAll();
         RestartDead();
-        if (Log.State.Holder < 0 || _attachments[Log.State.Holder].IsEnded)
+        int holder = Log.State.Holder;
+        if (holder < 0 || _attachments[holder].IsEnded || !_nodes[holder].IsRunning)
         {
-            Want(0);
+            TakeOver(AnyOf(_nodes.Take(Witness).Where(node => node.IsRunning)));
         }
 
         WatchHolder();
@@ -136,6 +138,7 @@ internal sealed partial class ClusterHistory
         if (next.Configuration != Newest.Configuration)
         {
             Record(next.Configuration, Newest.SizeBytes);
+            AimAtChange((next.Configuration.Next ?? next.Configuration.Group).Members);
         }
     }
 
@@ -149,10 +152,17 @@ internal sealed partial class ClusterHistory
                 $"epoch {_world.Watch.HighestServed} was served after the survivors were checked in {promised}");
         }
 
+        // Where every write needs all replicas, the judge sees a loss. Elsewhere that takes a second exclusion.
+        (ulong epoch, ulong sequence) = _acknowledged;
+        if (Newest.Configuration.Group.Rule.RecoveryQuorum > 1 && _hosts.Find(host =>
+            next.Members.Has(host.Place) && !host.Watch.Holds(epoch, sequence)) is { } stale)
+        {
+            throw new HistoryException($"survivor {stale.Place} lacks operation {sequence} of epoch {epoch}");
+        }
+
         _exclusions.Add((promised, next.Number));
         _world.Checker.Recovered(Newest.Groups);
         _world.Checker.Flushed();
-        AimAtExclusion(next.Members);
     }
 
     private void CheckConfiguration(PrimaryHost primary)

@@ -101,16 +101,16 @@ internal sealed partial class ClusterHistory
         }
     }
 
-    // The time between the log's decision and the start of the next epoch is short.
-    private void AimAtExclusion(ReplicaMask survivors)
+    // The time between the log's decision and its effect on the replicas is short.
+    private void AimAtChange(ReplicaMask members)
     {
-        if (!_isScripted && !_isCalm && _random.Chance(250))
+        if (!_isScripted && !_isCalm && _random.Chance(_options.Replicas > 2 ? 500 : 250))
         {
             _world.Clock.After(_random.Below(_options.OutageNs >> _random.Between(2, 8)), () =>
             {
                 if (!_isCalm)
                 {
-                    DisturbAny(s_outages, AnyOf(_nodes.Where(node => survivors.Has(node.Index))));
+                    DisturbAny(s_outages, AnyOf(_nodes.Where(node => members.Has(node.Index))));
                 }
             });
         }
@@ -128,7 +128,6 @@ internal sealed partial class ClusterHistory
             Leaving = default;
             _dead |= 1 << node;
             Stop(node, losesPower: _random.Chance(500));
-            TakeOver(Log.State.Holder == node ? Array.FindIndex(_nodes, one => one.IsRunning) : Log.State.Holder);
             RunUntil(() => IsWhole && !IsChanging && _writer!.Machine.Configuration is { Next: null } served &&
                 !served.Members.Has(node), 30 * _options.OutageNs, mustCome: true);
         }

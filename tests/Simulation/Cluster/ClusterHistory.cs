@@ -373,6 +373,11 @@ internal sealed partial class ClusterHistory
             }
         }
 
+        if (primary.Options.Epoch.Value >= _acknowledged.Epoch)
+        {
+            _acknowledged = (primary.Options.Epoch.Value, volume.Acknowledged);
+        }
+
         _inSync = volume.Replicas.Counting;
         _isSettled |= volume.Replicas.HasWriteQuorum && (_inSync & _destroyed).IsEmpty;
     }

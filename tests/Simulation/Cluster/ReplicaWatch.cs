@@ -48,6 +48,9 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
     public bool HasSynced(ulong epoch, ulong sequence) =>
         _durable.TryGetValue(epoch, out ulong durable) && durable >= sequence;
 
+    /// <summary>The same, or it has started a later epoch.</summary>
+    public bool Holds(ulong epoch, ulong sequence) => _epoch > epoch || epoch == 0 || HasSynced(epoch, sequence);
+
     /// <summary>A process has opened the replica; no I/O of the previous one is in flight.</summary>
     /// <param name="machine">Its machine.</param>
     public void Opened(ReplicaMachine machine)

@@ -1,3 +1,4 @@
+using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Tests.Simulation.Cluster;
 using static Ublk.Tests.Simulation.Cluster.ClusterHistory;
@@ -12,7 +13,8 @@ public sealed partial class ScheduleTests
 
     private static Schedule[] WitnessSchedules()
     {
-        SimulationOptions two = s_two with { Kind = HistoryKind.Witness, Nodes = 3 };
+        SimulationOptions two =
+            s_two with { Kind = HistoryKind.Witness, Nodes = 3, DegradeTimes = DegradeTimes.AfterFailover };
         Action<ClusterHistory>[] ofTwo =
         [
             TheSurvivorGoesOnAlone, AFrozenReplicaIsExcluded, TheHostDiesAndTheOtherTakesOver,
@@ -21,7 +23,7 @@ public sealed partial class ScheduleTests
             ItDiesAgainWhileJoint, ALateFailoverLosesToAnExclusion, WithoutTheWitnessNobodyIsAlone,
             AForgottenExclusionIsNotRepeated, AnAcceptedLossHasOneWriter, WhatTwoHadOutlastsTheLoneOne,
             TheHostsOwnDiskIsExcluded, AFullDiskIsExcluded, APlannedAbsenceNeedsNoExclusion,
-            AShortRestartExcludesNobody,
+            AShortRestartExcludesNobody, AnExcludedLocalDiskHoldsNothingUp, ASuspectIsBetterThanNobody,
         ];
         Action<ClusterHistory>[] ofThree = [ThreeDieInTurn, TwoOfThreeAtOnceStop, SurvivorsThatDifferWait];
         return
@@ -279,6 +281,32 @@ public sealed partial class ScheduleTests
         h.Write(Three);
         GoesOnWithin(h, 4000, 1);
         Expect(h.IsServedBy(0), "the host keeps the volume");
+        h.Kill(0);
+    }
+
+    private static void AnExcludedLocalDiskHoldsNothingUp(ClusterHistory h)
+    {
+        BeginWritten(h);
+        h.Leaving = ReplicaMask.Of(0);
+        h.Until(() => IsServedWith(h, 1));
+        h.SlowDisk(0, LongMs);
+        long since = h.NowMs;
+        h.ReadSucceeds(One);
+        h.WriteDone(Three);
+        Expect(h.NowMs - since < 1000, "the host does not wait for its own disk");
+        h.SlowDisk(0, 1);
+    }
+
+    // The disk of replica 1 ends the epoch. It has recovered when the other replica's disk dies.
+    private static void ASuspectIsBetterThanNobody(ClusterHistory h)
+    {
+        BeginWritten(h);
+        h.FillDisk(1);
+        h.Write(Three);
+        h.Until(() => !h.IsServed);
+        h.Mend(1);
+        h.FailRing(0);
+        GoesOnWithin(h, 12_000, 1);
         h.Kill(0);
     }
 

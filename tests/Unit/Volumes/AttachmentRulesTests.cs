@@ -1,5 +1,6 @@
 using Ublk.Node.Metadata;
 using Ublk.Node.Volumes;
+using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Xunit;
 
@@ -43,6 +44,34 @@ public sealed class AttachmentRulesTests
             served == 0 ? null : new ServedLife(served, epoch), life => life is 1 or 2);
         Assert.Equal(new ServedLife(nonce, used), former);
     }
+
+    // The exclusion was proposed in the attachment from epoch 17, for configuration 3.
+    [Theory]
+    [InlineData(17, 3, true)]
+    [InlineData(1, 2, true)]
+    [InlineData(17, 4, false)]
+    [InlineData(33, 3, false)]
+    public void AWriterNeedsTheLogUntilItsExclusionIsDecided(ulong epoch, ulong number, bool needsLog) =>
+        Assert.Equal(needsLog, AttachmentRules.NeedsLog(
+            Pair(epoch, number), new ProposedExclusion(17, 3), mayBeOutdated: false));
+
+    [Fact]
+    public void AfterARebootOnlyVolumesThatChangeTheirGroupNeedTheLog()
+    {
+        VolumeRecord never = Pair(17, 3), auto = never with { Degrade = DegradePolicy.Auto };
+        Assert.False(AttachmentRules.NeedsLog(never, null, mayBeOutdated: true));
+        Assert.False(AttachmentRules.NeedsLog(auto, null, mayBeOutdated: false));
+        Assert.True(AttachmentRules.NeedsLog(auto, null, mayBeOutdated: true));
+        Assert.True(AttachmentRules.NeedsLog(
+            never with { Wanted = never.Configuration.Group }, null, mayBeOutdated: true));
+    }
+
+    private static VolumeRecord Pair(ulong epoch, ulong number) => new()
+    {
+        Name = "data", Id = "", BlockBytes = 4096, Replicas = [], LastReplica = 2, InForce = number, Version = 1,
+        Configuration = new ConfigurationRecord { Number = number, Group = new([1, 2], 2), SizeBytes = 1 << 20 },
+        Attachment = new AttachmentRecord { Node = 1, Nonce = ThisLife, Epoch = epoch },
+    };
 
     [Fact]
     public void WhatIsAttachedNowhereIsNobodys() =>
