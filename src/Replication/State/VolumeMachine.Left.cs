@@ -42,6 +42,7 @@ public sealed partial class VolumeMachine
         if (Stage is VolumeStage.Serving or VolumeStage.Releasing)
         {
             Stage = VolumeStage.GivenUp;
+            _reads.IsLeft = true;
         }
 
         _requests.Deliver();

@@ -80,6 +80,9 @@ internal sealed class VolumeReads
         }
     }
 
+    /// <summary>Whether the next epoch takes the open reads, so that none may fill its buffer again.</summary>
+    public bool IsLeft { get; set; }
+
     /// <inheritdoc cref="VolumeMachine.MayShowLocalImage"/>
     public bool MayShowLocalImage(long offsetBytes, long lengthBytes, long now) =>
         _local >= 0 && !_isChecked && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
@@ -164,6 +167,11 @@ internal sealed class VolumeReads
     // for its disk, so neither reads nor writes wait for it.
     private void Ask(ulong id, int slot)
     {
+        if (IsLeft)
+        {
+            return;
+        }
+
         ref HostRequest request = ref _requests[slot];
         BlockRequest read = PartOf(ref request);
         bool isLocal = _replicas.Votes(_local) && _replicas.Knowing.Has(_local) && !request.Tried.Has(_local) &&

@@ -1,4 +1,5 @@
 using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Wire.Blocks;
 
@@ -26,6 +27,10 @@ internal sealed partial class ClusterHistory
     // One bit for each node that stays down.
     private int _dead;
 
+    // A replica that has just failed counts until its writer notices.
+    private bool IsRegrouped => IsWhole && Log.State.Wanted is null && !IsChanging && _hosts.TrueForAll(host =>
+        _writer!.HasLivePeer(host.Place) && host.Machine?.State.Condition == ReplicaCondition.Sound);
+
     private void RunWithWitness()
     {
         Log.TroublePermille = _random.Chance(500) ? _random.Between(50, 400) : 0;
@@ -50,8 +55,7 @@ internal sealed partial class ClusterHistory
         }
 
         Calm();
-        RunUntil(() => IsWhole && Log.State.Wanted is null && !IsChanging && _client.IsDone,
-            EndLimitNs, mustCome: true);
+        RunUntil(() => IsRegrouped && _client.IsDone, EndLimitNs, mustCome: true);
         ReadAllWritten();
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
         Judge();
@@ -120,7 +124,7 @@ internal sealed partial class ClusterHistory
     private void LoseOneForGood()
     {
         Calm();
-        RunUntil(() => IsWhole && Log.State.Wanted is null && !IsChanging, EndLimitNs, mustCome: true);
+        RunUntil(() => IsRegrouped, EndLimitNs, mustCome: true);
         bool isNeeded = _options.WriteQuorum == _options.Replicas;
         int before = Exclusions;
         foreach (int node in isNeeded ? [_random.Below(_options.Replicas)] : new[] { 2, _random.Below(2) })

@@ -25,6 +25,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     private readonly ReplicaHost?[] _hosts = new ReplicaHost?[ReplicaMask.Places];
     private readonly ReplicaHost? _local;
     private readonly int _process;
+    private bool _hasFailed;
     private long _alarmAt = long.MaxValue;
 
     /// <summary>Begins to ask for the volume.</summary>
@@ -294,6 +295,12 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
     void IPrimaryEffects.StageChanged(PrimaryStage stage)
     {
         _world.Note($"primary {Options.Epoch} on {_node.Index}: {stage}");
+        if (_hasFailed && stage == PrimaryStage.Serving)
+        {
+            throw new HistoryException($"the writer of {Options.Epoch} serves again after its attempt failed");
+        }
+
+        _hasFailed |= stage == PrimaryStage.Failed;
         _node.Post(() => _world.OnStageChanged(this));
     }
 
