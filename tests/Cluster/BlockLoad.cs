@@ -20,7 +20,6 @@ internal sealed class BlockLoad : IAsyncDisposable
 {
     private const int Depth = 8;
     private const int MaxProblems = 20;
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(4);
     private static readonly TimeSpan s_connectPause = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _lock = new();
@@ -51,6 +50,9 @@ internal sealed class BlockLoad : IAsyncDisposable
         _blocks = [.. Enumerable.Range(0, blocks).Select(number => new BlockRecord(number))];
         _workers = [.. Enumerable.Range(0, Depth).Select(_ => Task.Run(WorkAsync))];
     }
+
+    /// <summary>How long each worker rests between two requests.</summary>
+    public TimeSpan Rest { get; set; } = TimeSpan.FromMilliseconds(4);
 
     /// <summary>Requests that succeeded.</summary>
     public long Operations => Interlocked.Read(ref _operations);
@@ -233,7 +235,7 @@ internal sealed class BlockLoad : IAsyncDisposable
                 _blocks[number].IsBusy = false;
             }
 
-            await Task.Delay(s_pause);
+            await Task.Delay(Rest);
         }
     }
 

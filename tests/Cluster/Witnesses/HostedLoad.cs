@@ -9,7 +9,7 @@ namespace Ublk.Tests.Cluster.Witnesses;
 /// </summary>
 internal sealed class HostedLoad : IAsyncDisposable
 {
-    private const int Requests = 200;
+    private const int Requests = 100;
     private const long BehindTheLoad = 12 << 20;
 
     private readonly TestCluster _cluster;
@@ -43,17 +43,10 @@ internal sealed class HostedLoad : IAsyncDisposable
             "--degrade", "auto", "--failover", "auto", .. options,
         ]);
         await host.DoAsync("volume", "attach", name, "--nbd");
-        return new HostedLoad(cluster, name, host, await BlockLoad.StartAsync(host.SocketOf(name), name));
+        BlockLoad load = await BlockLoad.StartAsync(host.SocketOf(name), name, blocks: 512);
+        load.Rest = TimeSpan.FromMilliseconds(30); // Several clusters run side by side.
+        return new HostedLoad(cluster, name, host, load);
     }
-
-    /// <summary>The nodes whose replicas vote; none while that is being changed.</summary>
-    /// <param name="volume">The volume, from 'status --json'.</param>
-    public static string[] GroupOf(JsonElement volume) => volume.GetProperty("isChanging").GetBoolean() ? [] :
-    [
-        .. volume.GetProperty("replicas").EnumerateArray()
-            .Where(replica => replica.GetProperty("decides").GetBoolean())
-            .Select(replica => replica.GetProperty("node").GetString()!).Order(StringComparer.Ordinal),
-    ];
 
     /// <summary>Waits until the load makes progress on the node that the metadata names.</summary>
     /// <param name="well">The nodes without a fault; one of them must serve it.</param>
@@ -133,7 +126,7 @@ internal sealed class HostedLoad : IAsyncDisposable
         string[] names = [.. nodes.Select(node => node.Name).Order(StringComparer.Ordinal)];
         return TestCluster.UntilVolumeAsync(
             Host, Name, volume => GroupOf(volume).SequenceEqual(names, StringComparer.Ordinal),
-            $"has the group {string.Join(", ", names)}");
+            $"has the group {string.Join(", ", names)}, in sync");
     }
 
     /// <summary>
@@ -158,6 +151,16 @@ internal sealed class HostedLoad : IAsyncDisposable
 
     private static Task<uint> WriteAsync(NbdClient client) =>
         client.WriteAsync(BehindTheLoad, new BlockRecord(1).Fill(1), isFua: false);
+
+    // The nodes whose replicas vote; none while that is being changed, or while one of them is not in sync.
+    private static string[] GroupOf(JsonElement volume)
+    {
+        JsonElement[] voting = [.. volume.GetProperty("replicas").EnumerateArray()
+            .Where(replica => replica.GetProperty("decides").GetBoolean())];
+        return volume.GetProperty("isChanging").GetBoolean() ||
+            voting.Any(replica => replica.Member("stage")?.GetString() != "in-sync") ? []
+            : [.. voting.Select(one => one.GetProperty("node").GetString()!).Order(StringComparer.Ordinal)];
+    }
 
     private static ulong EpochOf(JsonElement volume) =>
         volume.Member("attachment")?.GetProperty("epoch").GetUInt64() ?? 0;

@@ -73,7 +73,7 @@ public abstract class TwoFaultTests
             {
                 await FailAsync(cluster, run, first, second);
                 await run.ReturnAsync(cluster.Alpha);
-                await run.UntilGroupAsync([cluster.Alpha, cluster.Beta]);
+                await run.GoesOnWholeAsync();
                 await run.ReturnAsync(cluster.Witness);
             });
 
@@ -126,7 +126,7 @@ public abstract class TwoFaultTests
         private static async Task FailAsync(TestCluster cluster, WitnessRun run, Fault first, Fault second)
         {
             await run.HitAsync(cluster.Witness, first);
-            await run.GoesOnAsync();
+            await run.GoesOnWholeAsync();
             await run.HitAsync(cluster.Alpha, second);
             await run.StandsStillAsync();
         }

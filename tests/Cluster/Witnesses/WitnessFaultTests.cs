@@ -16,8 +16,7 @@ public sealed class WitnessFaultTests
                 await TestCluster.UntilAsync(
                     cluster.Alpha, status => status.GetProperty("nodes").EnumerateArray().Any(
                         node => !node.GetProperty("isReachable").GetBoolean()), "the witness is missed");
-                await run.GoesOnAsync();
-                await run.UntilGroupAsync([cluster.Alpha, cluster.Beta]);
+                await run.GoesOnWholeAsync();
                 await run.ReturnAsync(cluster.Witness);
             }
         }, cluster.Witness));

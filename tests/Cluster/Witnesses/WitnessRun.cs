@@ -61,12 +61,10 @@ internal sealed class WitnessRun : IAsyncDisposable
             host => HostedLoad.StartAsync(cluster, host, $"{host.Name}{number}", options))));
         try
         {
+            await run.GoesOnWholeAsync();
             run._steps.Add($"{(await LeaderAsync(cluster)).Name} leads");
-            await run.GoesOnAsync();
             await story(run);
-            await run.GoesOnAsync();
-            await run.UntilGroupAsync(cluster.Nodes.Where(node => !node.IsWitness));
-            await run.GoesOnAsync();
+            await run.GoesOnWholeAsync();
             await Task.WhenAll(run.Volumes.Select(volume => volume.FinishAsync(run.MaySeeErrors)));
         }
         catch (Exception failure)
@@ -110,6 +108,14 @@ internal sealed class WitnessRun : IAsyncDisposable
     {
         await GoesOnAsync();
         await UntilGroupAsync([node]);
+    }
+
+    /// <summary>Waits until both volumes make progress with all their replicas.</summary>
+    public async Task GoesOnWholeAsync()
+    {
+        await GoesOnAsync();
+        await UntilGroupAsync(_cluster.Nodes.Where(node => !node.IsWitness));
+        await GoesOnAsync();
     }
 
     /// <summary>Waits until exactly these nodes' replicas of both volumes vote.</summary>
