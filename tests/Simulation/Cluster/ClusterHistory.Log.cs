@@ -86,7 +86,7 @@ internal sealed partial class ClusterHistory
         int holder = Log.State.Holder;
         if (holder < 0 || _attachments[holder].IsEnded || !_nodes[holder].IsRunning)
         {
-            TakeOver(AnyOf(_nodes.Take(Witness).Where(node => node.IsRunning)));
+            TakeOver(_random.Below(Witness));
         }
 
         WatchHolder();

@@ -23,6 +23,7 @@ public sealed partial class ScheduleTests
             ItDiesAgainWhileJoint, ALateFailoverLosesToAnExclusion, WithoutTheWitnessNobodyIsAlone,
             AForgottenExclusionIsNotRepeated, AnAcceptedLossHasOneWriter, WhatTwoHadOutlastsTheLoneOne,
             TheHostsOwnDiskIsExcluded, AFullDiskIsExcluded, APlannedAbsenceNeedsNoExclusion,
+            AnIdleVolumeSettles,
             AShortRestartExcludesNobody, AnExcludedLocalDiskHoldsNothingUp, ASuspectIsBetterThanNobody,
         ];
         Action<ClusterHistory>[] ofThree = [ThreeDieInTurn, TwoOfThreeAtOnceStop, SurvivorsThatDifferWait];
@@ -195,6 +196,20 @@ public sealed partial class ScheduleTests
         h.Until(() => h.Exclusions == 2);
         GoesOnWithin(h, 1000, 0);
         Expect(h.Log.State.Wanted?.Members.Count == 2, "it is still expected back");
+    }
+
+    // The returning replica is killed before it has flushed for the joint configuration.
+    private static void AnIdleVolumeSettles(ClusterHistory h)
+    {
+        BeginWritten(h);
+        h.Kill(1);
+        h.Until(() => IsServedWith(h, 0));
+        h.Restart(1);
+        h.Until(() => h.Volume!.Replicas.Configuration.Next is not null);
+        h.Kill(1);
+        h.Restart(1);
+        h.Pass(LongMs);
+        Expect(IsServedWith(h, 0, 1), "the change ends without a write");
     }
 
     // Production refuses such a failover. Even one that got through would not serve the old data.

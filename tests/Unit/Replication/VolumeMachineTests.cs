@@ -1,4 +1,5 @@
 using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Wire.Blocks;
 using Xunit;
 
@@ -199,6 +200,20 @@ public sealed class VolumeMachineTests
         Run(world, 500);
         Assert.Equal(1, world.Outstanding);
         Assert.Equal(0, world.ReadCount);
+    }
+
+    [Fact]
+    public void AnEpochThatIsGivenUpStartsNoRead()
+    {
+        var world = new VolumeWorld(1, 3, 2, s_small);
+        world.Submit(BlockOperation.Read, 0, 1, BlockRequestFlags.None); // It waits for the first lease.
+        world.Machine.GiveUp(world.Now);
+        Assert.True(world.Machine.IsLeft);
+        world.Machine.Replicas.Grant(0, long.MaxValue);
+        world.Machine.Replicas.Grant(1, long.MaxValue);
+        world.Machine.OnReplicaJoins(2, world.Machine.Acknowledged, hasFailed: false, world.Now);
+        world.Machine.OnReplicaLags(2, new GrainMap(1), world.Now); // This wakes waiting reads.
+        Assert.True(world.Machine.IsLeft);
     }
 
     [Fact]
