@@ -16,7 +16,7 @@ internal sealed class HostedLoad : IAsyncDisposable
     private readonly List<NbdClient> _clients = [];
     private readonly List<Task<uint>> _fenced = [];
     private NbdClient? _probe;
-    private ulong _epoch;
+    private ulong _revision;
     private bool _hasMoved;
 
     private HostedLoad(TestCluster cluster, string name, TestNode host, BlockLoad load) =>
@@ -162,8 +162,7 @@ internal sealed class HostedLoad : IAsyncDisposable
             : [.. voting.Select(one => one.GetProperty("node").GetString()!).Order(StringComparer.Ordinal)];
     }
 
-    private static ulong EpochOf(JsonElement volume) =>
-        volume.Member("attachment")?.GetProperty("epoch").GetUInt64() ?? 0;
+    private static ulong RevisionOf(JsonElement? status) => status?.Member("revision")?.GetUInt64() ?? 0;
 
     private TestNode HostIn(JsonElement volume) => _cluster.Nodes.First(
         node => node.Name == volume.GetProperty("attachment").GetProperty("node").GetString());
@@ -171,10 +170,11 @@ internal sealed class HostedLoad : IAsyncDisposable
     // A node that has just returned may still name an earlier host.
     private async Task<JsonElement?> NewestAsync(IReadOnlyList<TestNode> well)
     {
-        JsonElement?[] views = await Task.WhenAll(well.Select(node => node.VolumeAsync(Name)));
-        JsonElement? newest = views.Where(view => view is { } one && EpochOf(one) >= Math.Max(_epoch, 1))
-            .MaxBy(view => EpochOf(view!.Value));
-        _epoch = newest is { } found ? EpochOf(found) : _epoch;
-        return newest;
+        JsonElement? newest = (await Task.WhenAll(well.Select(node => node.TryStatusAsync())))
+            .MaxBy(RevisionOf);
+        _revision = Math.Max(_revision, RevisionOf(newest));
+        return RevisionOf(newest) < _revision ? null : newest?.GetProperty("volumes").EnumerateArray()
+            .Where(one => one.GetProperty("name").GetString() == Name && one.Member("attachment") is not null)
+            .Cast<JsonElement?>().FirstOrDefault();
     }
 }
