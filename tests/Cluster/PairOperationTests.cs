@@ -75,6 +75,7 @@ public sealed class PairOperationTests
                 alpha.DoAsync("volume", "remove-replica", "idle", "2", "--yes"));
             Assert.Equal(("alpha delta", 2), await GroupAsync(alpha, "moved"));
             Assert.Equal(["alpha"], TestCluster.HoldersOf((await alpha.VolumeAsync("idle"))!.Value));
+            await alpha.DoAsync("volume", "delete", "idle", "--yes");
             (await alpha.AskAsync(
                 "volume", "accept-loss", "db", "--keep", "alpha", "--is-off", "beta", "--yes"))
                 .Refused(Busy, "without any loss");
@@ -90,6 +91,13 @@ public sealed class PairOperationTests
             await load.GoOnAsync(100);
             await load.FinishAsync();
             Assert.Equal(("beta", 1), await GroupAsync(delta));
+
+            // The lost node still has the other volume attached, and its replica still votes.
+            await alpha.DestroyAsync();
+            await alpha.StartAsync();
+            string token = (await beta.DoAsync("token", "create")).Output.Split().MaxBy(word => word.Length)!;
+            await alpha.DoAsync("node", "join", token, "--replaces", "alpha");
+            Assert.Equal(("alpha delta", 2), await GroupAsync(delta, "moved"));
         });
     }
 

@@ -114,6 +114,9 @@ internal sealed class UpgradePlanner(
             : s.Replicas.FirstOrDefault(
                 one => one is { IsOpen: false, IsNodeReachable: true, Fault: ReplicaFault.None }) is { } back
             ? ("resync", $"has not opened {back.Label} again")
+            : s.Replicas.FirstOrDefault(one => s.Facts.Record.IsExcluded(one.Id) &&
+                one is { IsInSync: true, NodeView.MaintenanceSince: null }) is { } returning
+            ? ("resync", $"has not taken {returning.Label} back into its group yet")
             : null;
         return found is var (code, text)
             ? new Obstacle(code, $"volume {s.Volume} {text}", OperatorCommand.Explain(s.Volume).Line) : null;

@@ -111,9 +111,8 @@ public sealed class UpgradePlannerTests
             Wanted = record.Configuration.Group,
             Configuration = record.Configuration with { Group = new GroupRecord([1], 1) },
         });
-        Assert.True(RestartOf(lone, "beta").IsSafe);
-        Assert.Contains(
-            "beta does not vote again yet", Assert.Single(RestartOf(lone, "alpha").Obstacles).Text);
+        Assert.Equal("resync", Assert.Single(RestartOf(lone, "beta").Obstacles).Code);
+        Assert.Contains("beta does not vote again yet", RestartOf(lone, "alpha").Obstacles[0].Text);
     }
 
     [Fact]
