@@ -38,7 +38,8 @@ internal static class ControlHistory
         }
 
         world.Judge.Settled();
-        return (world.Judge.Moves, world.Judge.Rebuilds, world.Truth.Revision, world.Judge.MovesWithoutQuorum);
+        ControlJudge judge = world.Judge;
+        return (judge.Moves, judge.Rebuilds, world.Truth.Revision, judge.MovesWithoutQuorum);
     }
 
     // The writer of the first volume dies repeatedly, for more than an hour.

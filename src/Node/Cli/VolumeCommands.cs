@@ -347,8 +347,8 @@ internal sealed class VolumeCommands(CompletionNames names)
 
     private static string LatchOf(VolumeView volume) => volume.IsLatched != true ? ""
         : "; it excludes no replica until it has been attached with all of them in sync" + string.Concat(
-            volume.Replicas.Where(one => one.IsWanted() && !one.IsWell()).Select(
-                one => $"; the replica on node {one.Node} is {(one.Stage is null ? "away" : "not in sync")}"));
+            volume.Replicas.Where(one => one.IsWanted() && !one.IsWell())
+                .Select(one => $"; the replica on node {one.Node} is away or not in sync"));
 
     // Sends a request that names a goal. It has changed the volume if the given part differs afterwards.
     private static async Task<int> ChangeAsync<T>(

@@ -91,8 +91,8 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             statuses.Min(status => status.MissingRegions) * StoreFormat.RegionBytes);
         string text = $"the kept data of volume {volume.Name} was last written at " +
             $"{last?.ToString("u") ?? "an unknown time"}; " + (keepsAll
-                ? "the metadata has forgotten a change of its replicas; all of them are kept, and the newest " +
-                "data wins, but writes that were in flight may be missing"
+                ? "the metadata has forgotten a change of its replicas; all of them are kept, and the " +
+                "newest data wins, but writes that were in flight may be missing"
                 : kept.All(replica => volume.IsExcluded(replica.Id))
                 ? "the volume went on without the kept replicas, so all writes that were acknowledged " +
                 "later are lost"

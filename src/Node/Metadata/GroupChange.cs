@@ -11,7 +11,8 @@ internal static class GroupChange
     /// <param name="change">Returns the wanted group; the given one if that is as wanted.</param>
     /// <param name="step">The command; null if nothing is left to do, or the change is refused.</param>
     /// <returns>Why the change is refused; null if it is not.</returns>
-    public static string? Next(VolumeRecord volume, Func<GroupRecord, GroupRecord> change, out Configure? step)
+    public static string? Next(
+        VolumeRecord volume, Func<GroupRecord, GroupRecord> change, out Configure? step)
     {
         step = null;
         ConfigurationRecord now = volume.Configuration, next = now with { Number = now.Number + 1 };
@@ -42,10 +43,8 @@ internal static class GroupChange
         }
 
         var part = new GroupRecord(present, Math.Min(goal.WriteQuorum, present.Length));
-        step = new Configure(volume.Name, volume.Version, next with { Next = part == now.Group ? null : part })
-        {
-            Wanted = goal,
-        };
+        next = next with { Next = part == now.Group ? null : part };
+        step = new Configure(volume.Name, volume.Version, next) { Wanted = goal };
         return null;
     }
 }
