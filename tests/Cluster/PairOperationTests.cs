@@ -80,7 +80,7 @@ public sealed class PairOperationTests
                 "volume", "accept-loss", "db", "--keep", "alpha", "--is-off", "beta", "--yes"))
                 .Refused(Busy, "without any loss");
 
-            await alpha.KillAsync();
+            await alpha.DestroyAsync();
             await beta.StartAsync();
             await UntilLedAsync(beta, without: alpha);
             string[] accept = ["volume", "accept-loss", "db", "--keep", "beta", "--yes"];
@@ -93,7 +93,6 @@ public sealed class PairOperationTests
             Assert.Equal(("beta", 1), await GroupAsync(delta));
 
             // The lost node still has the other volume attached, and its replica still votes.
-            await alpha.DestroyAsync();
             await alpha.StartAsync();
             string token = (await beta.DoAsync("token", "create")).Output.Split().MaxBy(word => word.Length)!;
             await alpha.DoAsync("node", "join", token, "--replaces", "alpha");
