@@ -154,6 +154,7 @@ public sealed class WitnessNodeTests
         (await witness.AskAsync("volume", "attach", "b", "--nbd")).Refused(Usage, "witness", "alpha, beta");
         (await witness.AskAsync("volume", "create", "c", "--from-image", witness.Log))
             .Refused(Usage, "is a witness");
+        await witness.DoAsync("backup", "init", $"{witness.Run}/repo");
         (await witness.AskAsync("backup", "schedule", "set", $"{witness.Run}/repo", "b"))
             .Refused(Usage, "it runs no backups");
         (await witness.AskAsync(Join(witness, token, "--if-not-exists"))).Refused(Busy, "keeps its role");

@@ -184,9 +184,11 @@ public sealed class AdminCommandTests
             "create {'name':'web','sizeBytes':1610612736,'replicas':2,'writeQuorum':2,'blockBytes':512," +
             "'hasChecksums':true,'acknowledges':'durable','onQuorumLoss':'error'," +
             "'failover':'auto','requiresDomains':true,'nodes':['a','b']}",
+            "nodes",
             "create {'name':'web','sizeBytes':1073741824,'replicas':0,'writeQuorum':0,'blockBytes':4096," +
             "'hasChecksums':false,'acknowledges':'applied','onQuorumLoss':'suspend'," +
             "'failover':'manual','requiresDomains':false,'nodes':[]}",
+            "nodes",
         ], host.Operations.Calls, StringComparer.Ordinal);
     }
 
@@ -219,7 +221,7 @@ public sealed class AdminCommandTests
         CommandResult run = await host.RunAsync("node join - --address a --name n --domain r", token + "\n");
         Assert.Equal(new CommandResult(0, "a (a.example:7450) is node 1 of the cluster", ""), run);
         Assert.Equal(
-            [$"begin {{'name':'n','address':'a:7450','domain':'r','token':'{token}'}}"],
+            [$"begin {{'name':'n','address':'a:7450','domain':'r','token':'{token}'}}", "nodes"],
             host.Operations.Calls, StringComparer.Ordinal);
         run = await host.RunAsync("node join - --address a", "");
         Assert.Equal(new CommandResult(2, "", "qublk: there is no token on standard input"), run);
