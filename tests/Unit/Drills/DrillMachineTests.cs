@@ -51,6 +51,17 @@ public sealed class DrillMachineTests
         Assert.True(Run("freeze", moment => moment with { Fault = null }).Machine.IsStuck);
 
     [Fact]
+    public void NoFaultHitsAPairWhileAReplicaIsExcluded()
+    {
+        DrillOrder order = OrderOf("link-cut");
+        var machine = new DrillMachine(order with { Roles = order.Roles with { Degrades = true } }, 0);
+        machine.Step(new DrillMoment(40 * DrillRules.Second) { Writes = 4000 });
+        Assert.Equal(DrillStage.Baseline, machine.Stage);
+        machine.Step(new DrillMoment(41 * DrillRules.Second) { Writes = 4100, InSyncNs = 1 });
+        Assert.Equal(DrillStage.Arming, machine.Stage);
+    }
+
+    [Fact]
     public void NoFaultFollowsAnError()
     {
         (DrillMachine machine, var entered) = Run("fence", moment => moment with { Errors = 1 });
