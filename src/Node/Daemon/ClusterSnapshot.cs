@@ -278,6 +278,7 @@ internal sealed class ClusterSnapshot
             Fault = status?.Fault ?? ReplicaFault.None,
             Image = status?.Image,
             IsVoided = status?.IsVoided ?? false,
+            Configuration = status?.Configuration ?? 0,
             AllocatedBytes = status?.AllocatedBytes,
             CountsWhereWhole = PlaceOf(volume, replica)?.CountsWhereWhole ?? false,
         };

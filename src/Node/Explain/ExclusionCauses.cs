@@ -57,6 +57,18 @@ internal static class ExclusionCauses
         : s.Facts.Record.IsLatched
         ? ($"Its setting is --degrade auto, but {Latch}.", OperatorCommand.Show(s.Volume)) : null;
 
+    /// <summary>
+    /// Why no writer can begin, if recovered metadata has forgotten an exclusion, and the way out; else null.
+    /// </summary>
+    public static string? Forgotten(VolumeSituation s) =>
+        s.Facts.Record.IsLatched && s.Replicas.FirstOrDefault(
+            one => one.Facts?.Configuration > s.Facts.Record.Configuration.Number) is { } ahead
+        ? $"{ahead.Label} has recorded a change of the replicas that the recovered metadata has forgotten, " +
+            "and refuses every writer. When all replicas answer, " +
+            $"{OperatorCommand.KeepAll(s.Volume, s.Deciding.Union(s.Excluded).Select(one => one.Node))} " +
+            "goes on with the newest data. Keeping fewer can lose acknowledged writes."
+        : null;
+
     /// <summary>When an excluded replica is taken back, as a clause.</summary>
     public static string Return(VolumeSituation s, ReplicaStanding replica)
     {

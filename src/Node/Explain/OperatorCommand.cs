@@ -63,6 +63,10 @@ internal static class OperatorCommand
     public static Advice AcceptLoss(string volume, string kept, IEnumerable<string> off) =>
         new($"qublk volume accept-loss {volume} --keep {kept} --is-off {string.Join(" --is-off ", off)}");
 
+    /// <summary>The same, keeping every replica.</summary>
+    public static Advice KeepAll(string volume, IEnumerable<string> nodes) =>
+        new($"qublk volume accept-loss {volume} --keep {string.Join(" --keep ", nodes)}");
+
     /// <summary>Turns on automatic failover.</summary>
     public static Advice FailOver(string volume) => new($"qublk volume set {volume} --failover auto");
 

@@ -44,6 +44,9 @@ internal sealed record ReplicaFacts
     /// <summary>Whether the writer can use it for the regions that it is not missing.</summary>
     public bool CountsWhereWhole { get; init; }
 
+    /// <summary>Number of the newest configuration that it has recorded; 0 if unknown.</summary>
+    public ulong Configuration { get; init; }
+
     /// <summary>Path of its image; null if unknown.</summary>
     public string? Image { get; init; }
 

@@ -8,7 +8,17 @@ internal static class WriterCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [Ended, Failed, Claiming, LeaseLost, Reconciling];
+        [Ended, Beginning, LeaseLost];
+
+    private static IEnumerable<Finding> Beginning(VolumeSituation s) =>
+        s.Phase == VolumePhase.Beginning && ExclusionCauses.Forgotten(s) is { } why
+        ?
+        [
+            Findings.Of(FindingCode.WriterFailed, Severity.Critical,
+                $"node {s.AttachedNode} cannot begin to serve volume {s.Volume}: {why}",
+                OperatorCommand.Show(s.Volume)),
+        ]
+        : [.. Failed(s), .. Claiming(s), .. Reconciling(s)];
 
     private static IEnumerable<Finding> Ended(VolumeSituation s)
     {

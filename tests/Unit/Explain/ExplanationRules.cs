@@ -24,7 +24,7 @@ internal static partial class ExplanationRules
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
         Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
         Verb($"qublk volume remove-replica {Name} [0-9]+"),
-        Verb($"qublk volume accept-loss {Name} --keep {Name}( --is-off {Name})+"),
+        Verb($"qublk volume accept-loss {Name} --keep {Name}( --(keep|is-off) {Name})*"),
         Verb($"qublk node join TOKEN --address HOST (--replaces {Name}|--witness)"),
         Verb($"qublk volume (move|unshare) {Name} {Name}"),
         Verb($"qublk volume set {Name} (--failover auto|--degrade auto|--quorum [0-9]+)"),

@@ -23,6 +23,8 @@ internal static class WitnessScenarios
         new("pair-never-waits", "suspended", Never(Pair).Away("beta")),
         new("pair-latched", "healthy", Latched(Pair)),
         new("pair-latched-waits", "suspended", Latched(Pair).Away("beta")),
+        new("pair-exclusion-forgotten", "suspended",
+            Latched(Pair).Beginning(PrimaryStage.Failed).Said(1, said => said with { Configuration = 4 })),
         new("pair-without-witness", "healthy", WithoutWitness(Pair)),
         new("pair-without-witness-never", "healthy", Never(WithoutWitness(Pair))),
         new("pair-without-witness-waits", "suspended", WithoutWitness(Pair).Away("beta").NoLeader()),
