@@ -216,9 +216,13 @@ internal static class AdminTables
             ? "writes fail" : "requests wait");
         output.Row("failover", volume.Failover == FailoverPolicy.Auto
             ? "auto: the cluster attaches it to another node if its node fails" : "manual");
-        output.Row("degrade", volume.Degrade != DegradePolicy.Auto ? "never"
-            : volume.IsLatched == true ? "auto, but not before all replicas have been in sync together"
-            : "auto: it goes on without a replica that is away, if that loses no write");
+        if (volume.Degrade == DegradePolicy.Auto)
+        {
+            output.Row("degrade", volume.IsLatched == true
+                ? "auto, but not before all replicas have been in sync together"
+                : "auto: it goes on without a replica that is away, if that loses no write");
+        }
+
         output.Row("configuration", $"{volume.Configuration}{(volume.IsChanging ? ", changing" : "")}");
         if (volume.Attachment is { } attachment)
         {
