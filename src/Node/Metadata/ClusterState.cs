@@ -133,38 +133,6 @@ internal sealed record LoginRecord(string Name, string PasswordHash, long Create
 /// <param name="Place">Its place among the volume's replicas, 0 to 13; free when it was removed.</param>
 internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int Place);
 
-/// <summary>A group of voting replicas.</summary>
-/// <param name="Replicas">Their numbers, ascending.</param>
-/// <param name="WriteQuorum">W, 1 to their count.</param>
-internal sealed record GroupRecord(IReadOnlyList<uint> Replicas, int WriteQuorum)
-{
-    /// <inheritdoc/>
-    public bool Equals(GroupRecord? other) =>
-        other is not null && WriteQuorum == other.WriteQuorum && Replicas.SequenceEqual(other.Replicas);
-
-    /// <inheritdoc/>
-    public override int GetHashCode() => HashCode.Combine(Replicas.Count, WriteQuorum);
-}
-
-/// <summary>A volume's voting replicas and size.</summary>
-internal sealed record ConfigurationRecord
-{
-    /// <summary>Its number, rising.</summary>
-    public required ulong Number { get; init; }
-
-    /// <summary>The voting replicas.</summary>
-    public required GroupRecord Group { get; init; }
-
-    /// <summary>During a change, the next voting group, which must also agree; otherwise null.</summary>
-    public GroupRecord? Next { get; init; }
-
-    public required long SizeBytes { get; init; }
-
-    /// <summary>Whether a replica is in either voting group.</summary>
-    public bool HasVoter(uint replica) =>
-        Group.Replicas.Contains(replica) || Next?.Replicas.Contains(replica) == true;
-}
-
 /// <summary>Where a volume is attached.</summary>
 internal sealed record AttachmentRecord
 {

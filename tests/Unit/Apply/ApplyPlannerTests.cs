@@ -95,6 +95,21 @@ public sealed class ApplyPlannerTests
         "add 'quorum'", Problems("name: web, replicas: 4", With(s_web with { WriteQuorum = 3 })));
 
     [Fact]
+    public void AnExclusionIsNoDifference()
+    {
+        ClusterView cluster = With(s_web with
+        {
+            Degrade = DegradePolicy.Auto, WriteQuorum = 1, WantedQuorum = 2,
+            Replicas = [Replica(1, "a"), Replica(2, "b") with { Decides = false, IsExcluded = true }],
+        });
+        Assert.Equal("", Steps("name: web, nodes: [a, b], quorum: 2, degrade: auto", cluster));
+        Assert.Equal("change degrade from auto to never", Steps("name: web, degrade: never", cluster));
+
+        // An older daemon does not name the setting.
+        Assert.Equal("", Steps("name: web, degrade: never", s_cluster));
+    }
+
+    [Fact]
     public void AVolumeStaysWhereAFailoverHasPutIt()
     {
         const string Volume = "name: web, attachment: {node: a, nbd: 'a.example:10809'}";
