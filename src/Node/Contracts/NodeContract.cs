@@ -18,15 +18,15 @@ internal sealed record NodeRequest
     /// <summary>The lost node whose name, domain and replicas it takes over; null for none.</summary>
     public string? Replaces { get; init; }
 
+    /// <summary>Whether it joins as a witness. A node that replaces a witness is one anyway.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWitness { get; init; }
+
     /// <summary>Its failure domain; empty if it shares none with other nodes.</summary>
     public string Domain { get; set; } = "";
 
     /// <summary>The join token; null creates a cluster.</summary>
     public string? Token { get; init; }
-
-    /// <summary>Whether it joins as a witness. A node that replaces a witness is one anyway.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public bool IsWitness { get; init; }
 }
 
 /// <summary>A request to change a node's settings.</summary>
