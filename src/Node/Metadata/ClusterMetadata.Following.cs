@@ -13,6 +13,7 @@ internal sealed partial class ClusterMetadata
 
     private static readonly TimeSpan s_voterPeriod = TimeSpan.FromSeconds(1);
 
+    private readonly Dictionary<string, Task> _listening = new(StringComparer.Ordinal);
     private volatile Watched? _watched;
 
     /// <summary>Reports that a voter does not answer. If this node follows it, it follows another.</summary>
@@ -34,9 +35,13 @@ internal sealed partial class ClusterMetadata
         {
             if (IsVoter)
             {
-                Task listening = rounds == 0 ? Task.CompletedTask : ListenToVotersAsync(ending);
-                await Task.WhenAll(listening, PauseAsync(s_voterPeriod, ending)).ConfigureAwait(false);
+                await PauseAsync(s_voterPeriod, ending).ConfigureAwait(false);
                 rounds = Leader is null ? rounds + 1 : 0;
+                if (rounds > 1)
+                {
+                    ListenToVoters(ending);
+                }
+
                 if (rounds >= RoundsWithoutLeader)
                 {
                     rounds = 0;
@@ -59,15 +64,26 @@ internal sealed partial class ClusterMetadata
     }
 
     // Only the link to the leader may be cut. Then the others elect nobody, and the log brings no news.
-    private Task ListenToVotersAsync(CancellationToken ending) => Task.WhenAll(
-        Voters.Where(voter => voter != _options.Address).Select(async voter =>
+    // A watch outlasts its round: ending it would cost a new connection, on a host that may be too busy.
+    private void ListenToVoters(CancellationToken ending)
+    {
+        foreach (string voter in Voters.Where(voter => voter != _options.Address))
         {
-            if (await WatchAsync(voter, State.Revision, s_voterPeriod, ending).ConfigureAwait(false)
-                is { } view && IsLed(voter, view) && Leader is null)
+            if (_listening.GetValueOrDefault(voter) is not { IsCompleted: false })
             {
-                _ = AcceptView(voter, view);
+                _listening[voter] = GuardAsync(() => ListenAsync(voter, ending));
             }
-        }));
+        }
+    }
+
+    private async Task ListenAsync(string voter, CancellationToken ending)
+    {
+        if (await WatchAsync(voter, State.Revision, _options.WatchLimit, ending).ConfigureAwait(false)
+            is { } view && IsLed(voter, view) && Leader is null)
+        {
+            _ = AcceptView(voter, view);
+        }
+    }
 
     // A voter that hangs cannot be told from one that has no news, except by the heartbeats sent to it.
     private async Task<MetadataView?> NextViewAsync(string address, CancellationToken ending)
