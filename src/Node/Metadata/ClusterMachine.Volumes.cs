@@ -278,7 +278,7 @@ internal static partial class ClusterMachine
             ProblemOfGroup(volume, next.Group) ??
             (next.Next is { } group ? ProblemOfGroup(volume, group) : null) ??
             (wanted is null ? null : ProblemOfGroup(volume, wanted) ??
-                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group has a replica that is not wanted"));
+                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group is not all wanted"));
         if (problem is not null)
         {
             return Change.Not(CommandStatus.Invalid, problem);

@@ -217,7 +217,7 @@ internal sealed partial class ServedVolume : IDisposable
         await RecordAsync(above.Value).ConfigureAwait(false);
         if (NeedsLog())
         {
-            throw new InvalidOperationException($"this node has yet to hear the newest state of volume {Name}");
+            throw new InvalidOperationException($"this node lacks the newest state of volume {Name}");
         }
 
         _ = _epochs.TryNext(above.Value, out next);

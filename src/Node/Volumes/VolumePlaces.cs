@@ -74,7 +74,8 @@ internal static class VolumePlaces
     public static VolumePlace ByAddress(
         VolumeRecord volume, ReplicaRecord replica, ClusterState state, AddressBook book,
         NodeLoop loop) => new(
-        MemberOf(replica), null, state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
+        MemberOf(replica), null,
+        state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
 
     private static ReplicaMember MemberOf(ReplicaRecord replica) =>
         new(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation)));

@@ -192,7 +192,7 @@ internal sealed class VolumeRunDirectory(string root)
                    lines.ElementAtOrDefault(1)),
         ];
 
-    /// <summary>Volumes with a record of a server, a device, a start hook, a standby or an exclusion.</summary>
+    /// <summary>Volumes with a record of a server, device, start hook, standby or exclusion.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]

@@ -47,5 +47,5 @@ public sealed record DegradeTimes
 
 /// <summary>What an attempt has learnt of the replicas that ended it, for the next attempt.</summary>
 /// <param name="Silent">They have been waited for already.</param>
-/// <param name="Failing">They answer, but their disks fail or hang, and would end the next attempt too.</param>
+/// <param name="Failing">They answer, but their disks fail or hang, and would end the next one too.</param>
 public readonly record struct Suspects(ReplicaMask Silent, ReplicaMask Failing);

@@ -34,7 +34,8 @@ internal sealed class Regrouping(PrimaryOptions options, IPrimaryEffects effects
     {
         Degrading degrading = membership.Degrading;
         _couldServeAt = volume.Replicas.CanServe ? now : Math.Min(_couldServeAt, now);
-        volume.ExpectsExclusion = degrading.MayExclude && now - _couldServeAt < options.DegradeTimes.PatienceNs;
+        volume.ExpectsExclusion =
+            degrading.MayExclude && now - _couldServeAt < options.DegradeTimes.PatienceNs;
         if (degrading is { MayExclude: false, MayShrink: false, Wanted: null } ||
             volume.Stage != VolumeStage.Serving)
         {

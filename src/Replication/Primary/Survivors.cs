@@ -60,7 +60,8 @@ internal sealed class Survivors(PrimaryOptions options, IPrimaryEffects effects,
         bool isPatient = now - _beganAt < options.AnswerLimitNs;
         bool isNeeded = !areEnough ||
             isPatient && !options.Configuration.HasWriteQuorum(claimed.Outside(failing));
-        if (!isNeeded || Among(claims, without: isPatient ? failing : default) is not { IsEmpty: false } whole)
+        ReplicaMask whole = isNeeded ? Among(claims, without: isPatient ? failing : default) : default;
+        if (whole.IsEmpty)
         {
             return false;
         }
@@ -120,7 +121,8 @@ internal sealed class Survivors(PrimaryOptions options, IPrimaryEffects effects,
         foreach (int place in whole.Outside(_asked))
         {
             _asked = _asked.With(place);
-            effects.Send(place, new Flush(options.Epoch, new Sequence(claims[place]!.Applied), Sequence.None));
+            var claimed = new Sequence(claims[place]!.Applied);
+            effects.Send(place, new Flush(options.Epoch, claimed, Sequence.None));
         }
     }
 }

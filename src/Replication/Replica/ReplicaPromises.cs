@@ -114,7 +114,7 @@ internal sealed class ReplicaPromises
         IsAsked && _context.Now - _askedAt > _context.Options.DrainLimitNs && !WaitsForGrant;
 
     // A writer that lost a session asks again within its attempt, and keeps reading meanwhile; before
-    // its next attempt it stops reading. Its grant stays valid and makes other writers wait, but not this one.
+    // its next attempt it stops reading. Its grant stays valid and makes only other writers wait.
     private bool WaitsForGrant => _context.Now < _grantEnds && !_isAskedByHolder;
 
     /// <summary>Takes the session that waits for the claim.</summary>

@@ -98,8 +98,11 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
         AskLog(
             async () =>
             {
-                await (exclusion is null ? Task.CompletedTask : _options.Log!.ProposeAsync(promised, exclusion))
-                    .ConfigureAwait(false);
+                if (exclusion is not null)
+                {
+                    await _options.Log!.ProposeAsync(promised, exclusion).ConfigureAwait(false);
+                }
+
                 next = await _options.NextEpoch(above).ConfigureAwait(false);
             },
             () => OnEpoch(next), OnNoEpoch);

@@ -49,7 +49,8 @@ public static class ExclusionRules
     /// <param name="exclusion">The proposal.</param>
     /// <param name="isOfHolder">Whether no epochs were given out after those of the proposer.</param>
     /// <returns>The next configuration; null if the proposal is refused.</returns>
-    public static VolumeConfiguration? Decide(VolumeConfiguration current, Exclusion exclusion, bool isOfHolder)
+    public static VolumeConfiguration? Decide(
+        VolumeConfiguration current, Exclusion exclusion, bool isOfHolder)
     {
         bool isCurrent = isOfHolder && exclusion.Configuration == current.Number;
         return isCurrent && AreEnough(current, exclusion.Survivors)

@@ -45,7 +45,8 @@ public sealed partial class VolumeMachine
     private void FlushIfNeeded()
     {
         // C may date from the old group alone. The new one settles only when it has flushed as much.
-        bool isSettling = _replicas.Configuration.Next is not null && _replicas.HeldDurable < (long)Acknowledged;
+        bool isSettling =
+            _replicas.Configuration.Next is not null && _replicas.HeldDurable < (long)Acknowledged;
         if (_replicas.Committed < Acknowledged || isSettling)
         {
             _flushes.Ask(Acknowledged);

@@ -80,7 +80,7 @@ internal sealed class VolumeReads
         }
     }
 
-    /// <summary>Whether the next epoch takes the open reads, so that none may fill its buffer again.</summary>
+    /// <summary>Whether the next epoch takes the open reads, so that none may start here.</summary>
     public bool IsLeft { get; set; }
 
     /// <inheritdoc cref="VolumeMachine.MayShowLocalImage"/>
@@ -174,8 +174,8 @@ internal sealed class VolumeReads
 
         ref HostRequest request = ref _requests[slot];
         BlockRequest read = PartOf(ref request);
-        bool isLocal = _replicas.Votes(_local) && _replicas.Knowing.Has(_local) && !request.Tried.Has(_local) &&
-            !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
+        bool isLocal = _replicas.Votes(_local) && _replicas.Knowing.Has(_local) &&
+            !request.Tried.Has(_local) && !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
             _effects.CanReadLocally(read.OffsetBytes, read.LengthBytes);
         int source = isLocal ? _local : SourceFor(read, request.Tried);
         bool isDirect = isLocal && !_isChecked && !_writes.IsLocalBehind;

@@ -22,13 +22,13 @@ internal sealed class Attachment(SimulatedNode node, SimulatedLog log) : INodeWa
     private ProposedExclusion? _proposed;
     private ulong _served;
 
-    /// <summary>Starts an attempt: in an epoch, with a state, and with what the last attempt has learnt.</summary>
+    /// <summary>Starts an attempt in an epoch, with a state and the last attempt's suspects.</summary>
     public required Func<ulong, LogState, Suspects, PrimaryHost?> Begin { get; init; }
 
     /// <summary>Ends an attempt.</summary>
     public required Action<PrimaryHost> End { get; init; }
 
-    /// <summary>Called when the log accepts an exclusion, with the epoch that the survivors promised.</summary>
+    /// <summary>Called when the log accepts an exclusion, with the epoch of the promises.</summary>
     public required Action<ulong, VolumeConfiguration> OnExcluded { get; init; }
 
     /// <summary>Replicas whose absence is planned.</summary>
@@ -157,8 +157,9 @@ internal sealed class Attachment(SimulatedNode node, SimulatedLog log) : INodeWa
             _proposed = new ProposedExclusion(first, exclusion.Configuration);
             Ask(state =>
             {
-                if (state.IsLatched ||
-                    ExclusionRules.Decide(state.Configuration, exclusion, state.Epoch == first) is not { } next)
+                VolumeConfiguration? next =
+                    ExclusionRules.Decide(state.Configuration, exclusion, isOfHolder: state.Epoch == first);
+                if (state.IsLatched || next is null)
                 {
                     return null;
                 }

@@ -228,7 +228,8 @@ internal sealed partial class ClusterHistory
         Leaving = default;
         _ = _log?.TroublePermille = 0;
         _world.Note("calm");
-        _world.Network.Faults = NetworkFaults.None with { TimeoutNs = _log is null ? LatencyModel.Second : _options.OutageNs };
+        long timeout = _log is null ? LatencyModel.Second : _options.OutageNs;
+        _world.Network.Faults = NetworkFaults.None with { TimeoutNs = timeout };
         _world.Network.HealAll();
         SetLatencies(LatencyModel.Network, variants: 1); // A lease shorter than a round trip is void.
         _world.Network.ApplyLatencies();

@@ -102,7 +102,8 @@ internal sealed partial class ClusterHistory
         // An excluded replica is a learner, also on the writer's own node.
         VolumeRecord record = Newest with
         {
-            Configuration = state.Configuration, Members = [.. _hosts.Select(host => (ReplicaMember?)host.Member)],
+            Configuration = state.Configuration,
+            Members = [.. _hosts.Select(host => (ReplicaMember?)host.Member)],
         };
         PrimaryOptions options = OptionsFor(node.Index, epoch, record, _hostOn[node.Index]);
         long outage = _options.OutageNs;
@@ -149,10 +150,10 @@ internal sealed partial class ClusterHistory
         if (_world.Watch.HighestServed >= promised)
         {
             throw new HistoryException(
-                $"epoch {_world.Watch.HighestServed} was served after the survivors were checked in {promised}");
+                $"epoch {_world.Watch.HighestServed} was served after the check of survivors in {promised}");
         }
 
-        // Where every write needs all replicas, the judge sees a loss. Elsewhere that takes a second exclusion.
+        // The judge would see a stale survivor among several only after a second exclusion.
         (ulong epoch, ulong sequence) = _acknowledged;
         if (Newest.Configuration.Group.Rule.RecoveryQuorum > 1 && _hosts.Find(host =>
             next.Members.Has(host.Place) && !host.Watch.Holds(epoch, sequence)) is { } stale)
@@ -167,7 +168,8 @@ internal sealed partial class ClusterHistory
 
     private void CheckConfiguration(PrimaryHost primary)
     {
-        (VolumeConfiguration served, ulong epoch) = (primary.Machine.Configuration, primary.Options.Epoch.Value);
+        VolumeConfiguration served = primary.Machine.Configuration;
+        ulong epoch = primary.Options.Epoch.Value;
         if (_exclusions.Exists(one => epoch >= one.Promised && served.Number < one.Number))
         {
             throw new HistoryException($"epoch {epoch} is served with replicas that the log has excluded");
@@ -180,7 +182,7 @@ internal sealed partial class ClusterHistory
             if (isExclusion && served.Members.Has(host.Place) && host.Machine is not null &&
                 (known?.Number ?? 0) < served.Number)
             {
-                throw new HistoryException($"replica {host.Place} serves an exclusion that it has not recorded");
+                throw new HistoryException($"replica {host.Place} has not recorded the exclusion");
             }
 
             if (known is not null && !_records.Exists(record => IsSame(record.Configuration, known)))

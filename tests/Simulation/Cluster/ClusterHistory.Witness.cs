@@ -28,8 +28,9 @@ internal sealed partial class ClusterHistory
     private int _dead;
 
     // A replica that has just failed counts until its writer notices.
-    private bool IsRegrouped => IsWhole && Log.State.Wanted is null && !IsChanging && _hosts.TrueForAll(host =>
-        _writer!.HasLivePeer(host.Place) && host.Machine?.State.Condition == ReplicaCondition.Sound);
+    private bool IsRegrouped => IsWhole && Log.State.Wanted is null && !IsChanging &&
+        _hosts.TrueForAll(host => _writer!.HasLivePeer(host.Place) &&
+            host.Machine?.State.Condition == ReplicaCondition.Sound);
 
     private void RunWithWitness()
     {
@@ -132,8 +133,8 @@ internal sealed partial class ClusterHistory
             Leaving = default;
             _dead |= 1 << node;
             Stop(node, losesPower: _random.Chance(500));
-            RunUntil(() => IsWhole && !IsChanging && _writer!.Machine.Configuration is { Next: null } served &&
-                !served.Members.Has(node), 30 * _options.OutageNs, mustCome: true);
+            RunUntil(() => IsWhole && !IsChanging && !Newest.Configuration.Members.Has(node),
+                30 * _options.OutageNs, mustCome: true);
         }
 
         _client.ReadWritten();

@@ -37,6 +37,7 @@ internal sealed record LogState(VolumeConfiguration Configuration)
     public LogState With(VolumeConfiguration next)
     {
         ReplicaGroup wanted = Wanted ?? Configuration.Group;
-        return this with { Configuration = next, Wanted = next.Next is null && next.Group == wanted ? null : wanted };
+        bool isWhole = next.Next is null && next.Group == wanted;
+        return this with { Configuration = next, Wanted = isWhole ? null : wanted };
     }
 }

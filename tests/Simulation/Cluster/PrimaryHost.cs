@@ -297,7 +297,7 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         _world.Note($"primary {Options.Epoch} on {_node.Index}: {stage}");
         if (_hasFailed && stage == PrimaryStage.Serving)
         {
-            throw new HistoryException($"the writer of {Options.Epoch} serves again after its attempt failed");
+            throw new HistoryException($"the writer of {Options.Epoch} serves again after it failed");
         }
 
         _hasFailed |= stage == PrimaryStage.Failed;

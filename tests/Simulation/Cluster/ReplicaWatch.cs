@@ -49,7 +49,8 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         _durable.TryGetValue(epoch, out ulong durable) && durable >= sequence;
 
     /// <summary>The same, or it has started a later epoch.</summary>
-    public bool Holds(ulong epoch, ulong sequence) => _epoch > epoch || epoch == 0 || HasSynced(epoch, sequence);
+    public bool Holds(ulong epoch, ulong sequence) =>
+        _epoch > epoch || epoch == 0 || HasSynced(epoch, sequence);
 
     /// <summary>A process has opened the replica; no I/O of the previous one is in flight.</summary>
     /// <param name="machine">Its machine.</param>

@@ -51,7 +51,8 @@ internal sealed class SimulatedLog(
     }
 
     /// <summary>Lets a node catch up, if it can.</summary>
-    public void Follow(int node) => _seen[node] = _seen[node] != (object)State && Answers(node) ? State : _seen[node];
+    public void Follow(int node) =>
+        _seen[node] = _seen[node].Revision < State.Revision && Answers(node) ? State : _seen[node];
 
     /// <summary>Commits or drops one of the commands that were left in a voter's log.</summary>
     public void Step()

@@ -267,7 +267,8 @@ public sealed partial class ScheduleTests
         h.LosePower(0);
         h.CutOff(0);
         var kept = new VolumeConfiguration(500, new ReplicaGroup(ReplicaMask.Of(1), new QuorumRule(1, 1)));
-        _ = h.Log.Apply(state => state with { Configuration = kept, Wanted = null, Holder = -1, Epoch = 500 });
+        _ = h.Log.Apply(
+            state => state with { Configuration = kept, Wanted = null, Holder = -1, Epoch = 500 });
         h.Restart(1);
         h.Attach(1);
         GoesOnWithin(h, 4000, 1);

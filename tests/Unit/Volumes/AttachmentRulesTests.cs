@@ -68,8 +68,9 @@ public sealed class AttachmentRulesTests
 
     private static VolumeRecord Pair(ulong epoch, ulong number) => new()
     {
-        Name = "data", Id = "", BlockBytes = 4096, Replicas = [], LastReplica = 2, InForce = number, Version = 1,
-        Configuration = new ConfigurationRecord { Number = number, Group = new([1, 2], 2), SizeBytes = 1 << 20 },
+        Name = "data", Id = "", BlockBytes = 4096, Replicas = [], LastReplica = 2, InForce = number,
+        Version = 1,
+        Configuration = new() { Number = number, Group = new([1, 2], 2), SizeBytes = 1 << 20 },
         Attachment = new AttachmentRecord { Node = 1, Nonce = ThisLife, Epoch = epoch },
     };
 
