@@ -46,8 +46,9 @@ public sealed class WitnessNodeTests
                 $"at most {peak} KiB resident, {Footprint.Of(witness.ProcessId)}; " +
                 (await witness.GetAsync("nodes/gamma")).GetProperty("disk"));
             Assert.InRange(peak, 1, 200 << 10);
-            Assert.Contains("anon_inode:[io_uring]", Footprint.Open(beta.ProcessId));
-            Assert.DoesNotContain("anon_inode:[io_uring]", Footprint.Open(witness.ProcessId));
+            Assert.Contains("anon_inode:[io_uring]", Footprint.Open(beta.ProcessId), StringComparer.Ordinal);
+            Assert.DoesNotContain(
+                "anon_inode:[io_uring]", Footprint.Open(witness.ProcessId), StringComparer.Ordinal);
             await witness.TerminateAsync();
         });
     }

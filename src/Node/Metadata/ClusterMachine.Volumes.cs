@@ -135,11 +135,15 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, $"volume {volume.Name} is {volume.Standing}, not ready");
         }
 
-        if (volume.Filling is not null && attach is not { IsDevice: false, Nbd: null, SecureNbd: null })
-        {
-            return Change.Not(CommandStatus.Refused, ScheduleRules.StillFilling(volume));
-        }
+        bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null };
+        return volume.Filling is not null && hasFrontend
+            ? Change.Not(CommandStatus.Refused, ScheduleRules.StillFilling(volume))
+            : Attach(state, volume, attach);
+    }
 
+    // Gives out epochs, unless the proposer's knowledge of the volume is outdated.
+    private static Change Attach(ClusterState state, VolumeRecord volume, AttachVolume attach)
+    {
         AttachmentRecord? now = volume.Attachment;
         bool isAnother = now is null || now.Node != attach.Node || now.Nonce != attach.Nonce;
         if (isAnother && volume.Epoch != attach.After)

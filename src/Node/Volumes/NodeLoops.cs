@@ -144,7 +144,11 @@ internal sealed class NodeLoops
     /// <summary>Stops accepting sessions and stops each loop (<see cref="NodeLoop.StopAsync"/>).</summary>
     public async Task StopAsync()
     {
-        await (_listener?.UnbindAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
+        if (_listener is not null)
+        {
+            await _listener.UnbindAsync().ConfigureAwait(false);
+        }
+
         await _accepting.ConfigureAwait(false);
         await Task.WhenAll(Array.ConvertAll(_loops, loop => loop.StopAsync())).ConfigureAwait(false);
     }

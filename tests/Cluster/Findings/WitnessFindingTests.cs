@@ -26,7 +26,8 @@ public sealed class WitnessFindingTests
 
             await beta.KillAsync();
             Assert.DoesNotContain(
-                "replica-learning", await alpha.TellsAsync("db", "replica-excluded", "one-complete-replica"));
+                "replica-learning", await alpha.TellsAsync("db", "replica-excluded", "one-complete-replica"),
+                StringComparer.Ordinal);
             await SaysAsync(alpha, ["volume", "show", "db"],
                 "degraded", "closed, excluded", "a power cut of node alpha");
             await SaysAsync(alpha, ["volume", "list"], "1 of 2", "depends on the disk of node alpha alone");
