@@ -1,5 +1,3 @@
-using System.Text.Json.Serialization;
-
 namespace Ublk.Node.Contracts;
 
 /// <summary>What the loss of a node would do to a volume, most severe last.</summary>
@@ -38,9 +36,8 @@ internal sealed record VolumeFateView(string Volume, WhatIfOutcome Outcome, stri
     /// <summary>About how long its I/O would pause for that; null without a failover.</summary>
     public int? PauseSeconds { get; init; }
 
-    /// <summary>Whether it would go on with one replica, the others being excluded.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public bool IsAlone { get; init; }
+    /// <summary>True if it would go on with one replica, the others being excluded; else null.</summary>
+    public bool? IsAlone { get; init; }
 
     /// <summary>The command that prevents the stop, or else ends it; null for none.</summary>
     public string? Command { get; init; }

@@ -24,7 +24,8 @@ public sealed class WitnessDrillTests
                 (WhatIfOutcome.StaysWritable, false),
             ],
             new[] { Fate(s_pair, 1, s_pair.Silent()), Fate(s_pair, 2, s_pair.Away("beta")),
-                Fate(s_pair, 3, s_pair.Away("gamma")) }.Select(fate => (fate!.Outcome, fate.IsAlone)));
+                Fate(s_pair, 3, s_pair.Away("gamma")) }
+                .Select(fate => (fate!.Outcome, fate.IsAlone == true)));
     }
 
     [Fact]

@@ -157,7 +157,7 @@ public sealed class ExclusionTests
         _world.Enforce(_world.Exclusion(2));
         Assert.Contains("left with 0 of its replicas", GroupChange.Next(V, _ => new([1], 1), out _));
         ConfigurationRecord next = V.Configuration with { Number = V.Configuration.Number + 1 };
-        _world.Not(CommandStatus.Invalid, "not wanted", new Configure("v", V.Version, next)
+        _world.Not(CommandStatus.Invalid, "not all wanted", new Configure("v", V.Version, next)
         {
             Wanted = new GroupRecord([1], 1),
         });

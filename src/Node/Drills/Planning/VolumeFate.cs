@@ -69,7 +69,7 @@ internal sealed class VolumeFate(VolumeFacts before)
             return new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
                 $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
             {
-                IsAlone = lone is not null,
+                IsAlone = lone is null ? null : true,
             };
         }
 
@@ -83,7 +83,7 @@ internal sealed class VolumeFate(VolumeFacts before)
         return WithoutHost(lost, after, then, forecast, excludes ? ExcludeMs : 0) switch
         {
             { Outcome: WhatIfOutcome.FailsOver } fate =>
-                fate with { Text = fate.Text + without, IsAlone = lone is not null },
+                fate with { Text = fate.Text + without, IsAlone = lone is null ? null : true },
             var fate => fate,
         };
     }

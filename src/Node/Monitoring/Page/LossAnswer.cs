@@ -101,7 +101,8 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "attached, moved or created.";
         }
 
-        string[] alone = [.. Names(fates.Where(one => one.Fate.IsAlone).Select(one => one.Fate.Volume))];
+        string[] alone =
+            [.. Names(fates.Where(one => one.Fate.IsAlone == true).Select(one => one.Fate.Volume))];
         if (alone.Length > 0)
         {
             yield return $"A loss could leave {Volumes(alone)} with one replica until the node is back.";
