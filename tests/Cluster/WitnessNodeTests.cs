@@ -101,7 +101,6 @@ public sealed class WitnessNodeTests
     [Fact]
     public async Task AWitnessThatLostItsCardIsReplacedByAWitness()
     {
-        Assert.SkipUnless(Thoroughness.IsFull, "a normal run has the rule in WitnessRuleTests");
         await using TestCluster cluster = await TestCluster.StartWithWitnessAsync();
         await cluster.GuardAsync(async () =>
         {

@@ -43,10 +43,8 @@ public abstract class TwoFaultTests
             });
 
         [Fact]
-        public Task TheLastOneGoesOnAloneWhenItReturns()
-        {
-            Assert.SkipUnless(Thoroughness.IsFull, "a normal run restarts a lone node in LoneNodeTests");
-            return PlayAsync((Fault.Kill, Fault.Freeze), async (cluster, run, first, second) =>
+        public Task TheLastOneGoesOnAloneWhenItReturns() =>
+            PlayAsync((Fault.Kill, Fault.Freeze), async (cluster, run, first, second) =>
             {
                 await FailAsync(cluster, run, first, second);
                 await Task.Delay(WitnessRun.Hold);
@@ -54,7 +52,6 @@ public abstract class TwoFaultTests
                 await run.GoesOnAloneAsync(cluster.Beta);
                 await run.ReturnAsync(cluster.Alpha);
             });
-        }
 
         private static async Task FailAsync(TestCluster cluster, WitnessRun run, Fault first, Fault second)
         {
@@ -78,17 +75,14 @@ public abstract class TwoFaultTests
             });
 
         [Fact]
-        public Task TheWitnessReturnsFirst()
-        {
-            Assert.SkipUnless(Thoroughness.IsFull, "a normal run has this order in LoneNodeTests");
-            return PlayAsync((Fault.Kill, Fault.Kill), async (cluster, run, first, second) =>
+        public Task TheWitnessReturnsFirst() =>
+            PlayAsync((Fault.Kill, Fault.Kill), async (cluster, run, first, second) =>
             {
                 await FailAsync(cluster, run, first, second);
                 await run.ReturnAsync(cluster.Witness);
                 await run.GoesOnAloneAsync(cluster.Beta);
                 await run.ReturnAsync(cluster.Alpha);
             });
-        }
 
         private static async Task FailAsync(TestCluster cluster, WitnessRun run, Fault first, Fault second)
         {
