@@ -3,7 +3,7 @@
 # disk: 2G
 # memory: 2G
 # timeout: 900
-# long-kernels: newest
+# full-kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
