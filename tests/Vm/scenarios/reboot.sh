@@ -32,7 +32,7 @@ enable() {
 # service that writes to each filesystem from the moment it is there.
 install_units() {
     local unit kind
-    mkdir -p "$units/service.d" "$units/qublk.service.d"
+    mkdir -p "$units/service.d" "$units/qublk.service.d" "$cluster/1"
     for unit in "$root"/deploy/systemd/*; do
         sed "s#^ExecStart=qublk #ExecStart=$qublk #; s#/etc/qublk/#/run/mirrors/#" "$unit" >"$units/${unit##*/}"
     done
@@ -41,6 +41,8 @@ install_units() {
     cat >"$units/qublk.service.d/host.conf" <<END
 [Service]
 Environment=QUBLK_LISTEN=$(cluster_address 1) QUBLK_HOOK=$root/deploy/qublk/volume-hook
+Environment=QUBLK_LOG=text
+StandardOutput=append:$cluster/1/log
 END
     printf '[Service]\nEnvironment=SYSTEMD_IGNORE_CHROOT=1\n' >"$units/service.d/chroot.conf"
     cat >"$units/writer@.service" <<END
@@ -71,6 +73,8 @@ END
 }
 
 last_written() { tail -n 1 "$store/written/$1" 2>/dev/null || echo 0; }
+
+has_written() { (($(last_written "$1") > $2)); }
 
 # write_lines KIND: appends lines, and syncs occasionally. A line is recorded only after it was written.
 # It continues from the record, which is on another disk, so a line that a reboot lost stays missing.
@@ -122,9 +126,13 @@ first_boot() {
     for kind in "${kinds[@]}"; do systemctl restart "writer@$kind.service"; done
 }
 
+# What the daemons have logged in this boot.
+show_logs() { tail -n 40 "$cluster"/*/log | cut -c 1-250 >&2; }
+
 # Runs inside the host until the reboot is requested.
 run_host() {
-    local kind before
+    local kind
+    local -A before
     within 60 systemctl is-active basic.target
     if ((BOOT == 1)); then
         first_boot
@@ -139,11 +147,8 @@ run_host() {
         for kind in "${kinds[@]}"; do has_all_lines "$kind"; done
         (cd /mnt/hand && sha256sum --quiet -c "$store/sum") || fail 'what was written to the mount by hand is lost'
     fi
-    for kind in "${kinds[@]}"; do
-        before=$(last_written "$kind")
-        # shellcheck disable=SC2016 # for the inner shell
-        within 60 bash -c '(($(tail -n 1 "$1") > $2 + 30))' - "$store/written/$kind" "$before"
-    done
+    for kind in "${kinds[@]}"; do before[$kind]=$(last_written "$kind"); done
+    for kind in "${kinds[@]}"; do within 60 has_written "$kind" $((before[$kind] + 30)); done
     # Not synced: that is for the unmount.
     head -c 2M /dev/urandom >/mnt/hand/bytes
     (cd /mnt/hand && sha256sum bytes) >"$store/sum"
@@ -174,6 +179,7 @@ case ${1:-} in
                     --cluster 00000000000000000000000000000c03 --volume 00000000000000000000000000000703 >/dev/null
             done
         fi
+        rm -f "$cluster"/*/log
         install_units
         ((BOOT == 1)) || mv "$store/disk" "$store/late"
         echo on >/proc/sys/kernel/printk_devkmsg
@@ -191,8 +197,11 @@ case ${1:-} in
         fi
         for i in 2 3; do cluster_start "$i"; done
         say 'the other nodes are there'
-        (cd / && nsenter --target "$init" --pid --mount --root --wd=/ "$root/tests/Vm/scenarios/reboot.sh" host) ||
+        if ! (cd / && nsenter --target "$init" --pid --mount --root --wd=/ "$root/tests/Vm/scenarios/reboot.sh" host)
+        then
+            show_logs
             fail 'in the host'
+        fi
         say 'goes down'
         within 180 is_gone "$host"
         say 'is down'
