@@ -52,4 +52,29 @@ public sealed class RebootTests
             }
         });
     }
+
+    // A node writes its copy of the metadata once a second. It boots before the voter that could correct it.
+    [Fact]
+    public async Task AHostThatLosesItsPowerRightAfterAnAttachHasItsVolumeAgain()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(2);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Beta;
+            await host.DoAsync("volume", "create", "db", "--size", "64M", "--replicas", "2");
+            await host.TerminateAsync();
+            string view = Directory.GetFiles(host.Data, "cluster.json", SearchOption.AllDirectories).Single();
+            byte[] before = await File.ReadAllBytesAsync(view);
+            await host.StartAsync();
+            await host.DoAsync("volume", "attach", "db", "--nbd");
+
+            await Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync()));
+            Directory.Delete(host.Run, recursive: true);
+            await File.WriteAllBytesAsync(view, before);
+            await host.StartAsync();
+            await cluster.Alpha.StartAsync();
+            await TestCluster.UntilServedAsync(host, "db", host);
+            await cluster.DetachAndCompareAsync(host, "db");
+        });
+    }
 }

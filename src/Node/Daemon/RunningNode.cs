@@ -49,9 +49,10 @@ internal sealed class RunningNode : IAsyncDisposable
         _volumes = volumes;
         _server = server;
         _voters = voters;
-        volumes.Resume(_ending.Token);
+        ClusterState atStart = volumes.Resume(_ending.Token);
         _following = Task.WhenAll(
-            volumes.FollowAsync(_ending.Token), host.Replicas.FollowAsync(host.Metadata, _ending.Token),
+            volumes.FollowAsync(atStart, _ending.Token),
+            host.Replicas.FollowAsync(host.Metadata, _ending.Token),
             shelf.RunAsync(_ending.Token),
             new AddressExchange(Identity.Node, Addresses, peers, host.Time)
                 .RunAsync(metadata, seeds, _ending.Token));

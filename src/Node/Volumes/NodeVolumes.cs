@@ -47,7 +47,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// Resumes the volumes that were attached here before the daemon restarted, each in the background.
     /// </summary>
     /// <param name="ending">Ends the wait for the metadata.</param>
-    public void Resume(CancellationToken ending)
+    /// <returns>The metadata by which it has decided.</returns>
+    public ClusterState Resume(CancellationToken ending)
     {
         ClusterState state = host.Metadata.State;
         lock (_lock)
@@ -63,11 +64,17 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                 _left[name] = ResumeOrDropAsync(name, ending);
             }
         }
+
+        return state;
     }
 
-    /// <summary>Serves the volumes that the cluster attaches to this node automatically.</summary>
+    /// <summary>
+    /// Serves the volumes that the cluster attaches to this node automatically, and those that
+    /// <see cref="Resume"/> has missed.
+    /// </summary>
+    /// <param name="atStart">What <see cref="Resume"/> has returned.</param>
     /// <param name="ending">Stops following.</param>
-    public async Task FollowAsync(CancellationToken ending)
+    public async Task FollowAsync(ClusterState atStart, CancellationToken ending)
     {
         while (!ending.IsCancellationRequested)
         {
@@ -78,6 +85,16 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                 bool isGiven = volume.Attachment is { Reason: not null } or { SharedUpTo: > 0 } &&
                     volume.Attachment.Node == host.Node.Value;
                 isPending |= isGiven && !TryTake(volume);
+            }
+
+            // A voter that catches up may show an attach without the detach that has followed it.
+            if (state.Volumes.Any(volume => WasMissed(volume, atStart)))
+            {
+                ClusterState newest = await ReadAsync(ending).ConfigureAwait(false);
+                foreach (VolumeRecord volume in newest.Volumes.Where(one => WasMissed(one, atStart)))
+                {
+                    isPending |= !TryTake(volume);
+                }
             }
 
             Task changed = host.Metadata.ChangedAsync(state.Revision, ending);
@@ -244,6 +261,14 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     }
 
     private bool IsHere(VolumeRecord volume) => volume.AttachmentOn(host.Node.Value) is not null;
+
+    // A host that loses its power right after an attach boots with metadata that lack the attachment. An
+    // older attachment, as recovered metadata may show, is not one of those.
+    private bool WasMissed(VolumeRecord volume, ClusterState atStart) =>
+        volume.Attachment is { } attachment && attachment.Node == host.Node.Value &&
+        attachment.Nonce != host.Nonce && Find(volume.Name) is null &&
+        (atStart.Volume(volume.Name) is not { } known || known.Id != volume.Id ||
+            attachment.Epoch > known.Epoch);
 
     // If the daemon was killed soon after an attach, the local metadata may be older than the attachment. In
     // that case, ask the cluster whether the volume is still attached here. A standby always asks.
