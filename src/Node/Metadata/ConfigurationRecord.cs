@@ -1,3 +1,5 @@
+using Ublk.Replication.State;
+
 namespace Ublk.Node.Metadata;
 
 /// <summary>A group of voting replicas.</summary>
@@ -5,6 +7,9 @@ namespace Ublk.Node.Metadata;
 /// <param name="WriteQuorum">W, 1 to their count.</param>
 internal sealed record GroupRecord(IReadOnlyList<uint> Replicas, int WriteQuorum)
 {
+    /// <summary>Its quorums.</summary>
+    public QuorumRule Rule() => new(Replicas.Count, WriteQuorum);
+
     /// <inheritdoc/>
     public bool Equals(GroupRecord? other) =>
         other is not null && WriteQuorum == other.WriteQuorum && Replicas.SequenceEqual(other.Replicas);

@@ -42,7 +42,7 @@ internal static class GroupChange
                 $"'qublk volume explain {volume.Name}'";
         }
 
-        var part = new GroupRecord(present, Math.Min(goal.WriteQuorum, present.Length));
+        var part = new GroupRecord(present, goal.Rule().Among(present.Length).WriteQuorum);
         next = next with { Next = part == now.Group ? null : part };
         step = new Configure(volume.Name, volume.Version, next) { Wanted = goal };
         return null;

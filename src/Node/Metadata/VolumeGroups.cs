@@ -19,7 +19,7 @@ internal static class VolumeGroups
 
     /// <summary>A group by its places.</summary>
     public static ReplicaGroup GroupOf(VolumeRecord volume, GroupRecord group) =>
-        new(PlacesOf(volume, group.Replicas), new QuorumRule(group.Replicas.Count, group.WriteQuorum));
+        new(PlacesOf(volume, group.Replicas), group.Rule());
 
     /// <summary>The places of some replicas; unknown numbers are left out.</summary>
     public static ReplicaMask PlacesOf(VolumeRecord volume, IEnumerable<uint> replicas) => volume.Replicas

@@ -15,7 +15,7 @@ internal sealed record Shortage(GroupRecord Group, int There, int Needed);
 internal static class WriterNeeds
 {
     /// <summary>The replicas of a group that a new writer needs if it excludes none: max(R, W).</summary>
-    public static int Of(GroupRecord group) => Math.Max(group.WriteQuorum, RecoveryQuorumOf(group));
+    public static int Of(GroupRecord group) => group.Rule().PromiseQuorum;
 
     /// <summary>What a new writer lacks; null if it can get the volume.</summary>
     /// <param name="volume">The volume.</param>
@@ -31,7 +31,7 @@ internal static class WriterNeeds
         uint[] there = ThereIn(volume, group, isThere);
         return ExclusionRules.AreEnough(
             VolumeGroups.ConfigurationOf(volume), VolumeGroups.PlacesOf(volume, there))
-            ? null : new Shortage(group, there.Length, RecoveryQuorumOf(group));
+            ? null : new Shortage(group, there.Length, group.Rule().RecoveryQuorum);
     }
 
     /// <summary>What a new writer lacks that excludes no replica; null if it can get the volume.</summary>
@@ -51,6 +51,4 @@ internal static class WriterNeeds
     private static uint[] ThereIn(
         VolumeRecord volume, GroupRecord group, Func<ReplicaRecord, bool> isThere) =>
         [.. volume.Replicas.Where(isThere).Select(replica => replica.Id).Where(group.Replicas.Contains)];
-
-    private static int RecoveryQuorumOf(GroupRecord group) => group.Replicas.Count - group.WriteQuorum + 1;
 }

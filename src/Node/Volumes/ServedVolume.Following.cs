@@ -298,7 +298,7 @@ internal sealed partial class ServedVolume
 
         if (served.Number < recorded.Number && _change is not { IsCompleted: false })
         {
-            _change = ReconfigureAsync(attached, volume);
+            _change = ReconfigureAsync(attached, recorded, volume.Configuration.SizeBytes);
         }
 
         return true;
@@ -317,13 +317,12 @@ internal sealed partial class ServedVolume
     }
 
     // Like I/O requests, this waits until a quorum of replicas is reachable.
-    private async Task ReconfigureAsync(ClusterVolumeTarget attached, VolumeRecord volume)
+    private async Task ReconfigureAsync(ClusterVolumeTarget attached, VolumeConfiguration next, long size)
     {
         try
         {
-            await attached.ReconfigureAsync(
-                VolumeGroups.ConfigurationOf(volume), volume.Configuration.SizeBytes).ConfigureAwait(false);
-            Tell("configured", $"configuration {volume.Configuration.Number} of volume {Name} is in force");
+            await attached.ReconfigureAsync(next, size).ConfigureAwait(false);
+            Tell("configured", $"configuration {next.Number} of volume {Name} is in force");
         }
         catch (InvalidOperationException refused)
         {

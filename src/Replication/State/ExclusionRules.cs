@@ -40,8 +40,7 @@ public static class ExclusionRules
     public static ReplicaGroup PartOf(ReplicaGroup whole, ReplicaMask present)
     {
         ReplicaMask members = whole.Members & present;
-        return new ReplicaGroup(
-            members, new QuorumRule(members.Count, Math.Min(whole.Rule.WriteQuorum, members.Count)));
+        return new ReplicaGroup(members, whole.Rule.Among(members.Count));
     }
 
     /// <summary>E4: the log's decision, which lets at most one group of survivors go on.</summary>

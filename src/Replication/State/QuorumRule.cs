@@ -39,6 +39,10 @@ public readonly record struct QuorumRule
     /// </summary>
     public int PromiseQuorum => Math.Max(RecoveryQuorum, WriteQuorum);
 
+    /// <summary>The rule for the replicas that go on while the others are excluded.</summary>
+    /// <param name="present">How many they are, at least 1.</param>
+    public QuorumRule Among(int present) => new(present, Math.Min(WriteQuorum, present));
+
     /// <summary>The usual rule: a majority, N/2 + 1.</summary>
     /// <param name="replicas">N, 1 to 7.</param>
     public static QuorumRule Majority(int replicas) => new(replicas, replicas / 2 + 1);
