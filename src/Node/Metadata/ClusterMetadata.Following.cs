@@ -105,7 +105,7 @@ internal sealed partial class ClusterMetadata
         }
         catch (MetadataException stays)
         {
-            _logger.NoLeader(stays);
+            _logger.NoLeader(stays.Message);
         }
     }
 

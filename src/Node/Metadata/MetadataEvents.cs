@@ -40,8 +40,8 @@ internal static partial class MetadataEvents
         "answer")]
     public static partial void IsOld(this ILogger logger, ulong revision, Exception failure);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "No leader of the metadata is known")]
-    public static partial void NoLeader(this ILogger logger, Exception reason);
+    [LoggerMessage(Level = LogLevel.Warning, Message = "No leader of the metadata is known; {Reason}")]
+    public static partial void NoLeader(this ILogger logger, string reason);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Address} belongs to another cluster: {Cluster}")]
     public static partial void OtherCluster(this ILogger logger, string address, string cluster);
