@@ -14,6 +14,12 @@ namespace Ublk.Node.Identity;
 /// </summary>
 internal sealed class NodeCredentials
 {
+    /// <summary>
+    /// How long a TLS handshake between nodes may take. After a boot all of them run at once, and a slow host
+    /// must finish some of them before it gives up any.
+    /// </summary>
+    public static readonly TimeSpan HandshakeLimit = TimeSpan.FromSeconds(15);
+
     private readonly NodeDirectory _directory;
     private readonly Func<ClusterState> _state;
     private readonly TimeProvider _time;
@@ -35,7 +41,7 @@ internal sealed class NodeCredentials
         _keptLine = directory.LoadAuthority();
         _shown = Read();
         Trust = new ClusterTrust(new TrustedAuthorities(() => Line, time), state, time);
-        Tls = new TlsOptions { Certificate = () => _shown, Trust = Trust };
+        Tls = new TlsOptions { Certificate = () => _shown, Trust = Trust, HandshakeLimit = HandshakeLimit };
     }
 
     /// <summary>Decides which peers are trusted.</summary>

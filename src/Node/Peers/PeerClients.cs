@@ -23,6 +23,9 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
     private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_voterLimit = TimeSpan.FromSeconds(20);
 
+    // How long a question may stay open after its caller has stopped waiting.
+    private static readonly TimeSpan s_lingerLimit = TimeSpan.FromSeconds(10);
+
     private readonly ConcurrentDictionary<Route, PeerHttp> _ways = [];
 
     // Addresses of peers that this node refused, and should ask for an introduction.
@@ -44,7 +47,7 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
     /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="MetadataException">The request failed.</exception>
     public async Task ExchangeAsync(string current, uint? node, CancellationToken cancellationToken) =>
-        book.Merge(await AskWithinAsync(s_readLimit, current, late => AskAsync(
+        book.Merge(await AskWithinAsync(s_readLimit, current, late => AskPatientlyAsync(
             new Route(current, node), PeerRoutes.Addresses,
             JsonSerializer.SerializeToUtf8Bytes(book.Contacts, PeerJson.Default.NodeContactArray),
             PeerJson.Default.NodeContactArray, late), cancellationToken).ConfigureAwait(false));
@@ -66,8 +69,8 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
     /// <param name="beat">The heartbeat.</param>
     /// <exception cref="MetadataException">The request failed.</exception>
     public Task TellAsync(string address, Heartbeat beat) =>
-        AskWithinAsync(s_beatLimit, address, late => AskAsync(
-            address, PeerRoutes.Heartbeat,
+        AskWithinAsync(s_beatLimit, address, late => AskPatientlyAsync(
+            RouteTo(address), PeerRoutes.Heartbeat,
             JsonSerializer.SerializeToUtf8Bytes(beat, PeerJson.Default.Heartbeat),
             PeerJson.Default.VoterList, late), CancellationToken.None);
 
@@ -80,15 +83,16 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
 
     /// <inheritdoc/>
     public Task<MetadataView> WatchAsync(
-        string address, ulong revision, CancellationToken cancellationToken) => AskAsync(
-            address, string.Create(CultureInfo.InvariantCulture, $"{PeerRoutes.View}?after={revision}"),
+        string address, ulong revision, CancellationToken cancellationToken) => AskPatientlyAsync(
+            RouteTo(address),
+            string.Create(CultureInfo.InvariantCulture, $"{PeerRoutes.View}?after={revision}"),
             body: null, PeerJson.Default.MetadataView, cancellationToken);
 
     /// <inheritdoc/>
     public async Task<ulong> BarrierAsync(
         string address, bool isRelayed, CancellationToken cancellationToken) =>
-        (await AskWithinAsync(s_readLimit, address, late => AskAsync(
-            address, PathOf(PeerRoutes.Barrier, isRelayed), [], PeerJson.Default.Revision, late),
+        (await AskWithinAsync(s_readLimit, address, late => AskPatientlyAsync(
+            RouteTo(address), PathOf(PeerRoutes.Barrier, isRelayed), [], PeerJson.Default.Revision, late),
             cancellationToken).ConfigureAwait(false)).Value;
 
     /// <inheritdoc/>
@@ -159,6 +163,23 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
         {
             throw new MetadataException(MetadataError.OutcomeUnknown,
                 $"node {address} has not answered within {limit.TotalSeconds} s", silent);
+        }
+    }
+
+    // For frequent requests that do no harm if they come late. Cancelling one would close its connection, and
+    // a peer that is only slow would be made slower still by a handshake for each.
+    private async Task<T> AskPatientlyAsync<T>(
+        Route route, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        return await LingerAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        async Task<T> LingerAsync()
+        {
+            using var late = new CancellationTokenSource();
+            using CancellationTokenRegistration leaving =
+                cancellationToken.Register(() => late.CancelAfter(s_lingerLimit));
+            return await AskAsync(route, path, body, type, late.Token).ConfigureAwait(false);
         }
     }
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Security;
-using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -22,13 +21,14 @@ namespace Ublk.Node.Peers;
 /// </summary>
 internal sealed class PeerHttp : IDisposable
 {
-    /// <summary>Timeout for connecting, including the handshake.</summary>
+    /// <summary>How long a request waits for TCP's connect, and then for a handshake.</summary>
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
 
     private static readonly Uri s_base = new("http://node/");
 
     private readonly string _address;
     private readonly Func<X509Certificate2, PeerIdentity> _identify;
+    private readonly Dialer _dialer;
     private readonly HttpClient _http;
 
     /// <summary>Creates the client; it connects on the first request.</summary>
@@ -42,10 +42,16 @@ internal sealed class PeerHttp : IDisposable
         _address = address;
         Shown = certificate;
         _identify = identify;
+
+        // A client without a certificate asks once, so no later request would profit from its handshake.
+        _dialer = new Dialer(GreetAsync)
+        {
+            ConnectLimit = s_connectLimit,
+            Patience = certificate is null ? NodeCredentials.HandshakeLimit : s_connectLimit,
+        };
         _http = new HttpClient(new SocketsHttpHandler
         {
             ConnectCallback = ConnectAsync,
-            ConnectTimeout = s_connectLimit,
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             UseProxy = false,
             UseCookies = false,
@@ -167,7 +173,11 @@ internal sealed class PeerHttp : IDisposable
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _http.Dispose();
+    public void Dispose()
+    {
+        _http.Dispose();
+        _dialer.Dispose();
+    }
 
     private PeerHttpException Refused(HttpStatusCode status, byte[] body)
     {
@@ -190,33 +200,27 @@ internal sealed class PeerHttp : IDisposable
     }
 
     private async ValueTask<Stream> ConnectAsync(
-        SocketsHttpConnectionContext context, CancellationToken cancellationToken)
+        SocketsHttpConnectionContext context, CancellationToken cancellationToken) =>
+        (await _dialer.ConnectAsync(NodePorts.Http(_address), cancellationToken).ConfigureAwait(false))
+            .Stream;
+
+    private async Task<Stream> GreetAsync(Stream plain)
     {
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        var tls = new SslStream(plain);
+        string? refusal = null;
         try
         {
-            await socket.ConnectAsync(NodePorts.Http(_address), cancellationToken).ConfigureAwait(false);
-            var tls = new SslStream(new NetworkStream(socket, ownsSocket: true));
-            string? refusal = null;
-            try
-            {
-                await tls.AuthenticateAsClientAsync(Options(text => refusal = text), cancellationToken)
-                    .ConfigureAwait(false);
-                return tls;
-            }
-            catch (AuthenticationException failure)
-            {
-                await tls.DisposeAsync().ConfigureAwait(false);
-
-                // The innermost exception is reported, so a refusal must have no inner one.
-                throw refusal is null ? new IOException(failure.GetBaseException().Message, failure)
-                    : new IOException(refusal);
-            }
+            await tls.AuthenticateAsClientAsync(Options(text => refusal = text))
+                .WaitAsync(NodeCredentials.HandshakeLimit, TimeProvider.System).ConfigureAwait(false);
+            return tls;
         }
-        catch
+        catch (AuthenticationException failure)
         {
-            socket.Dispose();
-            throw;
+            await tls.DisposeAsync().ConfigureAwait(false);
+
+            // The innermost exception is reported, so a refusal must have no inner one.
+            throw refusal is null ? new IOException(failure.GetBaseException().Message, failure)
+                : new IOException(refusal);
         }
     }
 

@@ -5,6 +5,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
+using Ublk.Node.Common;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Raft;
@@ -29,7 +30,7 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
         options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak, options.MayOlderSpeak) : null;
 
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
-    private readonly ConcurrentDictionary<VoterRoute, Task<Connection>> _unfinished = [];
+    private readonly ConcurrentDictionary<VoterRoute, Dialer> _dialers = [];
     private Socket? _listener;
 
     public EndPoint EndPoint => options.ListenAt;
@@ -37,25 +38,21 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limitOf(endpoint));
-        VoterRoute route = options.RouteTo(endpoint);
-        if (!_unfinished.TryRemove(route, out Task<Connection>? attempt) ||
-            attempt is { IsCompleted: true, IsCompletedSuccessfully: false })
-        {
-            attempt = OpenAsync(endpoint, route, late.Token);
-        }
+        Dialed dialed = await DialAsync(endpoint, cancellationToken).ConfigureAwait(false);
+        return new Connection(
+            new RaftStream(dialed.Stream, Task.CompletedTask, () => limitOf(endpoint), RenewAsync));
 
-        try
+        // Followers talk to each other only in elections. If the other one has restarted since the last, the
+        // library would count its vote as refused, and wait for another election timeout.
+        async Task<Stream?> RenewAsync(CancellationToken late)
         {
-            return await attempt.WaitAsync(late.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException)
-        {
-            // On a busy host a handshake outlasts the connect timeout. If each call began anew, the voters
-            // would never reach each other.
-            _ = _unfinished.TryAdd(route, attempt) ? attempt : CloseAsync(attempt);
-            throw;
+            if (!dialed.Socket.Poll(0, SelectMode.SelectRead))
+            {
+                return null;
+            }
+
+            dialed = await DialAsync(endpoint, late).ConfigureAwait(false);
+            return dialed.Stream;
         }
     }
 
@@ -103,55 +100,34 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     public async ValueTask DisposeAsync()
     {
         _listener?.Dispose();
-        _ = Task.WhenAll(_unfinished.Values.Select(CloseAsync));
+        foreach (Dialer dialer in _dialers.Values)
+        {
+            dialer.Dispose();
+        }
+
         await Task.WhenAll(_accepted.Values).WaitAsync(options.RequestTimeout, options.Time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private static async Task CloseAsync(Task<Connection> attempt) =>
-        await (await attempt.ConfigureAwait(false)).DisposeAsync().ConfigureAwait(false);
-
-    private static Socket NewSocket() => new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-
-    private async Task<Connection> OpenAsync(EndPoint voter, VoterRoute route, CancellationToken connecting)
+    private async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)
     {
-        Socket socket = NewSocket();
-        Stream stream = await DialAsync(socket, route, connecting).ConfigureAwait(false);
-        return new Connection(new RaftStream(stream, Task.CompletedTask, () => limitOf(voter), RenewAsync));
-
-        // Followers talk to each other only in elections. If the other one has restarted since the last, the
-        // library would count its vote as refused, and wait for another election timeout.
-        async Task<Stream?> RenewAsync(CancellationToken late)
-        {
-            if (!socket.Poll(0, SelectMode.SelectRead))
-            {
-                return null;
-            }
-
-            socket = NewSocket();
-            using CancellationTokenRegistration ending = late.Register(socket.Dispose);
-            return await DialAsync(socket, options.RouteTo(voter), late).ConfigureAwait(false);
-        }
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(limitOf(voter));
+        VoterRoute route = options.RouteTo(voter);
+        return await _dialers.GetOrAdd(route, to => new Dialer(plain => GreetAsync(plain, to.Node)))
+            .ConnectAsync(route.EndPoint, late.Token).ConfigureAwait(false);
     }
 
-    private async Task<Stream> DialAsync(Socket socket, VoterRoute route, CancellationToken connecting)
+    private async Task<Stream> GreetAsync(Stream plain, NodeId? expected)
     {
-        try
+        if (_tls is null)
         {
-            await socket.ConnectAsync(route.EndPoint, connecting).ConfigureAwait(false);
-            Stream stream = StreamOf(socket);
-            if (stream is SslStream secure)
-            {
-                await _tls!.ConnectAsync(secure, route.Node).ConfigureAwait(false);
-            }
+            return plain;
+        }
 
-            return stream;
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
+        var secure = new SslStream(plain);
+        await _tls.ConnectAsync(secure, expected).ConfigureAwait(false);
+        return secure;
     }
 
     private Stream StreamOf(Socket socket)

@@ -22,12 +22,29 @@ internal sealed class NodeEndPoint(AddressBook book, NodeRecord node) : EndPoint
 /// <param name="factory">Connects to addresses.</param>
 internal sealed class ResolvingFactory(IConnectionFactory factory) : IConnectionFactory
 {
-    // Leaves most of a connector's attempt for the other address.
+    // TCP repeats its request ever more rarely, so a new attempt finds a mended link sooner.
+    private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(2);
+
+    // Leaves most of that time for the other address.
     private static readonly TimeSpan s_dataLimit = TimeSpan.FromMilliseconds(500);
 
     /// <inheritdoc/>
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint, CancellationToken cancellationToken = default)
+    {
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(s_connectLimit);
+        try
+        {
+            return await ReachAsync(endpoint, late.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException silent) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new IOException($"{endpoint} did not answer in time", silent);
+        }
+    }
+
+    private async Task<ConnectionContext> ReachAsync(EndPoint endpoint, CancellationToken cancellationToken)
     {
         if (endpoint is NodeEndPoint { Contact: var contact })
         {
@@ -38,7 +55,7 @@ internal sealed class ResolvingFactory(IConnectionFactory factory) : IConnection
                 late.CancelAfter(s_dataLimit);
                 try
                 {
-                    return await ConnectAsync(NodePorts.Sessions(data), late.Token).ConfigureAwait(false);
+                    return await ReachAsync(NodePorts.Sessions(data), late.Token).ConfigureAwait(false);
                 }
                 catch (Exception) when (!cancellationToken.IsCancellationRequested)
                 {

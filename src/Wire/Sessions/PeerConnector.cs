@@ -198,8 +198,11 @@ public sealed record PeerConnectorOptions
     /// <summary>Approximate longest pause: a returning peer is used within this time.</summary>
     public TimeSpan LongestPause { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>Timeout of one attempt, including the handshake.</summary>
-    public TimeSpan AttemptLimit { get; init; } = TimeSpan.FromSeconds(2);
+    /// <summary>
+    /// Timeout of one attempt, including the handshakes. It is long, because a busy host would never finish
+    /// handshakes that begin anew. The factory should give up sooner on a host that does not answer at all.
+    /// </summary>
+    public TimeSpan AttemptLimit { get; init; } = TimeSpan.FromSeconds(20);
 }
 
 /// <summary>The progress of one connection attempt.</summary>

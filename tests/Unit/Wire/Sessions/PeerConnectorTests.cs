@@ -78,7 +78,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
         await using PeerConnector connector = Make();
         connector.Start();
         (await NextAsync(TimeSpan.Zero)).SetResult(HandConnection.WithoutPipes());
-        _ = await NextAsync(TimeSpan.FromSeconds(5));
+        _ = await NextAsync(new PeerConnectorOptions().AttemptLimit + TimeSpan.FromSeconds(3));
         Assert.Equal(1, Volatile.Read(ref _givenUp));
     }
 
