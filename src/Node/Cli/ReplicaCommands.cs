@@ -125,7 +125,13 @@ internal static class ReplicaCommands
                 throw new CommandException(ExitCode.Usage, "--import and --replacement exclude each other");
             }
 
-            RequireRaw(image, isWaived: parse.GetValue(replacement) || parse.GetValue(format) is not null);
+            // A concurrent run may be creating the image, and needs its lock. FormatOnceAsync looks later.
+            bool mayBeInMaking = parse.GetValue(Repetition.IfNotExists) && !parse.GetValue(import);
+            if (!mayBeInMaking && !parse.GetValue(replacement) && parse.GetValue(format) is null)
+            {
+                RawImages.RequireUnlessReplica(image);
+            }
+
             Superblock? old = parse.GetValue(overwrite) ? ReplicaStore.TryReadSuperblock(image) : null;
             ReplicaIdentity asked = new(
                 new ClusterId(parse.GetValue(cluster)), new VolumeId(parse.GetValue(volume)),
@@ -174,15 +180,6 @@ internal static class ReplicaCommands
                 $"{image} is older than this boot remembers. If a whole mirror was put back from a backup " +
                 $"or a snapshot, start it with {LocalMirror.AcceptRollback}. Otherwise {wrong.Message}",
                 wrong.OffsetBytes);
-        }
-    }
-
-    private static void RequireRaw(string image, bool isWaived)
-    {
-        if (!isWaived && File.Exists(image) && !RawImages.IsReplica(image))
-        {
-            using BlockImage found = BlockImage.Open(image, readOnly: true, DirectMode.Off);
-            RawImages.Require(found);
         }
     }
 

@@ -1,4 +1,5 @@
 using Ublk.Node.Common;
+using Ublk.Node.Local;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -16,17 +17,32 @@ internal static class ReplicaRepetition
     /// <param name="options">How it is to be.</param>
     /// <param name="hasSize">Whether the operator gave the size.</param>
     /// <exception cref="CommandException">The image is another replica.</exception>
-    public static Task<(Superblock Replica, bool IsNew)> FormatOnceAsync(
-        string image, ReplicaFormatOptions options, bool hasSize) => options.Overwrite
-        ? throw new CommandException(
-            ExitCode.Usage, $"--overwrite and {Repetition.IfNotExists.Name} exclude each other")
-        : Polling.TryAsync(
-            () => ReplicaStore.TryReadSuperblock(image) is { } found
-                ? (Checked(image, found, options, hasSize), false)
-                : (ReplicaFormat.Create(image, options), true),
-            failure => (failure as ReplicaStoreException)?.Error is ReplicaStoreError.Busy or
-                ReplicaStoreError.AlreadyFormatted or ReplicaStoreError.HasContent,
-            s_patience, TimeProvider.System);
+    public static async Task<(Superblock Replica, bool IsNew)> FormatOnceAsync(
+        string image, ReplicaFormatOptions options, bool hasSize)
+    {
+        if (options.Overwrite)
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"--overwrite and {Repetition.IfNotExists.Name} exclude each other");
+        }
+
+        try
+        {
+            return await Polling.TryAsync(
+                () => ReplicaStore.TryReadSuperblock(image) is { } found
+                    ? (Checked(image, found, options, hasSize), false)
+                    : (ReplicaFormat.Create(image, options), true),
+                failure => (failure as ReplicaStoreException)?.Error is ReplicaStoreError.Busy or
+                    ReplicaStoreError.AlreadyFormatted or ReplicaStoreError.HasContent,
+                s_patience, TimeProvider.System).ConfigureAwait(false);
+        }
+        catch (ReplicaStoreException refusal) when (refusal.Error == ReplicaStoreError.HasContent)
+        {
+            // The store's advice to overwrite the image would destroy a qcow2 image.
+            RawImages.RequireUnlessReplica(image);
+            throw;
+        }
+    }
 
     private static Superblock Checked(
         string image, Superblock found, ReplicaFormatOptions wanted, bool hasSize)

@@ -22,6 +22,16 @@ internal static class RawImages
         }
     }
 
+    /// <summary>Examines an image that is about to be formatted, if it exists.</summary>
+    public static void RequireUnlessReplica(string path)
+    {
+        if (File.Exists(path) && !IsReplica(path))
+        {
+            using BlockImage image = BlockImage.Open(path, readOnly: true, DirectMode.Off);
+            Require(image);
+        }
+    }
+
     /// <summary>Examines an image that is about to be served alone.</summary>
     public static void RequireForServing(BlockImage image)
     {

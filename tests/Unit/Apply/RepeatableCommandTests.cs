@@ -147,6 +147,23 @@ public sealed class RepeatableCommandTests
         Assert.Contains("replica is 1, not 2", text);
     }
 
+    [Fact]
+    public async Task AnImageOfAnotherFormatIsNamedAndKept()
+    {
+        using var temp = new TempDirectory();
+        using var said = new StringWriter();
+        string image = Path.Combine(temp.Root, "a.img");
+        Assert.Equal(0, Programs.Run("qemu-img", out _, "create", "-f", "qcow2", image, "1M"));
+        _ = await AdminHost.Command.InvokeAsync(
+            [
+                "replica", "format", image, "--size", "1M", "--cluster", new string('1', 32),
+                "--volume", new string('2', 32), "--replica", "1", "--if-not-exists",
+            ],
+            new CommandSurroundings { Output = said, Error = said });
+        Assert.Contains("is a qcow2 image", said.ToString());
+        Assert.Equal([image], Directory.GetFiles(temp.Root));
+    }
+
     private static IEnumerable<string> OptionsOf(string command) =>
         s_commands[command].Options.Select(option => option.Name);
 
