@@ -55,6 +55,12 @@ internal static class DiskProbe
         {
             throw new CommandException(ExitCode.NotFound, $"there is no directory {directory}");
         }
+        catch (IOException full) when (full.HResult is Errno.ENOSPC or Errno.EDQUOT)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"the disk of {directory} is full: its check needs {Sizes.Format(FileBytes)}; free some " +
+                "space, or choose another directory");
+        }
         catch (SystemCallException failure)
         {
             throw new CommandException(

@@ -90,6 +90,25 @@ public sealed class DiskProbeTests
     }
 
     [Fact]
+    public void AFullDiskIsNamedAndKeepsNoProbe()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may mount a small filesystem");
+        using var directory = new TempDirectory();
+        Assert.Equal(0, Programs.Run("mount", out _, "-t", "tmpfs", "-o", "size=4m", "tmpfs", directory.Root));
+        try
+        {
+            CommandException refusal = Assert.Throws<CommandException>(
+                () => DiskProbe.Run(directory.Root, TimeProvider.System));
+            Assert.StartsWith($"the disk of {directory.Root} is full", refusal.Message);
+            Assert.Empty(Directory.GetFiles(directory.Root));
+        }
+        finally
+        {
+            _ = Programs.Run("umount", out _, directory.Root);
+        }
+    }
+
+    [Fact]
     public void AMissingDirectoryIsNamed()
     {
         CommandException refusal = Assert.Throws<CommandException>(
