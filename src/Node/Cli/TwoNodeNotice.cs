@@ -32,6 +32,7 @@ internal static class TwoNodeNotice
                   The data of a volume with two replicas survives the loss of either disk.
                   Its service does not survive a node that is down: with a write quorum of 2, I/O waits
                     until the node returns or an operator accepts its loss. Nothing fails over.
+                    With '--degrade auto', {voter.Name} can go on alone, but the other node cannot.
                   Only {voter.Name} keeps the metadata: while it is down, nothing can be attached or changed.
                     Keep a copy of its data directory, without 'replicas', or the loss of its disk ends the
                     cluster.
