@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Threading.Channels;
@@ -78,7 +79,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
         await using PeerConnector connector = Make();
         connector.Start();
         (await NextAsync(TimeSpan.Zero)).SetResult(HandConnection.WithoutPipes());
-        _ = await NextAsync(new PeerConnectorOptions().AttemptLimit + TimeSpan.FromSeconds(3));
+        _ = await NextAsync(2 * new PeerConnectorOptions().AttemptLimit);
         Assert.Equal(1, Volatile.Read(ref _givenUp));
     }
 
@@ -114,7 +115,8 @@ public sealed class PeerConnectorTests : IConnectionFactory
         }
     }
 
-    // Time advances only while a timer is pending, so a slow machine does not change the result.
+    // Time advances only while a timer is due, so a slow machine does not change the result. The timer of
+    // an attempt that has just failed may not be disposed yet, but it is longer than any pause.
     private async Task<TaskCompletionSource<ConnectionContext>> NextAsync(TimeSpan within)
     {
         var step = TimeSpan.FromMilliseconds(20);
@@ -123,7 +125,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
         for (int idle = 0; !_attempts.Reader.TryRead(out attempt); idle++)
         {
             await Task.Yield();
-            if (idle % 1000 == 999 && within > TimeSpan.Zero && _time.PendingCount > 0)
+            if (idle % 1000 == 999 && within > TimeSpan.Zero && _time.IsAnyDueWithin(within))
             {
                 Assert.True(_time.GetUtcNow() < end);
                 _time.Advance(step);
@@ -133,12 +135,13 @@ public sealed class PeerConnectorTests : IConnectionFactory
         return attempt;
     }
 
-    /// <summary>Knows how many timers have not fired.</summary>
+    /// <summary>Knows the timers that have not fired.</summary>
     private sealed class CountedTime : FakeTimeProvider
     {
-        private int _pending;
+        private readonly ConcurrentDictionary<CountedTimer, TimeSpan> _dueTimes = [];
 
-        public int PendingCount => Volatile.Read(ref _pending);
+        public bool IsAnyDueWithin(TimeSpan limit) =>
+            _dueTimes.Values.Any(due => due != Timeout.InfiniteTimeSpan && due <= limit);
 
         public override ITimer CreateTimer(
             TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
@@ -156,16 +159,9 @@ public sealed class PeerConnectorTests : IConnectionFactory
 
         private sealed class CountedTimer(CountedTime time) : ITimer
         {
-            private int _isPending;
-
             public ITimer? Inner { get; set; }
 
-            public void Set(TimeSpan dueTime)
-            {
-                int pending = dueTime == Timeout.InfiniteTimeSpan ? 0 : 1;
-                int before = Interlocked.Exchange(ref _isPending, pending);
-                _ = Interlocked.Add(ref time._pending, pending - before);
-            }
+            public void Set(TimeSpan dueTime) => time._dueTimes[this] = dueTime;
 
             public bool Change(TimeSpan dueTime, TimeSpan period)
             {
