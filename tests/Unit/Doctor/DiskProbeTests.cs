@@ -94,7 +94,7 @@ public sealed class DiskProbeTests
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may mount a small filesystem");
         using var directory = new TempDirectory();
-        Assert.Equal(0, Programs.Run("mount", out _, "-t", "tmpfs", "-o", "size=4m", "tmpfs", directory.Root));
+        Assert.Equal(0, Programs.Run("mount", out _, "-t", "tmpfs", "-o", "size=4m", "none", directory.Root));
         try
         {
             CommandException refusal = Assert.Throws<CommandException>(
