@@ -13,6 +13,7 @@ namespace Ublk.Tests.Unit.Wire.Sessions;
 public sealed class PeerConnectorTests : IConnectionFactory
 {
     private static readonly SessionEnd s_lost = new(SessionEndCause.Lost, CloseReason.Failed, "it broke");
+    private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(3);
 
     private readonly CountedTime _time = new();
     private readonly Channel<TaskCompletionSource<ConnectionContext>> _attempts =
@@ -109,8 +110,10 @@ public sealed class PeerConnectorTests : IConnectionFactory
 
     private static async Task Until(Func<bool> isSo)
     {
+        using var late = new CancellationTokenSource(s_patience);
         while (!isSo())
         {
+            late.Token.ThrowIfCancellationRequested();
             await Task.Yield();
         }
     }
@@ -121,18 +124,18 @@ public sealed class PeerConnectorTests : IConnectionFactory
     {
         var step = TimeSpan.FromMilliseconds(20);
         DateTimeOffset end = _time.GetUtcNow() + within;
-        TaskCompletionSource<ConnectionContext>? attempt;
-        for (int idle = 0; !_attempts.Reader.TryRead(out attempt); idle++)
+        int idle = 0;
+        await Until(() =>
         {
-            await Task.Yield();
-            if (idle % 1000 == 999 && within > TimeSpan.Zero && _time.IsAnyDueWithin(within))
+            if (++idle % 1000 == 0 && within > TimeSpan.Zero)
             {
-                Assert.True(_time.GetUtcNow() < end);
-                _time.Advance(step);
+                _time.AdvanceIfAnyIsDue(within, step);
+                Assert.True(_time.GetUtcNow() <= end);
             }
-        }
 
-        return attempt;
+            return _attempts.Reader.Count > 0;
+        });
+        return await _attempts.Reader.ReadAsync();
     }
 
     /// <summary>Knows the timers that have not fired.</summary>
@@ -140,12 +143,22 @@ public sealed class PeerConnectorTests : IConnectionFactory
     {
         private readonly ConcurrentDictionary<CountedTimer, TimeSpan> _dueTimes = [];
 
-        public bool IsAnyDueWithin(TimeSpan limit) =>
-            _dueTimes.Values.Any(due => due != Timeout.InfiniteTimeSpan && due <= limit);
+        // A timer must not count as due before it runs, or the clock would go on without it.
+        private readonly Lock _lock = new();
+
+        public void AdvanceIfAnyIsDue(TimeSpan within, TimeSpan step)
+        {
+            using Lock.Scope held = _lock.EnterScope();
+            if (_dueTimes.Values.Any(due => due != Timeout.InfiniteTimeSpan && due <= within))
+            {
+                Advance(step);
+            }
+        }
 
         public override ITimer CreateTimer(
             TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
+            using Lock.Scope held = _lock.EnterScope();
             var timer = new CountedTimer(this);
             timer.Set(dueTime);
             timer.Inner = base.CreateTimer(
@@ -165,6 +178,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
 
             public bool Change(TimeSpan dueTime, TimeSpan period)
             {
+                using Lock.Scope held = time._lock.EnterScope();
                 Set(dueTime);
                 return Inner!.Change(dueTime, period);
             }
