@@ -57,6 +57,10 @@ public sealed class RingConnectionListenerFactory(RingTransport transport, RingL
 /// <summary>Accepts connections for a loop. From any thread, one accept at a time.</summary>
 public sealed class RingConnectionListener : IConnectionListener
 {
+    // Unlike TCP's, this buffer does not grow by itself. If it takes a whole long reply, the server reads the
+    // next one from its disk while the client copies. The kernel limits it to net.core.wmem_max.
+    private const int UnixSendBufferBytes = 1 << 20;
+
     private readonly RingTransport _transport;
     private readonly RingListenerOptions _options;
     private readonly Socket _socket;
@@ -150,7 +154,11 @@ public sealed class RingConnectionListener : IConnectionListener
 
         try
         {
-            if (socket.AddressFamily != AddressFamily.Unix)
+            if (socket.AddressFamily == AddressFamily.Unix)
+            {
+                socket.SendBufferSize = UnixSendBufferBytes;
+            }
+            else
             {
                 socket.NoDelay = true;
             }

@@ -55,6 +55,23 @@ public sealed class TransportFactoryTests
     }
 
     [Fact]
+    public async Task AUnixSocketTakesALongReplyBeforeItsClientReads()
+    {
+        // More than a socket's default of 208 KiB, less than the 416 that older kernels allow.
+        const int ReplyBytes = 300 << 10;
+        using var directory = new TempDirectory();
+        await using LiveTransport live = await LiveTransport.Start(new RingTransportOptions());
+        await using IConnectionListener listener = await live.Listen(isUnix: true, directory);
+        using var client = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        await client.ConnectAsync(listener.EndPoint);
+        await using ConnectionContext server = (await listener.AcceptAsync())!;
+        _ = await live.Run(() => server.Transport.Output.WriteAsync(Pattern.Bytes(ReplyBytes)).AsTask());
+        Assert.Equal(ReplyBytes, await Polling.AskAsync(
+            () => client.Available, bytes => bytes < ReplyBytes, TimeSpan.FromSeconds(30),
+            TimeProvider.System));
+    }
+
+    [Fact]
     public async Task NobodyAnswers()
     {
         using var directory = new TempDirectory();
