@@ -16,6 +16,9 @@ namespace Ublk.Node.Peers;
 /// <param name="book">The current addresses.</param>
 internal sealed class PeerClients(NodeCredentials credentials, AddressBook book) : IMetadataPeers, IDisposable
 {
+    // Two, so that a peer whose answers are only a little late still gets every heartbeat.
+    private const int MaxUnansweredBeats = 2;
+
     // A hung node must not keep the caller from trying the next one. It may still carry out the request when
     // it resumes.
     private static readonly TimeSpan s_beatLimit = TimeSpan.FromSeconds(1);
@@ -30,6 +33,9 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
 
     // Addresses of peers that this node refused, and should ask for an introduction.
     private readonly ConcurrentDictionary<string, bool> _refused = new(StringComparer.Ordinal);
+
+    // How many heartbeats each address was sent since it last answered one, however late.
+    private readonly ConcurrentDictionary<string, int> _unansweredBeats = new(StringComparer.Ordinal);
 
     /// <summary>The current addresses.</summary>
     public AddressBook Addresses => book;
@@ -64,15 +70,15 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
             JsonSerializer.SerializeToUtf8Bytes(order, PeerJson.Default.CertifyOrder),
             PeerJson.Default.CertifyAnswer, late), cancellationToken);
 
-    /// <summary>Sends a heartbeat to a node.</summary>
+    /// <summary>
+    /// Sends a heartbeat to a node. If the last ones are unanswered, the node must first answer another
+    /// request. Otherwise a node that receives nothing would seem alive while it has idle connections.
+    /// </summary>
     /// <param name="address">The node's address.</param>
     /// <param name="beat">The heartbeat.</param>
     /// <exception cref="MetadataException">The request failed.</exception>
     public Task TellAsync(string address, Heartbeat beat) =>
-        AskWithinAsync(s_beatLimit, address, late => AskPatientlyAsync(
-            RouteTo(address), PeerRoutes.Heartbeat,
-            JsonSerializer.SerializeToUtf8Bytes(beat, PeerJson.Default.Heartbeat),
-            PeerJson.Default.VoterList, late), CancellationToken.None);
+        AskWithinAsync(s_beatLimit, address, late => BeatAsync(address, beat, late), CancellationToken.None);
 
     /// <inheritdoc/>
     public Task<CommandAnswer> ProposeAsync(
@@ -149,6 +155,28 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
             JsonSerializer.SerializeToUtf8Bytes(new VoterList(voters), PeerJson.Default.VoterList),
             PeerJson.Default.VoterList, late), cancellationToken);
 
+    private async Task<byte[]> BeatAsync(string address, Heartbeat beat, CancellationToken cancellationToken)
+    {
+        if (_unansweredBeats.GetValueOrDefault(address) >= MaxUnansweredBeats)
+        {
+            _ = await LingerAsync(late => AnsweredAsync(PeerRoutes.Authority, null, late), cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(beat, PeerJson.Default.Heartbeat);
+        _ = _unansweredBeats.AddOrUpdate(address, 1, (_, count) => count + 1);
+        return await LingerAsync(late => AnsweredAsync(PeerRoutes.Heartbeat, body, late), cancellationToken)
+            .ConfigureAwait(false);
+
+        async Task<byte[]> AnsweredAsync(string path, byte[]? sent, CancellationToken late)
+        {
+            byte[] answer = await AskAsync(RouteTo(address), way => way.AskAsync(path, sent, late), late)
+                .ConfigureAwait(false);
+            _ = _unansweredBeats.TryRemove(address, out _);
+            return answer;
+        }
+    }
+
     private static async Task<T> AskWithinAsync<T>(
         TimeSpan limit, string address, Func<CancellationToken, Task<T>> ask,
         CancellationToken cancellationToken)
@@ -168,35 +196,40 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
 
     // For frequent requests that do no harm if they come late. Cancelling one would close its connection, and
     // a peer that is only slow would be made slower still by a handshake for each.
-    private async Task<T> AskPatientlyAsync<T>(
-        Route route, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+    private static async Task<T> LingerAsync<T>(
+        Func<CancellationToken, Task<T>> ask, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        return await LingerAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        return await OutliveAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
 
-        async Task<T> LingerAsync()
+        async Task<T> OutliveAsync()
         {
             using var late = new CancellationTokenSource();
             using CancellationTokenRegistration leaving =
                 cancellationToken.Register(() => late.CancelAfter(s_lingerLimit));
-            return await AskAsync(route, path, body, type, late.Token).ConfigureAwait(false);
+            return await ask(late.Token).ConfigureAwait(false);
         }
     }
 
+    private Task<T> AskPatientlyAsync<T>(
+        Route route, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
+        LingerAsync(
+            late => AskAsync(route, way => way.AskAsync(path, body, type, late), late), cancellationToken);
+
     private Task<T> AskAsync<T>(
         string address, string path, byte[]? body, JsonTypeInfo<T> type,
-        CancellationToken cancellationToken) =>
-            AskAsync(RouteTo(address), path, body, type, cancellationToken);
+        CancellationToken cancellationToken) => AskAsync(
+            RouteTo(address), way => way.AskAsync(path, body, type, cancellationToken), cancellationToken);
 
     private async Task<T> AskAsync<T>(
-        Route route, string path, byte[]? body, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+        Route route, Func<PeerHttp, Task<T>> ask, CancellationToken cancellationToken)
     {
         string address = route.Address;
         try
         {
             try
             {
-                return await To(route).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
+                return await ask(To(route)).ConfigureAwait(false);
             }
             catch (PeerHttpException) when (_refused.TryRemove(address, out _))
             {
@@ -208,7 +241,7 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
                 }
             }
 
-            return await To(route).AskAsync(path, body, type, cancellationToken).ConfigureAwait(false);
+            return await ask(To(route)).ConfigureAwait(false);
         }
         catch (PeerHttpException failure)
         {
