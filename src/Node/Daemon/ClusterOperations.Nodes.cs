@@ -2,7 +2,6 @@ using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
-using Ublk.Uring;
 using Ublk.Wire.Ids;
 using static Ublk.Node.Daemon.ClusterAccess;
 
@@ -11,8 +10,6 @@ namespace Ublk.Node.Daemon;
 /// <content>Nodes and join tokens.</content>
 internal sealed partial class ClusterOperations
 {
-    private static readonly TimeSpan s_keySpreadLimit = TimeSpan.FromSeconds(2);
-
     /// <inheritdoc/>
     public async Task<NodeView> BeginNodeAsync(NodeRequest request, CancellationToken cancellationToken)
     {
@@ -131,13 +128,6 @@ internal sealed partial class ClusterOperations
             new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken)
             .ConfigureAwait(false);
         _events.Add("key-rotated", node, $"node {node} has a new key; the old one is refused");
-        if (record.Id == Node.Identity.Node)
-        {
-            // The operator's next command may ask a node that has not learnt the new key yet.
-            await Task.WhenAll(state.Nodes.Where(other => other.Standing != NodeStanding.Removed)
-                .Select(other => UntilAcceptedByAsync(other, cancellationToken))).ConfigureAwait(false);
-        }
-
         return await NodeAsync(node, cancellationToken).ConfigureAwait(false);
     }
 
@@ -178,19 +168,4 @@ internal sealed partial class ClusterOperations
             now => now.Standing == standing && now.Maintenance is not { EndsCordon: true } ? null
                 : new ChangeNode(now.Id, now.Version) { Standing = standing },
             cancellationToken);
-
-    private async Task UntilAcceptedByAsync(NodeRecord other, CancellationToken cancellationToken)
-    {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(s_keySpreadLimit);
-        _ = await Polling.AskAsync(IsRefusedAsync, refused => refused, s_keySpreadLimit, TimeProvider.System)
-            .ConfigureAwait(false);
-
-        async Task<bool> IsRefusedAsync()
-        {
-            Task asked = Node.Agents.Of(other).ReportAsync(late.Token);
-            await asked.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            return asked.Exception?.InnerException is CommandException { Code: ExitCode.NoPermission };
-        }
-    }
 }

@@ -62,6 +62,15 @@ internal sealed class ClusterTrust(
         return isNew;
     }
 
+    /// <summary>
+    /// The member that a certificate of the cluster's authority names, if only its key is unknown here. The
+    /// member's introduction may vouch for that key.
+    /// </summary>
+    /// <param name="certificate">A peer's certificate.</param>
+    public NodeRecord? MemberWithOtherKey(X509Certificate2 certificate) =>
+        IsIssued(certificate, []) && ClusterAuthority.NodeOf(certificate) is { } node &&
+        state().Node(node.Value) is { } member && !IsKeyOf(member, certificate) ? member : null;
+
     // Cached per certificate object, which a connection keeps and which never changes. Expiry is checked
     // separately so that it can be reported. The start time is not checked: the cluster knows the key, and a
     // host whose clock is behind after a power cut must still reach the others.

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
@@ -10,7 +9,6 @@ using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.Logging;
@@ -32,7 +30,6 @@ internal sealed class PeerServer : IAsyncDisposable
 {
     private const long MaxBodyBytes = 4 << 20;
     private const int MaxConnections = 256;
-    private const int MaxTold = 1000;
 
     // Unauthenticated clients must not hold connections for long. Nodes close idle ones sooner.
     private static readonly TimeSpan s_requestLimit = TimeSpan.FromSeconds(5);
@@ -41,12 +38,13 @@ internal sealed class PeerServer : IAsyncDisposable
 
     private readonly WebApplication _app;
     private readonly PeerServices _services;
-    private readonly ConcurrentDictionary<(string Peer, string Refusal), bool> _told = [];
+    private readonly PeerGuard _guard;
 
     private PeerServer(WebApplication app, PeerServices services)
     {
         _app = app;
         _services = services;
+        _guard = new PeerGuard(services.Credentials.Trust, services.Addresses, services.Log);
     }
 
     /// <summary>Listens.</summary>
@@ -103,8 +101,8 @@ internal sealed class PeerServer : IAsyncDisposable
             if (path is not
                 (PeerRoutes.Authority or PeerRoutes.Join or PeerRoutes.JoinAsWitness or PeerRoutes.Certify))
             {
-                RefuseStrangers(context);
-                span = PeerSpans.Answer(context.Request, path);
+                span = await _guard.RefusalOfAsync(context).ConfigureAwait(false) is { } refusal
+                    ? throw _guard.Refuse(context, refusal) : PeerSpans.Answer(context.Request, path);
             }
 
             await RouteAsync(path, context).ConfigureAwait(false);
@@ -129,26 +127,11 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    private void RefuseStrangers(HttpContext context)
-    {
-        if (RefusalOf(context) is { } refusal)
-        {
-            TellOnce(context.Connection.RemoteIpAddress?.ToString() ?? "unknown", refusal);
-            throw new CommandException(ExitCode.NoPermission, $"this node refuses its peer: {refusal}");
-        }
-    }
-
-    private string? RefusalOf(HttpContext context) => ShownBy(context) is { } shown
-        ? _services.Credentials.Trust.Identify(shown, []).Refusal : "it shows no certificate";
-
-    private static X509Certificate2? ShownBy(HttpContext context) =>
-        context.Features.Get<ITlsConnectionFeature>()?.ClientCertificate;
-
     // A trusted node may request a certificate for any node; a peer whose certificate is refused, only for
     // its own key.
     private async Task<CertifyAnswer> CertifyAsync(HttpContext context, CertifyOrder order)
     {
-        if (RefusalOf(context) is not { } refusal)
+        if (await _guard.RefusalOfAsync(context).ConfigureAwait(false) is not { } refusal)
         {
             return new CertifyAnswer(_services.Join.Certify(order));
         }
@@ -156,22 +139,13 @@ internal sealed class PeerServer : IAsyncDisposable
         try
         {
             return await _services.Join.ReadmitAsync(
-                order, ShownBy(context) is { } shown ? ClusterAuthority.HashOf(shown.PublicKey) : null,
+                order,
+                PeerGuard.ShownBy(context) is { } shown ? ClusterAuthority.HashOf(shown.PublicKey) : null,
                 context.RequestAborted).ConfigureAwait(false);
         }
         catch (CommandException)
         {
-            RefuseStrangers(context);
-            throw;
-        }
-    }
-
-    // Keeps repeated requests, or requests from many addresses, from filling the log.
-    private void TellOnce(string peer, string refusal)
-    {
-        if (_told.Count < MaxTold && _told.TryAdd((peer, refusal), true))
-        {
-            PeerLog.Refused(_services.Log, peer, refusal);
+            throw _guard.Refuse(context, refusal);
         }
     }
 

@@ -1,6 +1,9 @@
+using System.Net;
 using System.Security.Cryptography;
+using Microsoft.Extensions.Logging.Abstractions;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Node.Daemon;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
@@ -68,6 +71,40 @@ public sealed class RotationTests
         await cluster.AllAnswerAsync();
         Assert.DoesNotContain(
             Assert.Single(first.Runtime.Metadata.State.Node(2)!.Keys), keys, StringComparer.Ordinal);
+    }
+
+    // The second server stands for a node that has not yet read of the rotation.
+    [Fact]
+    public async Task ANewKeyIsAcceptedBeforeItsRotationIsKnownAndTheOldOneIsRefusedAfterwards()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);
+        CalendarNode rotated = cluster.Nodes[0];
+        RunningNode other = cluster.Nodes[1].Runtime;
+        ClusterState before = await other.Metadata.ReadAsync(CancellationToken.None);
+        string behind = cluster.NewNode().Address;
+        await using PeerServer server = await PeerServer.StartAsync(
+            (IPEndPoint)NodePorts.Http(behind),
+            new PeerServices
+            {
+                Credentials = new NodeCredentials(other.Directory, () => before, cluster.Clock),
+                Metadata = other.Metadata,
+                Addresses = other.Addresses,
+                Agent = other.Agent,
+                Control = other.Control,
+                Join = null!,
+                Logs = NullLoggerFactory.Instance,
+                Log = NullLogger.Instance,
+            });
+        using var former = new PeerHttp(
+            cluster.Nodes[1].Address, rotated.Runtime.Credentials.Tls.Certificate(), _ => default);
+
+        _ = await rotated.Operations.RotateAsync(rotated.Name, CancellationToken.None);
+        _ = await new RemoteAgent(rotated.Runtime.Peers.To(behind), "b").ReportAsync(CancellationToken.None);
+
+        _ = await other.Metadata.ReadAsync(CancellationToken.None);
+        CommandException refused = await Assert.ThrowsAsync<CommandException>(
+            () => new RemoteAgent(former, "b").ReportAsync(CancellationToken.None));
+        Assert.Contains("or was revoked", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
