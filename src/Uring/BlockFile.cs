@@ -91,7 +91,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         int slot = Rent(completion);
         if (_inline is null)
         {
-            _loop.Submit(Entries.DataSync(_ringFile), this, (ulong)slot);
+            _loop.Submit(Entries.DataSync(_ringFile), this, (ulong)slot, isDisk: true);
         }
         else
         {
@@ -204,7 +204,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
             _ => Entries.Write(
                 _ringFile, transfer.Buffer, transfer.OffsetBytes, transfer.Kind == TransferKind.WriteSync),
         };
-        _loop.Submit(entry, this, (ulong)slot);
+        _loop.Submit(entry, this, (ulong)slot, isDisk: true);
     }
 
     private void Allocate(

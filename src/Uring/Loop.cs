@@ -35,6 +35,7 @@ public sealed partial class Loop : IDisposable
     private readonly TimeProvider _time;
     private readonly int _threadId = Environment.CurrentManagedThreadId;
     private int _reserved;
+    private int _diskOperations;
     private int _roundsWithoutEnter;
     private bool _isDisposed;
 
@@ -98,13 +99,17 @@ public sealed partial class Loop : IDisposable
     /// <param name="entry">The entry; its user data is set here.</param>
     /// <param name="handler">Completion callback.</param>
     /// <param name="token">Passed to the callback.</param>
+    /// <param name="isDisk">Whether it goes to a disk, so that waiting for it counts as iowait.</param>
     /// <exception cref="InvalidOperationException">More are in flight than the loop holds.</exception>
-    public OperationId Submit(in SubmissionEntry entry, IRingCompletion handler, ulong token)
+    public OperationId Submit(
+        in SubmissionEntry entry, IRingCompletion handler, ulong token, bool isDisk = false)
     {
         AssertOwner();
         ref Operation operation = ref _operations.Rent(out int slot);
         operation.Handler = handler;
         operation.Token = token;
+        operation.IsDisk = isDisk;
+        _diskOperations += isDisk ? 1 : 0;
         var id = new OperationId(_operations.IdOf(slot));
         SubmissionEntry copy = entry;
         copy.UserData = id.Value;
@@ -294,6 +299,7 @@ public sealed partial class Loop : IDisposable
         ulong token = operation.Token;
         if ((completion.Flags & CompletionFlags.More) == CompletionFlags.None)
         {
+            _diskOperations -= operation.IsDisk ? 1 : 0;
             _operations.Return(slot);
         }
 
@@ -325,7 +331,7 @@ public sealed partial class Loop : IDisposable
 
     private void Enter(uint wait, TimeSpan? limit)
     {
-        int result = Ring.Enter(wait, limit);
+        int result = Ring.Enter(wait, limit, isForDisk: _diskOperations > 0);
         if (result < 0 && result != -Errno.ETIME)
         {
             throw new SystemCallException("io_uring_enter", result);
@@ -339,6 +345,7 @@ public sealed partial class Loop : IDisposable
     {
         public IRingCompletion Handler;
         public ulong Token;
+        public bool IsDisk;
     }
 
     private sealed class WakeReader(Loop loop) : IRingCompletion

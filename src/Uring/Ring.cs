@@ -21,7 +21,7 @@ public readonly record struct RingOptions(uint Entries = 256, uint CompletionEnt
 /// ring belongs to the thread that created it, from set-up to disposal; a control ring may be used by one
 /// thread at a time. Source: <c>linux/io_uring.h</c>, kernel 5.11 and later.
 /// </summary>
-public sealed unsafe class Ring : IDisposable
+public sealed unsafe partial class Ring : IDisposable
 {
     /// <summary>The largest registered buffer table the kernel takes (IORING_MAX_REG_BUFFERS).</summary>
     public const int BufferTableLimit = 16384;
@@ -30,6 +30,7 @@ public sealed unsafe class Ring : IDisposable
     private const uint SqFlagCqOverflow = 1 << 1;
     private const uint FeatureSingleMap = 1 << 0;
     private const uint FeatureExtArg = 1 << 8;
+    private const uint FeatureNoIoWait = 1 << 17;
 
     // Best first. Each step drops flags that an older kernel does not support.
     private static readonly SetupFlags[] s_ladder =
@@ -59,6 +60,7 @@ public sealed unsafe class Ring : IDisposable
     {
         _file = file;
         SetupFlags = parameters.Flags;
+        CanWaitIdle = (parameters.Features & FeatureNoIoWait) != 0;
         _entryBytes = SetupFlags.HasFlag(SetupFlags.Sqe128) ? 128 : SubmissionEntry.SizeBytes;
         EntryCount = parameters.SqEntries;
         CompletionCount = parameters.CqEntries;
@@ -93,6 +95,9 @@ public sealed unsafe class Ring : IDisposable
 
     /// <summary>The flags the kernel granted.</summary>
     public SetupFlags SetupFlags { get; }
+
+    /// <summary>Whether the kernel can count a wait as idle time instead of iowait (6.15).</summary>
+    public bool CanWaitIdle { get; }
 
     /// <summary>Submission entries.</summary>
     public uint EntryCount { get; }
@@ -216,8 +221,11 @@ public sealed unsafe class Ring : IDisposable
     /// </summary>
     /// <param name="waitCount">Completions to wait for; 0 returns at once.</param>
     /// <param name="timeout">Longest wait; null waits for ever.</param>
-    public int Enter(uint waitCount, TimeSpan? timeout = null)
+    /// <param name="isForDisk">Whether the wait counts as iowait, which also raises the CPU's clock.</param>
+    public int Enter(uint waitCount, TimeSpan? timeout = null, bool isForDisk = false)
     {
+        EnterFlags flags = EnterFlags.GetEvents | EnterFlags.ExtArg |
+            (CanWaitIdle && !isForDisk ? EnterFlags.NoIoWait : EnterFlags.None);
         Volatile.Write(ref *_sqTail, _localTail);
         KernelTimespec timespec = default;
         GetEventsArgument argument = default;
@@ -233,8 +241,7 @@ public sealed unsafe class Ring : IDisposable
         {
             EnterCount++;
             int result = Libc.RingEnter(
-                _file.Fd, PendingCount, waitCount, (uint)(EnterFlags.GetEvents | EnterFlags.ExtArg),
-                &argument, (nuint)sizeof(GetEventsArgument));
+                _file.Fd, PendingCount, waitCount, (uint)flags, &argument, (nuint)sizeof(GetEventsArgument));
             if (result >= 0)
             {
                 _submittedTail += (uint)result;
@@ -285,85 +292,6 @@ public sealed unsafe class Ring : IDisposable
     /// <summary>Whether completions wait in the kernel because the queue overflowed.</summary>
     public bool HasOverflow => (Volatile.Read(ref *_sqFlags) & SqFlagCqOverflow) != 0;
 
-    /// <summary>Registers an empty buffer table; returns 0 or −errno.</summary>
-    /// <param name="slots">Number of places, at most <see cref="BufferTableLimit"/>.</param>
-    internal int RegisterSparseBuffers(int slots)
-    {
-        var argument = new ResourceRegister
-        {
-            Count = (uint)slots,
-            Flags = ResourceRegister.Sparse,
-        };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.Buffers2, &argument, (uint)sizeof(ResourceRegister));
-    }
-
-    /// <summary>Fills or (length 0) empties one place of the buffer table; 0 or −errno.</summary>
-    internal int UpdateBuffer(int index, ulong address, long lengthBytes)
-    {
-        var vector = new IoVector { Base = address, Length = (ulong)lengthBytes };
-        return Update(RegisterOpcode.BuffersUpdate, index, &vector);
-    }
-
-    /// <summary>Registers an empty file table; returns 0 or −errno.</summary>
-    /// <param name="slots">Number of places.</param>
-    internal int RegisterSparseFiles(int slots)
-    {
-        var argument = new ResourceRegister
-        {
-            Count = (uint)slots,
-            Flags = ResourceRegister.Sparse,
-        };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.Files2, &argument, (uint)sizeof(ResourceRegister));
-    }
-
-    /// <summary>Puts a descriptor (or −1 to clear) into the file table; 0 or −errno.</summary>
-    internal int UpdateFile(int index, int fd) => Update(RegisterOpcode.FilesUpdate2, index, &fd);
-
-    /// <summary>Registers a ring of provided buffers; 0 or −errno.</summary>
-    internal int RegisterProvidedRing(ulong address, uint entries, ushort group)
-    {
-        var argument = new ProvidedRingRegister
-        {
-            RingAddress = address,
-            RingEntries = entries,
-            GroupId = group,
-        };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.ProvidedBufferRing, &argument, 1);
-    }
-
-    /// <summary>Removes a ring of provided buffers; 0 or −errno.</summary>
-    internal int UnregisterProvidedRing(ushort group)
-    {
-        var argument = new ProvidedRingRegister { GroupId = group };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.UnregisterProvidedBufferRing, &argument, 1);
-    }
-
-    /// <summary>Which opcodes this kernel knows, by number.</summary>
-    public bool[] ProbeOpcodes()
-    {
-        const int Count = 256;
-        byte* area = stackalloc byte[sizeof(ProbeHead) + Count * sizeof(ProbeOperation)];
-        new Span<byte>(area, sizeof(ProbeHead) + Count * sizeof(ProbeOperation)).Clear();
-        var supported = new bool[Count];
-        if (Libc.RingRegister(_file.Fd, (uint)RegisterOpcode.Probe, area, Count) < 0)
-        {
-            return supported;
-        }
-
-        var operations = (ProbeOperation*)(area + sizeof(ProbeHead));
-        for (int i = 0; i < ((ProbeHead*)area)->OperationCount; i++)
-        {
-            supported[operations[i].Opcode] =
-                (operations[i].Flags & ProbeOperation.Supported) != 0;
-        }
-
-        return supported;
-    }
-
     /// <summary>
     /// Closes the ring. Unmap first: a mapping keeps the ring, and with it every descriptor that its
     /// pending commands hold.
@@ -373,19 +301,6 @@ public sealed unsafe class Ring : IDisposable
         _entries.Dispose();
         _rings.Dispose();
         _file.Dispose();
-    }
-
-    private int Update(RegisterOpcode opcode, int index, void* data)
-    {
-        var argument = new ResourceUpdate
-        {
-            Offset = (uint)index,
-            Data = (ulong)data,
-            Count = 1,
-        };
-        int result = Libc.RingRegister(
-            _file.Fd, (uint)opcode, &argument, (uint)sizeof(ResourceUpdate));
-        return Math.Min(result, 0);
     }
 
     // Offsets come from the kernel; they are checked before they become pointers.

@@ -114,6 +114,7 @@ internal enum EnterFlags : uint
     None = 0,
     GetEvents = 1 << 0,
     ExtArg = 1 << 3,
+    NoIoWait = 1 << 7,
 }
 
 /// <summary>Opcodes of the register call (<c>IORING_REGISTER_*</c>).</summary>

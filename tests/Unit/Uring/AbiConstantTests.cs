@@ -60,6 +60,7 @@ public sealed partial class AbiConstantTests
         EnterFlags
           GetEvents IORING_ENTER_GETEVENTS
           ExtArg IORING_ENTER_EXT_ARG
+          NoIoWait IORING_ENTER_NO_IOWAIT
         RegisterOpcode
           Probe IORING_REGISTER_PROBE
           Files2 IORING_REGISTER_FILES2
@@ -77,6 +78,7 @@ public sealed partial class AbiConstantTests
           SqFlagCqOverflow IORING_SQ_CQ_OVERFLOW
           FeatureSingleMap IORING_FEAT_SINGLE_MMAP
           FeatureExtArg IORING_FEAT_EXT_ARG
+          FeatureNoIoWait IORING_FEAT_NO_IOWAIT
           BufferTableLimit own IORING_MAX_REG_BUFFERS is inside the kernel
         ProvidedBuffers part
           BufferIdShift IORING_CQE_BUFFER_SHIFT

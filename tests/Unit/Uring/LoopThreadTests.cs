@@ -34,6 +34,27 @@ public sealed class LoopThreadTests
         await thread.StopAsync();
     }
 
+    // The kernel shows only how many threads of the whole host are in iowait, so these must outnumber others.
+    [Fact]
+    public async Task AnIdleLoopIsNotInIoWait()
+    {
+        const string Waiting = "procs_blocked ";
+        LoopThread[] threads = await Task.WhenAll(Enumerable.Range(0, 200)
+            .Select(_ => LoopThread.StartAsync(s_options, TimeProvider.System, _ => { })));
+        try
+        {
+            Assert.SkipUnless(threads[0].Loop.Ring.CanWaitIdle, "this kernel has no waits without iowait");
+            await Task.Delay(200, TestContext.Current.CancellationToken);
+            string line = (await File.ReadAllLinesAsync("/proc/stat", TestContext.Current.CancellationToken))
+                .Single(one => one.StartsWith(Waiting, StringComparison.Ordinal));
+            Assert.InRange(int.Parse(line[Waiting.Length..], provider: null), 0, threads.Length / 2);
+        }
+        finally
+        {
+            await Task.WhenAll(threads.Select(thread => thread.StopAsync()));
+        }
+    }
+
     [Fact]
     public async Task StaysOnItsProcessor()
     {
