@@ -26,11 +26,10 @@ internal sealed class UnwrittenRing : IDisposable
         // Only in the first round are the slots after the last record known to be unused.
         RingLayout layout = replica.Layout;
         ulong next = replica.Position.LastRecord + 1;
-        if (layout.IsLong && next < (ulong)layout.Records &&
-            metadata.TryFindHole(RingLayout.OffsetOfSlot((int)next), out long hole) &&
-            metadata.TryFindData(hole, out long data))
+        if (layout.IsLong && next < (ulong)layout.Records)
         {
-            _start = hole;
+            _start = metadata.NextHole(RingLayout.OffsetOfSlot((int)next));
+            long data = metadata.NextData(_start);
             _end = Math.Min(data - data % MetadataRecord.Bytes, layout.OffsetOfVaultSlot(0));
             _memory = _start < _end ? MemoryMapping.Allocate(StepBytes) : null;
         }

@@ -10,11 +10,8 @@ public static class FileHoles
     /// <param name="file">The file; its position moves.</param>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length, above 0.</param>
-    public static bool IsHole(this FileHandle file, long offsetBytes, long lengthBytes)
-    {
-        long data = Libc.Seek(file.Fd, offsetBytes, Libc.SeekData);
-        return data < 0 ? Libc.LastError == -Errno.ENXIO : data >= offsetBytes + lengthBytes;
-    }
+    public static bool IsHole(this FileHandle file, long offsetBytes, long lengthBytes) =>
+        file.NextData(offsetBytes) >= offsetBytes + lengthBytes;
 
     /// <summary>The first offset from a given one that may hold data; the maximum if there is none.</summary>
     /// <param name="file">The file; its position moves.</param>

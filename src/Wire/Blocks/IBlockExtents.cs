@@ -13,11 +13,7 @@ public readonly record struct BlockExtent(long LengthBytes, bool IsHole)
     /// <param name="offsetBytes">Below the size, a multiple of the logical block size.</param>
     public static BlockExtent In(BlockImage image, IBlockTarget target, long offsetBytes)
     {
-        long size = target.SizeBytes, rest = size - offsetBytes;
-        if (!image.TryFindData(offsetBytes, out long data))
-        {
-            return new BlockExtent(rest, IsHole: false);
-        }
+        long size = target.SizeBytes, rest = size - offsetBytes, data = image.NextData(offsetBytes);
 
         // A block that is stored in part is data.
         long blockMask = target.Limits.LogicalBlockBytes - 1;
@@ -27,7 +23,7 @@ public readonly record struct BlockExtent(long LengthBytes, bool IsHole)
             return new BlockExtent(hole, IsHole: true);
         }
 
-        long end = image.TryFindHole(data, out long next) ? (next + blockMask) & ~blockMask : size;
+        long end = (Math.Min(image.NextHole(data), size) + blockMask) & ~blockMask;
         return new BlockExtent(Math.Clamp(end - offsetBytes, blockMask + 1, rest), IsHole: false);
     }
 }

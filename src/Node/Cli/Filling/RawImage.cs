@@ -43,13 +43,13 @@ internal sealed class RawImage : IFrozenImage
         for (long at = 0; at < SizeBytes;)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            long start = _image.TryFindData(at, out long data) ? data : at;
+            long start = _image.NextData(at);
             if (start >= _image.SizeBytes)
             {
                 break;
             }
 
-            long end = _image.TryFindHole(start, out long hole) && hole > start ? hole : SizeBytes;
+            long hole = _image.NextHole(start), end = hole > start ? Math.Min(hole, SizeBytes) : SizeBytes;
             start = start / BlockBytes * BlockBytes;
             at = Math.Min(ImagePieces.RoundUp(end, BlockBytes), SizeBytes);
             ByteRange.Append(ranges, new ByteRange(start, at - start));
