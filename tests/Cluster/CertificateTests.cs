@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Net;
 using System.Text.Json;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

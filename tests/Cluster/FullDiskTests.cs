@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

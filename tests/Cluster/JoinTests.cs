@@ -6,6 +6,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Ublk.Node.Cli;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
 

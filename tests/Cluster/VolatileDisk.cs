@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Ublk.Testing;
 
 namespace Ublk.Tests.Cluster;
 

@@ -1,28 +1,41 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 
-namespace Ublk.Tests.Cluster;
+namespace Ublk.Testing;
 
 /// <summary>Waits for conditions.</summary>
-internal static class Wait
+public static class Wait
 {
     private static readonly TimeSpan s_usualLimit = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_shortPause = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_longPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Polls until a condition holds.</summary>
+    /// <summary>Polls until a condition within this process holds, for at most two minutes.</summary>
+    /// <param name="holds">The condition.</param>
+    /// <param name="problem">The failure message on timeout.</param>
+    public static Task UntilAsync(
+        Func<bool> holds, [CallerArgumentExpression(nameof(holds))] string problem = "") =>
+        PollAsync(() => Task.FromResult(holds()), () => problem, s_usualLimit, s_shortPause);
+
+    /// <summary>Polls another process until a condition holds.</summary>
     /// <param name="ask">The condition.</param>
     /// <param name="problem">The failure message on timeout.</param>
     /// <param name="limit">Longest wait; two minutes unless given.</param>
-    public static async Task UntilAsync(Func<Task<bool>> ask, Func<string> problem, TimeSpan? limit = null)
+    public static Task UntilAsync(Func<Task<bool>> ask, Func<string> problem, TimeSpan? limit = null) =>
+        PollAsync(ask, problem, limit ?? s_usualLimit, s_longPause);
+
+    private static async Task PollAsync(
+        Func<Task<bool>> ask, Func<string> problem, TimeSpan limit, TimeSpan pause)
     {
         long start = Stopwatch.GetTimestamp();
         while (!await ask())
         {
-            if (Stopwatch.GetElapsedTime(start) > (limit ?? s_usualLimit))
+            if (Stopwatch.GetElapsedTime(start) > limit)
             {
                 throw new TimeoutException(problem());
             }
 
-            await Task.Delay(s_pause);
+            await Task.Delay(pause);
         }
     }
 }

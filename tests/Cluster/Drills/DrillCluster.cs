@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Drills;

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.RegularExpressions;
+using Ublk.Testing;
 using Ublk.Wire.Security;
 using Xunit;
 

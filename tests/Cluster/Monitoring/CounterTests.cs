@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;

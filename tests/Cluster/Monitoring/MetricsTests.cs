@@ -1,6 +1,7 @@
 using System.Globalization;
 using Ublk.Node.Cli;
 using Ublk.Node.Monitoring.Metrics;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
 using Series = System.Collections.Generic.Dictionary<string, double>;

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Ublk.Node.Identity;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;

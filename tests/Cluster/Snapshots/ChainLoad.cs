@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Snapshots;

@@ -1,3 +1,5 @@
+using Ublk.Testing;
+
 namespace Ublk.Tests.Cluster.Snapshots;
 
 /// <summary>A volume hook that notes its freezes and thaws, and does at each what the test says.</summary>

@@ -3,6 +3,7 @@ using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Replication.Snapshots;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Snapshots;

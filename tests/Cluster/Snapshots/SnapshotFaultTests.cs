@@ -3,6 +3,7 @@ using Ublk.Node.Cli;
 using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.Shelved;
 

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Ublk.Node.Cli;
 using Ublk.Node.Contracts;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -133,7 +134,7 @@ public sealed class AdminApiTests
         host.Operations.Gate = gate.Task;
         Task<VolumeView>[] asked =
             [.. Enumerable.Range(0, 200).Select(i => host.Client.VolumeAsync($"v{i}", s_none))];
-        await Until(() => host.Operations.Calls.Count == asked.Length);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == asked.Length);
         gate.SetResult();
         VolumeView[] answers = await Task.WhenAll(asked).WaitAsync(AdminHost.Patience);
         Assert.All(answers, answer => Assert.Equal("web", answer.Name));
@@ -148,21 +149,11 @@ public sealed class AdminApiTests
         host.Operations.Gate = gate.Task;
         using var end = new CancellationTokenSource();
         Task<VolumeView> asked = host.Client.VolumeAsync("web", end.Token);
-        await Until(() => host.Operations.Calls.Count == 1);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == 1);
         await end.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => asked);
         await host.StopServerAsync();
         Assert.Empty(host.Logged);
-    }
-
-    /// <summary>Waits for a condition.</summary>
-    internal static async Task Until(Func<bool> isSo)
-    {
-        using var limit = new CancellationTokenSource(AdminHost.Patience);
-        while (!isSo())
-        {
-            await Task.Delay(5, limit.Token);
-        }
     }
 
     private static void Same<T>(

@@ -1,5 +1,6 @@
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -19,7 +20,7 @@ public sealed class AdminStreamTests
         for (ulong id = 7; id < 10; id++)
         {
             ValueTask<bool> next = events.MoveNextAsync();
-            await AdminApiTests.Until(() => host.Operations.Calls.Count == 1);
+            await Wait.UntilAsync(() => host.Operations.Calls.Count == 1);
             EventView happened = Happened(id, "line\nbreak: \"quoted\"");
             await host.Operations.Happened.Writer.WriteAsync(happened);
             Assert.True(await next.AsTask().WaitAsync(AdminHost.Patience));
@@ -66,7 +67,7 @@ public sealed class AdminStreamTests
         Task next = events.MoveNextAsync().AsTask();
         host.Operations.Gate = new TaskCompletionSource().Task;
         Task<JobView> job = host.Client.JobAsync(4, 5, s_none);
-        await AdminApiTests.Until(() => host.Operations.Calls.Count == 2);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == 2);
         await host.StopServerAsync().WaitAsync(AdminHost.Patience);
         CommandException met = await Assert.ThrowsAsync<CommandException>(() => next);
         Assert.Contains("disconnected", met.Message, StringComparison.Ordinal);
@@ -144,7 +145,7 @@ public sealed class AdminStreamTests
         host.Operations.Jobs.Enqueue(Samples.Job(1, JobStage.Running, "reading", 0, 0.2));
         using var end = new CancellationTokenSource();
         Task<CommandResult> run = host.RunAsync("job 4", null, null, end.Token);
-        await AdminApiTests.Until(() => host.Operations.Calls.Count > 1);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count > 1);
         host.Operations.Gate = new TaskCompletionSource().Task;
         await end.CancelAsync();
         CommandResult result = await run.WaitAsync(AdminHost.Patience);
@@ -160,7 +161,7 @@ public sealed class AdminStreamTests
         host.Operations.Gate = new TaskCompletionSource().Task;
         using var end = new CancellationTokenSource();
         Task<CommandResult> run = host.RunAsync("volume move web b", null, null, end.Token);
-        await AdminApiTests.Until(() => host.Operations.Calls.Count == 1);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == 1);
         await end.CancelAsync();
         CommandResult result = await run.WaitAsync(AdminHost.Patience);
         Assert.Equal((int)ExitCode.Interrupted, result.Code);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Time.Testing;
 using Ublk.Node.Cli;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -37,7 +38,7 @@ public sealed class CompletionTests
         var time = new FakeTimeProvider();
         var names = new CompletionNames();
         Task asked = names.AskAsync(() => new AdminClient(slow.SocketPath), time);
-        await AdminApiTests.Until(() => slow.Operations.Calls.Count == 1);
+        await Wait.UntilAsync(() => slow.Operations.Calls.Count == 1);
         Assert.False(asked.IsCompleted);
         time.Advance(TimeSpan.FromMilliseconds(300));
         await asked.WaitAsync(AdminHost.Patience);

@@ -3,6 +3,7 @@ using Ublk.Node.Cli.Snapshotting;
 using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Replication.Snapshots;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -67,7 +68,7 @@ public sealed class SnapshotReadingTests
         {
             cluster.Failure = round == 2 ? new CommandException(ExitCode.TimedOut, "no answer") : null;
             _time.Advance(s_period);
-            await AdminApiTests.Until(() => Count(cluster, "renew") == round);
+            await Wait.UntilAsync(() => Count(cluster, "renew") == round);
         }
 
         await reading.DisposeAsync();
@@ -84,9 +85,9 @@ public sealed class SnapshotReadingTests
         await using SnapshotReading reading = await OpenAsync(cluster);
         cluster.Gate = new TaskCompletionSource().Task;
         _time.Advance(s_period);
-        await AdminApiTests.Until(() => Count(cluster, "renew") == 1);
+        await Wait.UntilAsync(() => Count(cluster, "renew") == 1);
         _time.Advance(2 * s_period);
-        await AdminApiTests.Until(() => Count(cluster, "renew") == 2);
+        await Wait.UntilAsync(() => Count(cluster, "renew") == 2);
         cluster.Gate = Task.CompletedTask;
     }
 
@@ -97,7 +98,7 @@ public sealed class SnapshotReadingTests
         SnapshotReading reading = await OpenAsync(cluster);
         cluster.Gate = new TaskCompletionSource().Task;
         Task closing = reading.DisposeAsync().AsTask();
-        await AdminApiTests.Until(() => Count(cluster, "close") == 1);
+        await Wait.UntilAsync(() => Count(cluster, "close") == 1);
         _time.Advance(s_period);
         await closing.WaitAsync(AdminHost.Patience);
     }

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Ublk.Node.Audit;
 using Ublk.Node.Contracts;
 using Ublk.Node.Monitoring.Notify;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Admin;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
@@ -139,7 +140,7 @@ public sealed class CourierTests : IDisposable, IReceiver
                 new CourierServices(
                     "c", "a", EventSeverity.Warning, audit, events, NullLogger.Instance, _time))
                 .RunAsync(ending.Token));
-            await AdminApiTests.Until(until);
+            await Wait.UntilAsync(until);
             await ending.CancelAsync();
             _ = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
         }

@@ -1,5 +1,6 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Monitoring.Notify;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Admin;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
@@ -43,12 +44,12 @@ public sealed class ProgramReceiverTests : IDisposable
         using var ending = new CancellationTokenSource();
         Task<Delivery> sent = SendAsync(
             "sleep 600 & echo $! >\"$0.new\"; mv \"$0.new\" \"$0.pid\"; wait", 600, ending.Token);
-        await AdminApiTests.Until(() => File.Exists($"{Program}.pid"));
+        await Wait.UntilAsync(() => File.Exists($"{Program}.pid"));
         string child = $"/proc/{(await File.ReadAllTextAsync($"{Program}.pid")).Trim()}/fd/1";
         Assert.True(Path.Exists(child));
         await ending.CancelAsync();
         _ = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => sent);
-        await AdminApiTests.Until(() => !Path.Exists(child));
+        await Wait.UntilAsync(() => !Path.Exists(child));
         Assert.Equal("it was killed after 0.2 s", (await SendAsync("sleep 600", 0.2)).Text);
     }
 

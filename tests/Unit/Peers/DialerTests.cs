@@ -116,7 +116,7 @@ public sealed class DialerTests : IDisposable
     }
 
     private Task<Dialed> ConnectAsync(CancellationToken leaving) =>
-        _dialer.ConnectAsync(_listener.LocalEndpoint, leaving);
+        _dialer.ConnectAsync(_listener.LocalEndpoint, leaving).WaitAsync(s_long, CancellationToken.None);
 
     private Task<TaskCompletionSource> NextHandshakeAsync() =>
         _begun.Reader.ReadAsync().AsTask().WaitAsync(s_long);

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using Ublk.Node.Cli.Remote;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Admin;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
@@ -77,7 +78,7 @@ public sealed class ClusterLinkTests
         first.Operations.Gate = second.Operations.Gate = new TaskCompletionSource().Task;
         int before = first.Operations.Calls.Count;
         Task<CommandResult> running = first.RunAsync(file, Detach);
-        await AdminApiTests.Until(() => Calls() == 2);
+        await Wait.UntilAsync(() => Calls() == 2);
         await (first.Operations.Calls.Count > before ? first : second).StopAsync();
         Assert.Contains("may have been carried out", (await running.WaitAsync(AdminHost.Patience)).Error);
         Assert.Equal(2, Calls());

@@ -7,6 +7,7 @@ using Ublk.Node.Common;
 using Ublk.Node.Contracts;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Admin;
 using Xunit;
 
@@ -73,10 +74,10 @@ public sealed class RemoteGateTests
         Assert.Equal(HttpStatusCode.OK, await StatusAsync(http, "/v1/status"));
         using var client = new AdminClient(new ClusterLink(file, TimeProvider.System));
         Task streaming = client.EventsAsync(null, CancellationToken.None).ToListAsync().AsTask();
-        await AdminApiTests.Until(() => host.Operations.Calls.Count == 2);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == 2);
         host.Operations.Gate = new TaskCompletionSource().Task;
         Task waiting = client.JobAsync(4, 17, CancellationToken.None);
-        await AdminApiTests.Until(() => host.Operations.Calls.Count == 3);
+        await Wait.UntilAsync(() => host.Operations.Calls.Count == 3);
 
         host.State = expires ? host.State : new ClusterState();
         host.Time.Advance(expires ? TimeSpan.FromHours(1) : TimeSpan.FromSeconds(1));

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
 
@@ -140,7 +141,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
 
         public async Task UntilAsync(Func<bool> holds)
         {
-            await RaftTestCluster.UntilAsync(
+            await Wait.UntilAsync(
                 () =>
                 {
                     lock (_lock)

@@ -1,4 +1,5 @@
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Xunit;
 using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 
@@ -23,10 +24,10 @@ public sealed class RaftMembershipTests
                 await cluster.ProposeAsync($"{writer}-{Interlocked.Increment(ref written)}");
             }
         })];
-        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
+        await Wait.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
         await first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint);
         int before = Volatile.Read(ref written);
-        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
+        await Wait.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
         await enough.CancelAsync();
         await Task.WhenAll(writers);
         string[] commands = await cluster.SettledAsync();

@@ -72,21 +72,6 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         return (IPEndPoint)socket.LocalEndPoint!;
     }
 
-    /// <summary>Waits until something holds.</summary>
-    public static async Task UntilAsync(Func<bool> holds, string what)
-    {
-        var clock = Stopwatch.StartNew();
-        while (!holds())
-        {
-            if (clock.Elapsed > Limit)
-            {
-                throw new TimeoutException(what);
-            }
-
-            await Task.Delay(s_pause);
-        }
-    }
-
     public Member NewMember()
     {
         int number = _members.Count + 1;
@@ -114,7 +99,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
 
     public async Task<Member> LeaderAsync()
     {
-        await UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
+        await Wait.UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
         return Running.FirstOrDefault(member => member.Log.IsLeader) ?? await LeaderAsync();
     }
 
@@ -158,7 +143,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
     /// <summary>Waits until all running members have the same commands, and returns them.</summary>
     public async Task<string[]> SettledAsync()
     {
-        await UntilAsync(
+        await Wait.UntilAsync(
             () => Running.Select(member => string.Join(',', member.Machine.Commands))
                 .Distinct(StringComparer.Ordinal).Count() == 1,
             "the machines are not the same");
