@@ -134,7 +134,8 @@ internal sealed partial class SnapshotShelf
                     $"within {sizeBytes} bytes");
             }
 
-            await hold.Image.ReadAsync(offsetBytes, buffer, ended).ConfigureAwait(false);
+            await host.Loops.Background.RunAsync(
+                () => hold.Image.ReadAsync(offsetBytes, buffer, ended), ended).ConfigureAwait(false);
             return true;
         });
 
@@ -191,7 +192,8 @@ internal sealed partial class SnapshotShelf
         try
         {
             hold.Method = await cut.SaveAsync(
-                hold.Files.Image, hold.Files.Versions, HasRoom, CancellationToken.None).ConfigureAwait(false);
+                hold.Files.Image, hold.Files.Versions, HasRoom, host.Loops.Background, CancellationToken.None)
+                .ConfigureAwait(false);
         }
         catch (IOException) when (refusing is { } ledger)
         {

@@ -75,11 +75,15 @@ internal sealed class NodeLoops
     {
         _loops = loops;
         _listener = listener;
+        Background = new BackgroundPace(options.Contention, time);
         TlsOptions tls = options.Tls with { HomeOf = MoveHomeAsync };
         _acceptor = new SessionAcceptor(
             new SessionAcceptorOptions { MaxSessions = NodeLoop.MaxConnections },
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
+
+    /// <summary>Lets other work on this node's disks yield to the commits of its volumes.</summary>
+    public BackgroundPace Background { get; } = new(new Contention(), TimeProvider.System);
 
     /// <summary>For a witness: no thread, no io_uring and no port.</summary>
     public static NodeLoops None() => new();

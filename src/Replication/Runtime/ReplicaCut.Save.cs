@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
@@ -28,10 +29,12 @@ public sealed partial class ReplicaCut
     /// <param name="imagePath">The raw image to create.</param>
     /// <param name="versionsPath">The file of versions to create.</param>
     /// <param name="hasRoom">Asked before that many bytes are written; false ends the saving.</param>
+    /// <param name="pace">Runs each step.</param>
     /// <param name="cancellationToken">Ends the saving.</param>
     /// <exception cref="IOException">The cut was dropped, or a file cannot be written.</exception>
     public async Task<SaveMethod> SaveAsync(
-        string imagePath, string versionsPath, Func<long, bool> hasRoom, CancellationToken cancellationToken)
+        string imagePath, string versionsPath, Func<long, bool> hasRoom, BackgroundPace pace,
+        CancellationToken cancellationToken)
     {
         try
         {
@@ -41,7 +44,9 @@ public sealed partial class ReplicaCut
             long cloned = MayClone ? await CloneAsync(file, cancellationToken).ConfigureAwait(false) : 0;
             if (cloned > 0 && _driver.Replica.Files.HasChecksums)
             {
-                await VerifyAsync(cancellationToken).ConfigureAwait(false);
+                // A clone shares corrupt blocks like any others; only a read checks them.
+                IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
+                await ReadEachAsync(data, (_, _) => { }, pace, cancellationToken).ConfigureAwait(false);
             }
 
             IReadOnlyList<ByteRange> rest = cloned == 0
@@ -49,7 +54,9 @@ public sealed partial class ReplicaCut
                 : DataRanges.Union(
                     await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false),
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
-            await CopyAsync(file, rest, cloned, hasRoom, cancellationToken).ConfigureAwait(false);
+            await ReadEachAsync(rest, CopierTo(file, cloned, hasRoom), pace, cancellationToken)
+                .ConfigureAwait(false);
+            Check(file.Sync(), "sync");
             Store(versionsPath, VersionsFile.Encode(_table));
             return cloned == 0 ? SaveMethod.Copy : SaveMethod.Reflink;
         }
@@ -104,32 +111,34 @@ public sealed partial class ReplicaCut
         return isPossible ? end : 0;
     }
 
-    // A clone shares corrupt blocks like any others; only a read compares them with their checksums.
-    private async Task VerifyAsync(CancellationToken cancellationToken)
-    {
-        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
-        IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
-        foreach (ByteRange piece in DataRanges.Pieces(data, buffer.Length))
-        {
-            await ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), cancellationToken)
-                .ConfigureAwait(false);
-        }
-    }
-
-    private async Task CopyAsync(
-        FileHandle file, IReadOnlyList<ByteRange> ranges, long clonedBytes, Func<long, bool> hasRoom,
+    private async Task ReadEachAsync(
+        IReadOnlyList<ByteRange> ranges, Action<long, ReadOnlyMemory<byte>> use, BackgroundPace pace,
         CancellationToken cancellationToken)
     {
         byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
-        long unsynced = 0;
         foreach (ByteRange piece in DataRanges.Pieces(ranges, buffer.Length))
         {
             Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
-            await ReadAsync(piece.OffsetBytes, bytes, cancellationToken).ConfigureAwait(false);
+            await pace.RunAsync(
+                async () =>
+                {
+                    await ReadAsync(piece.OffsetBytes, bytes, cancellationToken).ConfigureAwait(false);
+                    use(piece.OffsetBytes, bytes);
+                },
+                cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private static Action<long, ReadOnlyMemory<byte>> CopierTo(
+        FileHandle file, long clonedBytes, Func<long, bool> hasRoom)
+    {
+        long unsynced = 0;
+        return (offsetBytes, bytes) =>
+        {
             for (int at = 0; at < bytes.Length; at += Grain)
             {
                 ReadOnlySpan<byte> grain = bytes.Span.Slice(at, Math.Min(Grain, bytes.Length - at));
-                long offset = piece.OffsetBytes + at;
+                long offset = offsetBytes + at;
                 if (grain.ContainsAnyExcept((byte)0))
                 {
                     Write(file, offset, grain, hasRoom);
@@ -146,9 +155,7 @@ public sealed partial class ReplicaCut
                 Check(file.Sync(), "sync");
                 unsynced = 0;
             }
-        }
-
-        Check(file.Sync(), "sync");
+        };
     }
 
     private static void Write(

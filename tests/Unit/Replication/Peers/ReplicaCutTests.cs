@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 using Ublk.Testing.Replicas;
@@ -9,6 +10,8 @@ namespace Ublk.Tests.Unit.Replication.Peers;
 public sealed class ReplicaCutTests : IDisposable
 {
     private const int Block = PeerVolume.BlockBytes;
+
+    private static readonly BackgroundPace s_pace = new(new Contention(), TimeProvider.System);
 
     // The last grain is not whole.
     private readonly PeerVolume _world =
@@ -41,7 +44,7 @@ public sealed class ReplicaCutTests : IDisposable
         ReplicaCut cut = Cut();
         Write(100);
         Assert.Equal(stamps, Get(StampsAsync(cut), whileWriting: true));
-        _ = Get(cut.SaveAsync(Saved, Versions, _ => true, Stop), whileWriting: true);
+        _ = Get(cut.SaveAsync(Saved, Versions, _ => true, s_pace, Stop), whileWriting: true);
         _world.Run(cut.DisposeAsync().AsTask());
 
         SavedImage saved = SavedImage.Open(Saved, Versions);
@@ -87,7 +90,8 @@ public sealed class ReplicaCutTests : IDisposable
         Write(500);
         ReplicaCut cut = Cut();
         Write(500);
-        _ = Assert.Throws<SnapshotException>(() => Get(cut.SaveAsync(Saved, Versions, _ => false, Stop)));
+        _ = Assert.Throws<SnapshotException>(
+            () => Get(cut.SaveAsync(Saved, Versions, _ => false, s_pace, Stop)));
         Assert.False(File.Exists(Saved) || File.Exists(Versions));
     }
 
@@ -107,7 +111,7 @@ public sealed class ReplicaCutTests : IDisposable
     public void AFileThatIsCutShortIsNotReadAsZeros()
     {
         Write(500);
-        _ = Get(Cut().SaveAsync(Saved, Versions, _ => true, Stop));
+        _ = Get(Cut().SaveAsync(Saved, Versions, _ => true, s_pace, Stop));
         SavedImage saved = SavedImage.Open(Saved, Versions);
         File.WriteAllBytes(Saved, []);
         _ = Assert.Throws<SnapshotException>(() => Get(saved.DataAsync(Stop)));
