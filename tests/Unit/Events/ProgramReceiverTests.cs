@@ -1,7 +1,6 @@
 using Ublk.Node.Contracts;
 using Ublk.Node.Monitoring.Notify;
 using Ublk.Testing;
-using Ublk.Tests.Unit.Admin;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 
