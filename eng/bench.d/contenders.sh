@@ -50,15 +50,17 @@ trap clean_up EXIT
 trap 'echo "eng/bench: interrupted" >&2; exit 130' INT
 trap 'echo "eng/bench: ended by a signal" >&2; exit 143' TERM
 
+# Some callers of "fail" have their output sent to the log.
+exec {errors}>&2
 fail() {
     local name pid
-    echo "eng/bench: $1" >&2
+    echo "eng/bench: $1"
     for name in "${!pids[@]}"; do
-        for pid in ${pids[$name]}; do [[ -d /proc/$pid ]] || echo "a process of $name has ended" >&2; done
+        for pid in ${pids[$name]}; do [[ -d /proc/$pid ]] || echo "a process of $name has ended"; done
     done
-    tail -n 20 "$run/log" "$cluster"/?/log >&2 || true
+    tail -n 20 "$run/log" "$cluster"/?/log || true
     exit 1
-}
+} >&"$errors" 2>&1
 
 # within SECONDS WHAT COMMAND...
 within() {
@@ -177,7 +179,7 @@ start_quorum() {
 }
 
 # qublk_uri VOLUME
-qublk_uri() { node 1 volume show "$1" --json | sed -n 's/^ *"nbd": "\([^"]*\)".*/\1/p'; }
+qublk_uri() { node 1 volume show "$1" --json | sed -n 's/^ *"nbd": "\(nbd[a-z+]*:\/\/[^"]*\)".*/\1/p'; }
 has_voters() { [[ $(node 1 node list | grep -c -E 'leader|voter') == "$nodes" ]]; }
 is_healthy() { node 1 volume show "$1" --json | grep -q '"health": "healthy"'; }
 
