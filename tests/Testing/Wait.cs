@@ -6,16 +6,19 @@ namespace Ublk.Testing;
 /// <summary>Waits for conditions.</summary>
 public static class Wait
 {
+    private static readonly TimeSpan s_shortLimit = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan s_usualLimit = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan s_shortPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_longPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Polls until a condition within this process holds, for at most two minutes.</summary>
+    /// <summary>Polls until a condition within this process holds.</summary>
     /// <param name="holds">The condition.</param>
+    /// <param name="limit">Longest wait; one minute unless given.</param>
     /// <param name="problem">The failure message on timeout.</param>
     public static Task UntilAsync(
-        Func<bool> holds, [CallerArgumentExpression(nameof(holds))] string problem = "") =>
-        PollAsync(() => Task.FromResult(holds()), () => problem, s_usualLimit, s_shortPause);
+        Func<bool> holds, TimeSpan? limit = null,
+        [CallerArgumentExpression(nameof(holds))] string problem = "") =>
+        PollAsync(() => Task.FromResult(holds()), () => problem, limit ?? s_shortLimit, s_shortPause);
 
     /// <summary>Polls another process until a condition holds.</summary>
     /// <param name="ask">The condition.</param>

@@ -1,7 +1,7 @@
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
-using Ublk.Testing;
+using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
 
@@ -45,7 +45,7 @@ public sealed class ClusterRecoveryTests
         await voter.StartAsync();
 
         // Without the recovery, the nodes that have seen more report it.
-        await Wait.UntilAsync(
+        await RaftTestCluster.UntilAsync(
             () => voter.Metadata.State.Revision > seen.Revision, "the revision stays behind");
         await GoesOnAsync(cluster, seen, promised: 1 + ClusterRules.EpochsAtOnce);
         Assert.Equal(isRecovered, other.Metadata.State.Revision > SkipRevisions.Farthest);
@@ -99,7 +99,7 @@ public sealed class ClusterRecoveryTests
             survivor.Root, survivor.Address, TimeProvider.System);
         Assert.True(recovered.Revision > seen.Revision);
         await survivor.StartAsync(hasKeeper: false);
-        await Wait.UntilAsync(
+        await RaftTestCluster.UntilAsync(
             () => client.Metadata.State.Revision >= recovered.Revision, "the client does not follow");
         Assert.Equal([survivor.Address], client.Metadata.Voters);
 
@@ -109,7 +109,7 @@ public sealed class ClusterRecoveryTests
         Assert.False(Directory.Exists(leader.LogPath) || Directory.Exists(lost.LogPath));
         await survivor.StopAsync();
         await survivor.StartAsync();
-        await Wait.UntilAsync(
+        await RaftTestCluster.UntilAsync(
             () => cluster.Nodes.Count(node => node.Metadata.IsVoter) == 3, "there are not three voters");
         await GoesOnAsync(cluster, seen, promised: 1 + ClusterRules.EpochsAtOnce);
     }

@@ -1,5 +1,5 @@
 using Ublk.Node.Metadata;
-using Ublk.Testing;
+using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -38,11 +38,11 @@ public sealed class FullMetadataDiskTests
                 await ChangeAsync(other, $"before{i}");
             }
 
-            await Wait.UntilAsync(() => !node.Metadata.IsVoter, "it votes without room");
+            await RaftTestCluster.UntilAsync(() => !node.Metadata.IsVoter, "it votes without room");
             ulong revision = (await other.DoneAsync(Volume("meanwhile", 1))).Revision;
-            await Wait.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
+            await RaftTestCluster.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
             File.Delete(filler);
-            await Wait.UntilAsync(() => node.Metadata.IsVoter, "it does not vote again");
+            await RaftTestCluster.UntilAsync(() => node.Metadata.IsVoter, "it does not vote again");
             await node.DoneAsync(Volume("last", 1));
             await AssertSoundAsync(node);
             await node.StopAsync();

@@ -1,5 +1,4 @@
 using Ublk.Node.Metadata;
-using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -38,7 +37,7 @@ public sealed class LeaderSearchTests
         // Only the client watches, and it asks anew every second.
         Array.ForEach(voters, voter => voter.Asked.Clear());
         TestNode? followed = null;
-        await Wait.UntilAsync(
+        await RaftTestCluster.UntilAsync(
             () => (followed = Array.Find(voters, one => one.Asked.Count(what => what == "watch") > 2))
                 is not null,
             "the client follows nobody");

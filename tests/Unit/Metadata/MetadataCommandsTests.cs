@@ -4,7 +4,7 @@ using Ublk.Node.Cli;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
-using Ublk.Testing;
+using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 
@@ -19,7 +19,7 @@ public sealed class MetadataCommandsTests
         await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(3);
         ulong revision = (await cluster.First.DoneAsync(Volume("v", 1))).Revision;
         TestNode node = cluster.Nodes[2];
-        await Wait.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
+        await RaftTestCluster.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
         foreach (TestNode running in cluster.Running)
         {
             await running.StopAsync();

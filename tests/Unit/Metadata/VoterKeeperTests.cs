@@ -1,7 +1,6 @@
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
-using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -53,7 +52,7 @@ public sealed class VoterKeeperTests
             _ = Task.Run(async () =>
             {
                 int voters = step == "two voters" ? 2 : 3;
-                await Wait.UntilAsync(
+                await RaftTestCluster.UntilAsync(
                     () => RaftDirectory.ReadVoters(first.LogPath).Count >= voters, step);
                 lost.TrySetResult();
             });
@@ -80,7 +79,7 @@ public sealed class VoterKeeperTests
         ulong version = leader.Metadata.State.Node(number)!.Version;
         await leader.DoneAsync(new ChangeNode(number, version) { Standing = NodeStanding.Removed });
         await ThreeAsync(cluster, without: removed);
-        await Wait.UntilAsync(() => !Directory.Exists(removed.LogPath), "it has its log still");
+        await RaftTestCluster.UntilAsync(() => !Directory.Exists(removed.LogPath), "it has its log still");
         Assert.False(removed.Metadata.IsVoter);
         Assert.Equal("", removed.Metadata.State.Authority!.KeyPem);
         await leader.DoneAsync(Volume("v", leader == cluster.First ? 1u : 2));
@@ -96,7 +95,7 @@ public sealed class VoterKeeperTests
         await lost.StopAsync();
         await ReplaceAsync(cluster, lost.Address);
         await spare.DoneAsync(Volume("v", 1));
-        await Wait.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
+        await RaftTestCluster.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
 
         // At first no node can reach it.
         lost.IsCutOff = true;
@@ -106,7 +105,7 @@ public sealed class VoterKeeperTests
             () => lost.Metadata.DismissAsync());
         Assert.Contains("as far as it knows", stays.Message, StringComparison.Ordinal);
         lost.IsCutOff = false;
-        await Wait.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
+        await RaftTestCluster.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
         await cluster.SettledAsync();
 
         // It happens at once if a peer answers at startup.
@@ -201,7 +200,7 @@ public sealed class VoterKeeperTests
     }
 
     private static Task ThreeAsync(MetadataTestCluster cluster, TestNode? without = null) =>
-        Wait.UntilAsync(
+        RaftTestCluster.UntilAsync(
             () => cluster.Running.Count(node => node.Metadata.IsVoter && node != without) == 3 &&
                 Array.TrueForAll(cluster.Running, node => node.Metadata.Voters is { Count: 3 } voters &&
                     !voters.Contains(without?.Address ?? "", StringComparer.Ordinal)),

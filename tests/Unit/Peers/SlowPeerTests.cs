@@ -115,7 +115,8 @@ public sealed class SlowPeerTests
         public async Task<Request> NextAsync(string path)
         {
             Request request = await _requests.Reader.ReadAsync().AsTask().WaitAsync(s_limit);
-            Assert.Equal($"/{path}", request.Line.Split(' ')[1]);
+            string method = path is PeerRoutes.Barrier or PeerRoutes.Heartbeat ? "POST" : "GET";
+            Assert.StartsWith($"{method} /{path} ", request.Line, StringComparison.Ordinal);
             return request;
         }
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using Ublk.Testing;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
 
@@ -141,7 +140,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
 
         public async Task UntilAsync(Func<bool> holds)
         {
-            await Wait.UntilAsync(
+            await RaftTestCluster.UntilAsync(
                 () =>
                 {
                     lock (_lock)

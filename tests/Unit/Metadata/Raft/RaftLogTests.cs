@@ -45,7 +45,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         foreach (Member follower in cluster.Running.Where(member => member != leader))
         {
-            await Wait.UntilAsync(() => follower.Log.Leader is not null, "nobody leads");
+            await RaftTestCluster.UntilAsync(() => follower.Log.Leader is not null, "nobody leads");
             RaftException refused = await Assert.ThrowsAsync<RaftException>(
                 () => follower.Log.ProposeAsync("b"u8.ToArray()));
             Assert.Equal(RaftError.NotLeader, refused.Error);
@@ -131,7 +131,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         await leader.StopAsync();
         using var silent = new System.Net.Sockets.TcpListener(leader.EndPoint);
-        await Wait.UntilAsync(() => TryListen(silent), "the port of the leader is free");
+        await RaftTestCluster.UntilAsync(() => TryListen(silent), "the port of the leader is free");
         await cluster.ProposeAsync("b");
         Assert.Equal(["a", "b"], await cluster.SettledAsync(), StringComparer.Ordinal);
     }
@@ -179,7 +179,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         await leader.StopAsync();
         Member next = await cluster.LeaderAsync();
-        await Wait.UntilAsync(
+        await RaftTestCluster.UntilAsync(
             () => cluster.Running.All(member => member.Told.Contains(
                 new RaftLeadership(next.EndPoint, IsSelf: member == next))),
             "the new leader is not told");

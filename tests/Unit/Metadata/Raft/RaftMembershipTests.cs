@@ -1,5 +1,4 @@
 using Ublk.Node.Raft;
-using Ublk.Testing;
 using Xunit;
 using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 
@@ -24,10 +23,10 @@ public sealed class RaftMembershipTests
                 await cluster.ProposeAsync($"{writer}-{Interlocked.Increment(ref written)}");
             }
         })];
-        await Wait.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
+        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
         await first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint);
         int before = Volatile.Read(ref written);
-        await Wait.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
+        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
         await enough.CancelAsync();
         await Task.WhenAll(writers);
         string[] commands = await cluster.SettledAsync();

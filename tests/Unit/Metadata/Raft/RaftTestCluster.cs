@@ -72,6 +72,9 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         return (IPEndPoint)socket.LocalEndPoint!;
     }
 
+    /// <summary>Waits until something holds.</summary>
+    public static Task UntilAsync(Func<bool> holds, string what) => Wait.UntilAsync(holds, Limit, what);
+
     public Member NewMember()
     {
         int number = _members.Count + 1;
@@ -99,7 +102,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
 
     public async Task<Member> LeaderAsync()
     {
-        await Wait.UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
+        await UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
         return Running.FirstOrDefault(member => member.Log.IsLeader) ?? await LeaderAsync();
     }
 
@@ -143,7 +146,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
     /// <summary>Waits until all running members have the same commands, and returns them.</summary>
     public async Task<string[]> SettledAsync()
     {
-        await Wait.UntilAsync(
+        await UntilAsync(
             () => Running.Select(member => string.Join(',', member.Machine.Commands))
                 .Distinct(StringComparer.Ordinal).Count() == 1,
             "the machines are not the same");
