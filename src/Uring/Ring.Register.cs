@@ -8,16 +8,7 @@ public sealed unsafe partial class Ring
 {
     /// <summary>Registers an empty buffer table; returns 0 or −errno.</summary>
     /// <param name="slots">Number of places, at most <see cref="BufferTableLimit"/>.</param>
-    internal int RegisterSparseBuffers(int slots)
-    {
-        var argument = new ResourceRegister
-        {
-            Count = (uint)slots,
-            Flags = ResourceRegister.Sparse,
-        };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.Buffers2, &argument, (uint)sizeof(ResourceRegister));
-    }
+    internal int RegisterSparseBuffers(int slots) => RegisterSparse(RegisterOpcode.Buffers2, slots);
 
     /// <summary>Fills or (length 0) empties one place of the buffer table; 0 or −errno.</summary>
     internal int UpdateBuffer(int index, ulong address, long lengthBytes)
@@ -28,16 +19,7 @@ public sealed unsafe partial class Ring
 
     /// <summary>Registers an empty file table; returns 0 or −errno.</summary>
     /// <param name="slots">Number of places.</param>
-    internal int RegisterSparseFiles(int slots)
-    {
-        var argument = new ResourceRegister
-        {
-            Count = (uint)slots,
-            Flags = ResourceRegister.Sparse,
-        };
-        return Libc.RingRegister(
-            _file.Fd, (uint)RegisterOpcode.Files2, &argument, (uint)sizeof(ResourceRegister));
-    }
+    internal int RegisterSparseFiles(int slots) => RegisterSparse(RegisterOpcode.Files2, slots);
 
     /// <summary>Puts a descriptor (or −1 to clear) into the file table; 0 or −errno.</summary>
     internal int UpdateFile(int index, int fd) => Update(RegisterOpcode.FilesUpdate2, index, &fd);
@@ -83,6 +65,16 @@ public sealed unsafe partial class Ring
         }
 
         return supported;
+    }
+
+    private int RegisterSparse(RegisterOpcode opcode, int slots)
+    {
+        var argument = new ResourceRegister
+        {
+            Count = (uint)slots,
+            Flags = ResourceRegister.Sparse,
+        };
+        return Libc.RingRegister(_file.Fd, (uint)opcode, &argument, (uint)sizeof(ResourceRegister));
     }
 
     private int Update(RegisterOpcode opcode, int index, void* data)
