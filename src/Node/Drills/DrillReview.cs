@@ -193,11 +193,7 @@ internal sealed class DrillReview
             ],
             { Harm: Harm.DiskError } => [Found(FindingCode.ReplicaDiskFailed)],
             { Harm: Harm.DiskFull } => [Found(FindingCode.ReplicaNoSpace)],
-            { Harm: Harm.Rot } =>
-            [
-                ("the scrub named exactly that block", seen.Volume?.Scrub is
-                    { FirstDifferenceBytes: RotFault.Offset, BlocksRepaired: 1, BlocksNotRepaired: 0 }),
-            ],
+            { Harm: Harm.Rot } => [SignOfRot(seen.Scrub)],
             { Silences: true } =>
             [
                 ($"the cluster found node {target} silent", _evidence.Nodes.SelectMany(node => node.Records)
@@ -210,6 +206,13 @@ internal sealed class DrillReview
             ],
             _ => [],
         };
+    }
+
+    private static (string Text, bool IsSeen) SignOfRot(ScrubState? scrub)
+    {
+        const string Sign = "the scrub named exactly that block";
+        return scrub is { FirstDifferenceBytes: RotFault.Offset, BlocksRepaired: 1, BlocksNotRepaired: 0 }
+            ? (Sign, true) : ($"{Sign} ({scrub?.Result ?? "no scrub ended"})", false);
     }
 
     private string[] ShownBy(VerdictFacts facts) =>

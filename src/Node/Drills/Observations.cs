@@ -14,8 +14,8 @@ internal sealed class Observations(OpenDrill drill)
     private readonly Dictionary<string, Watched> _volumes = new(StringComparer.Ordinal);
     private readonly SortedDictionary<DrillStage, (int Runs, int Failures)> _probes = [];
 
-    /// <summary>The drill volume as it was seen last; null if it is gone.</summary>
-    public VolumeSight? Volume { get; private set; }
+    /// <summary>The last news of the drill volume's scrub; null without any.</summary>
+    public ScrubState? Scrub { get; private set; }
 
     /// <summary>The nodes that had the drill volume, in order.</summary>
     public List<string> Hosts { get; } = [];
@@ -41,16 +41,17 @@ internal sealed class Observations(OpenDrill drill)
 
     public void See(ClusterSight sight, bool isArmed)
     {
-        Volume = sight.DrillVolumeOf(drill.Order);
-        if (Volume?.View.Attachment?.Node is { } host && Hosts.LastOrDefault() != host)
+        VolumeSight? drilled = sight.DrillVolumeOf(drill.Order);
+        Scrub = drilled?.Scrub ?? Scrub;
+        if (drilled?.View.Attachment?.Node is { } host && Hosts.LastOrDefault() != host)
         {
             Hosts.Add(host);
         }
 
-        if (Volume is not null && isArmed)
+        if (drilled is not null && isArmed)
         {
-            IReadOnlyList<ReplicaView> replicas = Volume.View.Replicas;
-            Findings.UnionWith(Volume.Findings.Select(finding => finding.Code));
+            IReadOnlyList<ReplicaView> replicas = drilled.View.Replicas;
+            Findings.UnionWith(drilled.Findings.Select(finding => finding.Code));
             Lagged.UnionWith(replicas.Where(replica => replica.Stage is not (null or ReplicaStage.InSync))
                 .Select(replica => replica.Node));
             long missing = replicas.Sum(replica => replica.MissingRegions ?? 0) * RegionBytes;
@@ -61,7 +62,9 @@ internal sealed class Observations(OpenDrill drill)
             [.. sight.Volumes.Where(
                 one => drill.Report.Affected.Any(named => named.Volume == one.View.Name))];
         Array.ForEach(affected, volume => Watch(volume, sight.AtNs));
-        InSyncNs = Volume?.View.Health == VolumeHealth.Healthy &&
+
+        // A scrub repairs a rotten block on its way, but says what it has found only at its end.
+        InSyncNs = drilled is { View.Health: VolumeHealth.Healthy, Scrub: not { IsRunning: true } } &&
             affected.All(one => one.View.Health is VolumeHealth.Healthy or VolumeHealth.Detached)
             ? sight.AtNs : null;
     }
