@@ -61,6 +61,9 @@ public sealed partial class BlockImage : IDisposable
     /// <summary>Whether ranges can be turned into holes that read as zeros.</summary>
     public bool CanPunchHole { get; private set; }
 
+    /// <summary>Whether reads go through the page cache. On tmpfs, direct ones do too.</summary>
+    public bool IsCached => !IsDirect || IsInMemory;
+
     /// <summary>Whether it is on tmpfs, where no operation waits for a disk.</summary>
     internal bool IsInMemory { get; private set; }
 

@@ -42,6 +42,9 @@ public sealed class ModelTarget : IBlockTarget
     /// <summary>Requests wait for <see cref="Complete"/>.</summary>
     public bool IsManual { get; set; }
 
+    /// <summary>The answer of <see cref="IsCached"/>.</summary>
+    public bool AreReadsCached { get; set; }
+
     /// <summary>Outcome of requests that complete at once.</summary>
     public BlockStatus Status { get; set; }
 
@@ -79,6 +82,9 @@ public sealed class ModelTarget : IBlockTarget
         Array.Resize(ref bytes, checked((int)sizeBytes));
         Bytes = bytes;
     }
+
+    /// <inheritdoc/>
+    public bool IsCached(long offsetBytes, long lengthBytes) => AreReadsCached;
 
     /// <inheritdoc/>
     public long RefreshSize() => SizeBytes = Bytes.Length;

@@ -244,7 +244,8 @@ internal sealed partial class NbdTransmission
         int length = _operations[_current].MemoryBytes;
         bool isTooMuch = HeldBytes > 0 && HeldBytes + length > _options.MaxHeldBytes;
         bool isTooFar = request.Command == NbdCommand.Read && _readBytes > 0 &&
-            _readBytes + length > _mostReadBytes;
+            _readBytes + length > CachedReadBytes &&
+            _export.Target.IsCached((long)request.OffsetBytes, (long)request.LengthBytes);
         if (isTooMuch || isTooFar)
         {
             return; // Wait until this connection frees some of its memory.

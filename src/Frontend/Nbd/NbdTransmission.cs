@@ -59,7 +59,6 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     private readonly PipeWriter _output;
     private readonly IPayloadOutput? _payloads;
     private readonly IPayloadInput? _longPayload;
-    private readonly long _mostReadBytes;
     private readonly Signal _goesOn = new();
     private readonly Signal _mustSend = new();
     private long _readBytes;
@@ -87,7 +86,6 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         _pool = pool;
         _zeros = new NbdZeros(pool);
         _blockBytes = _export.Limits.LogicalBlockBytes;
-        _mostReadBytes = _export.Limits.IsCached ? CachedReadBytes : long.MaxValue;
         _input = pipes.Input;
         _output = pipes.Output;
         _payloads = _output as IPayloadOutput;

@@ -64,7 +64,6 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
             HasVolatileCache = !image.IsReadOnly,
             CanForceUnitAccess = true,
             IsReadOnly = image.IsReadOnly,
-            IsCached = !image.IsDirect,
             DiscardGranularityBytes = canPunch ? Math.Max(4096, block) : 0,
             MaxDiscardBytes = canPunch ? MaxRangeBytes : 0,
             MaxWriteZeroesBytes = image.IsReadOnly ? 0 : MaxRangeBytes,
@@ -134,6 +133,9 @@ public sealed class ImageTarget : IBlockTarget, IBlockExtents
                 break;
         }
     }
+
+    /// <inheritdoc/>
+    public bool IsCached(long offsetBytes, long lengthBytes) => _image.IsCached;
 
     /// <inheritdoc/>
     public BlockExtent ExtentAt(long offsetBytes) => BlockExtent.In(_image, this, offsetBytes);

@@ -49,6 +49,10 @@ public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockT
     public long RefreshSize() => _target?.RefreshSize() ?? SizeBytes;
 
     /// <inheritdoc/>
+    public bool IsCached(long offsetBytes, long lengthBytes) =>
+        _target?.IsCached(offsetBytes, lengthBytes) == true;
+
+    /// <inheritdoc/>
     public BlockExtent ExtentAt(long offsetBytes) => (_target as IBlockExtents)?.ExtentAt(offsetBytes) ??
         new BlockExtent(SizeBytes - offsetBytes, IsHole: false);
 

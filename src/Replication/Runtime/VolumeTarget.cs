@@ -112,6 +112,11 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     public long RefreshSize() => SizeBytes;
 
     /// <inheritdoc/>
+    public bool IsCached(long offsetBytes, long lengthBytes) =>
+        Writer.LocalImage is { IsCached: true } &&
+        Volume?.MayShowLocalImage(offsetBytes, lengthBytes, Now) == true;
+
+    /// <inheritdoc/>
     public BlockExtent ExtentAt(long offsetBytes) => Writer.ExtentAt(this, offsetBytes);
 
     /// <summary>

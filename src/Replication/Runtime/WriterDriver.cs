@@ -107,6 +107,10 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>Blocks of payload held.</summary>
     public int PayloadCount => _payloads.Count;
 
+    /// <summary>The image of the local replica; null while the volume has none open.</summary>
+    public BlockImage? LocalImage =>
+        !_isLocalGone && _local is { IsOpen: true } ? _local.Driver?.Image : null;
+
     private long Now => _loop.NowNs;
 
     /// <summary>
@@ -212,13 +216,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         // Limits how much of a hole is reported as data because of one write in flight.
         const long MaxHoleBytes = 256 << 20;
-        if (_isLocalGone || _local is not { IsOpen: true, Driver: { } driver } ||
-            Primary.Volume is not { } volume)
+        if (LocalImage is not { } image || Primary.Volume is not { } volume)
         {
             return new BlockExtent(target.SizeBytes - offsetBytes, IsHole: false);
         }
 
-        var found = BlockExtent.In(driver.Image, target, offsetBytes);
+        var found = BlockExtent.In(image, target, offsetBytes);
         long hole = Math.Min(found.LengthBytes, MaxHoleBytes);
         return found.IsHole ? new BlockExtent(hole, volume.MayShowLocalImage(offsetBytes, hole, Now)) : found;
     }

@@ -23,6 +23,14 @@ public interface IBlockTarget : IDisposable
     /// <summary>Reads the size again, for a request beyond the known end.</summary>
     /// <returns>The size in bytes.</returns>
     long RefreshSize();
+
+    /// <summary>
+    /// Whether a read would now be copied from this host's page cache. Running many such reads at once is no
+    /// faster, and their data leaves the CPU caches before it is used.
+    /// </summary>
+    /// <param name="offsetBytes">The read's start.</param>
+    /// <param name="lengthBytes">Its length; the read is in range.</param>
+    bool IsCached(long offsetBytes, long lengthBytes) => false;
 }
 
 /// <summary>What a target is and can do.</summary>
@@ -62,12 +70,6 @@ public sealed record BlockLimits
 
     /// <summary>Longest write-zeroes in bytes; 0 if not supported.</summary>
     public long MaxWriteZeroesBytes { get; init; }
-
-    /// <summary>
-    /// Most reads are copied from host memory. Running many at once is then no faster, and their data leaves
-    /// the CPU caches before it is used.
-    /// </summary>
-    public bool IsCached { get; init; }
 
     /// <summary>
     /// Reads can go straight into a registered buffer of the loop, without our memory; one that cannot is

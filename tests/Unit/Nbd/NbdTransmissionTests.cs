@@ -220,8 +220,10 @@ public sealed class NbdTransmissionTests
     [InlineData(false, 16)]
     public void CachedReadsDoNotGetFarAheadOfTheClient(bool isCached, int most)
     {
-        var target = new ModelTarget(
-            16 * Mebibyte, NbdWorld.DefaultLimits with { IsCached = isCached }) { IsManual = true };
+        var target = new ModelTarget(16 * Mebibyte, NbdWorld.DefaultLimits)
+        {
+            IsManual = true, AreReadsCached = isCached,
+        };
         using var world = new NbdWorld(target);
         NbdClient client = world.Connect();
         for (ulong cookie = 1; cookie <= 16; cookie++)

@@ -1,5 +1,8 @@
+using Ublk.Frontend.Targets;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
+using Ublk.Tests.Unit.Uring;
+using Ublk.Uring;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 using Xunit;
@@ -24,6 +27,21 @@ public sealed class MirrorTargetTests
         volume.UntilInSync();
         volume.Stop();
         volume.AssertIdentical();
+    }
+
+    [Fact]
+    public void AFrontendLearnsWhichReadsComeFromThePageCache()
+    {
+        using var volume = new LocalVolume();
+        volume.Start(options: volume.Options with { Direct = DirectMode.Off }).UntilInSync();
+        using var served = new SwitchedTarget(volume.Target.Limits, volume.SizeBytes);
+        Assert.False(served.IsCached(0, 4096));
+        served.Open(volume.Target);
+        volume.Loop.Until(() => served.IsCached(0, 4096));
+
+        // Another replica answers now.
+        volume.Close(0);
+        Assert.False(served.IsCached(0, 4096));
     }
 
     [Fact]
