@@ -5,9 +5,6 @@ namespace Ublk.Tests.Cluster;
 /// <summary>Runs command lines in the tests' own process: cheaply, and with an operator who types.</summary>
 internal static class OwnProcess
 {
-    // Options are shared by all command lines of a process, and know the commands that have them.
-    private static readonly QublkCommand s_command = new();
-
     /// <summary>Runs a command line against a daemon.</summary>
     /// <param name="node">The daemon.</param>
     /// <param name="line">Its words, separated by blanks.</param>
@@ -20,7 +17,7 @@ internal static class OwnProcess
     {
         using StringWriter standard = output ?? new StringWriter(), error = new();
         using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(3));
-        int code = await s_command.InvokeAsync(
+        int code = await QublkCommand.Instance.InvokeAsync(
             [.. line.Split(' '), "--socket", Path.Combine(node.Run, "admin.sock")],
             new CommandSurroundings
             {

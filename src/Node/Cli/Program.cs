@@ -25,7 +25,7 @@ internal static class Program
         }
 
         TrustNoAuthorityOfTheHost();
-        return await new QublkCommand().InvokeAsync(arguments, new CommandSurroundings())
+        return await QublkCommand.Instance.InvokeAsync(arguments, new CommandSurroundings())
             .ConfigureAwait(false);
     }
 

@@ -21,7 +21,7 @@ internal sealed class QublkCommand
     private readonly CompletionNames _names = new();
     private readonly RootCommand _root;
 
-    public QublkCommand()
+    private QublkCommand()
     {
         _root = new RootCommand(
             "Replicated block devices for Linux: in a cluster ('node', 'token', 'volume'), or on a single " +
@@ -68,6 +68,12 @@ internal sealed class QublkCommand
             _ = aliases.Remove(alias);
         }
     }
+
+    /// <summary>
+    /// The only one. Static options remember every command that has them, so each further tree would stay in
+    /// memory and take longer to build.
+    /// </summary>
+    public static QublkCommand Instance { get; } = new();
 
     /// <summary>The tree of commands.</summary>
     public Command Root => _root;

@@ -17,9 +17,6 @@ internal sealed class AdminHost : IAsyncDisposable
     /// <summary>A timeout that only a defect reaches.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
-    // Options are shared by all command lines of a process, and know the commands that have them.
-    private static readonly Lazy<QublkCommand> s_command = new(() => new QublkCommand());
-
     private readonly TempDirectory _temp = new();
     private readonly LogLines _logs = new();
     private AdminServer? _server;
@@ -40,9 +37,6 @@ internal sealed class AdminHost : IAsyncDisposable
             BaseAddress = new Uri("http://localhost"), Timeout = Patience,
         };
     }
-
-    /// <summary>The program's command line.</summary>
-    public static QublkCommand Command => s_command.Value;
 
     public FakeOperations Operations { get; } = new();
 
@@ -124,7 +118,7 @@ internal sealed class AdminHost : IAsyncDisposable
     {
         StringWriter standard = new(), error = new();
         string[] words = [.. line.Split(' ', StringSplitOptions.RemoveEmptyEntries)];
-        int code = await Command.InvokeAsync(
+        int code = await QublkCommand.Instance.InvokeAsync(
             [.. words, "--socket", SocketPath],
             new CommandSurroundings
             {

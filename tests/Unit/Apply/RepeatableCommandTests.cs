@@ -25,7 +25,7 @@ public sealed class RepeatableCommandTests
     ];
 
     private static readonly Dictionary<string, Command> s_commands =
-        Walk(AdminHost.Command.Root, "").ToDictionary(StringComparer.Ordinal);
+        Walk(QublkCommand.Instance.Root, "").ToDictionary(StringComparer.Ordinal);
 
     [Fact]
     public void EveryCommandIsClassified()
@@ -128,7 +128,7 @@ public sealed class RepeatableCommandTests
         async Task<(int Code, string Text)> FormatAsync(string replica)
         {
             using var said = new StringWriter();
-            int exit = await AdminHost.Command.InvokeAsync(
+            int exit = await QublkCommand.Instance.InvokeAsync(
                 [
                     "replica", "format", Path.Combine(temp.Root, "a.img"), "--size", "1M", "--json",
                     "--cluster", new string('1', 32), "--volume", new string('2', 32), "--replica", replica,
@@ -154,7 +154,7 @@ public sealed class RepeatableCommandTests
         using var said = new StringWriter();
         string image = Path.Combine(temp.Root, "a.img");
         Assert.Equal(0, Programs.Run("qemu-img", out _, "create", "-f", "qcow2", image, "1M"));
-        _ = await AdminHost.Command.InvokeAsync(
+        _ = await QublkCommand.Instance.InvokeAsync(
             [
                 "replica", "format", image, "--size", "1M", "--cluster", new string('1', 32),
                 "--volume", new string('2', 32), "--replica", "1", "--if-not-exists",

@@ -19,7 +19,7 @@ internal static partial class AdvisedCommands
         // This is a valid number, size, path and id.
         string filled = Capitals().Replace(line, $"{1:x32}");
         string[] words = [.. Word().Matches(filled).Skip(1).Select(word => word.Value.Trim('\''))];
-        return string.Join("; ", new QublkCommand().Check(words));
+        return string.Join("; ", QublkCommand.Instance.Check(words));
     });
 
     /// <summary>The commands in a text. Each ends at a quote or punctuation mark.</summary>

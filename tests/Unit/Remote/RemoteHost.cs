@@ -66,7 +66,7 @@ internal sealed class RemoteHost : IRemoteNode, IAsyncDisposable
         string path = Path.Combine(_temp.Root, "access.json");
         AccessFiles.Write(path, file);
         StringWriter output = new(), error = new();
-        int code = await AdminHost.Command.InvokeAsync(
+        int code = await QublkCommand.Instance.InvokeAsync(
             ["--cluster", path + via, .. line.Split(' ')],
             new CommandSurroundings { Output = output, Error = error, HasOperator = false });
         return new CommandResult(code, $"{output}", $"{error}");

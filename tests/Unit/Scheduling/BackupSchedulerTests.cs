@@ -1,7 +1,7 @@
+using Ublk.Node.Cli;
 using Ublk.Node.Daemon.Scheduling;
 using Ublk.Node.Metadata;
 using Ublk.Node.Monitoring.Troubles;
-using Ublk.Tests.Unit.Admin;
 using Ublk.Tests.Unit.Metadata;
 using Xunit;
 
@@ -71,7 +71,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             Trial = new() { RestoreKeyFile = "/k", CheckProgram = "/p", Scratch = "/s" },
         });
         await PassAsync(s_minute, s_minute);
-        Assert.All(_lines, one => Assert.Empty(AdminHost.Command.Check(one.Line)));
+        Assert.All(_lines, one => Assert.Empty(QublkCommand.Instance.Check(one.Line)));
         const string Common = "s3://bucket/a b v --credentials-file /c";
         Assert.Equal(
             [
