@@ -178,9 +178,6 @@ start_quorum() {
     images[$contender]="${stem}1 ${stem}2 ${stem}3"
 }
 
-# qublk_uri VOLUME
-qublk_uri() { node 1 volume show "$1" --json | sed -n 's/^ *"nbd": "\(nbd[a-z+]*:\/\/[^"]*\)".*/\1/p'; }
-has_voters() { [[ $(node 1 node list | grep -c -E 'leader|voter') == "$nodes" ]]; }
 is_healthy() { node 1 volume show "$1" --json | grep -q '"health": "healthy"'; }
 
 # new_volume NAME OPTION...: creates a volume, attaches it to the first node and writes all of it.
@@ -189,16 +186,16 @@ new_volume() {
     node 1 volume create "$name" --size "${size_mib}M" "${@:2}" >>"$run/log" 2>&1
     node 1 volume attach "$name" --nbd "$run/v-$name" >>"$run/log" 2>&1
     within 60 "volume $name is healthy" is_healthy "$name"
-    within 20 "volume $name is served" nbdinfo --size "$(qublk_uri "$name")"
-    nbdcopy --flush "$input" "$(qublk_uri "$name")"
+    within 20 "volume $name is served" nbdinfo --size "$(cluster_uri 1 "$name")"
+    nbdcopy --flush "$input" "$(cluster_uri 1 "$name")"
 }
 
 start_qublk() {
     local i
     cluster_begin
-    within 60 'three voters' has_voters
+    within 60 'three voters' cluster_has_voters "$nodes"
     new_volume bench --replicas 3 --quorum 2
-    uris[qublk]=$(qublk_uri bench)
+    uris[qublk]=$(cluster_uri 1 bench)
     for ((i = 1; i <= nodes; i++)); do pids[qublk]+="${pids[qublk]:+ }$(cluster_pid "$i")"; done
     images[qublk]=$(find "$cluster" -type f -size "+$((size_mib - 1))M" | tr '\n' ' ')
 }
@@ -229,7 +226,7 @@ start_neighbours() {
     local copy name
     for copy in other{1,2,3,4}; do cp --reflink=never --sparse=never "$input" "$files/$copy"; done
     new_volume neighbour --replicas 3 --quorum 2
-    uris[qublk-neighbour]=$(qublk_uri neighbour)
+    uris[qublk-neighbour]=$(cluster_uri 1 neighbour)
     start_quorum quorum-neighbour "$neighbour_port" "$files/other"
     start_plain plain-neighbour "$files/other4"
     for name in quorum plain; do within 20 "$name serves" nbdinfo --size "${uris[$name-neighbour]}"; done

@@ -30,6 +30,12 @@ node() {
     QUBLK_RUN_DIR=$cluster/$i/run "$qublk" "$@"
 }
 
+# cluster_uri I VOLUME: prints the URI of a volume's NBD export, as a node knows it.
+cluster_uri() { node "$1" volume show "$2" --json | sed -n 's/^ *"nbd": "\(nbd[a-z+]*:\/\/[^"]*\)".*/\1/p'; }
+
+# cluster_has_voters COUNT
+cluster_has_voters() { [[ $(node 1 node list | grep -c -E ' (leader|voter) ') == "$1" ]]; }
+
 # Namespaces, and a pair of interfaces for every two of them.
 cluster_wire() {
     local i j a b

@@ -22,7 +22,6 @@ shown() { node "$1" volume show tank --json; }
 device() { shown "$1" | sed -n 's/^ *"device": "\([^"]*\)".*/\1/p'; }
 is_healthy() { shown 2 | grep -q '"health": "healthy"'; }
 is_served() { shown "$1" | grep -q '"stage": "serving"'; }
-has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx "$1"; }
 
 # Once /tmp/hook exists, the filesystem follows the volume.
 cat >"$store/hook" <<'HOOK'
@@ -44,7 +43,7 @@ export QUBLK_HOOK=$store/hook
 
 say 'three nodes, a volume, a filesystem'
 cluster_begin
-within 60 has_voters 3
+within 60 cluster_has_voters 3
 node 1 volume create tank --size 128M
 node 1 volume attach tank --ublk
 dev=$(device 1)

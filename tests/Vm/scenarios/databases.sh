@@ -53,7 +53,6 @@ export QUBLK_HOOK=$store/hook
 shown() { node "$1" volume show db --json; }
 is_healthy() { shown "$1" | grep -q '"health": "healthy"'; }
 is_served() { shown "$1" | grep -q '"stage": "serving"'; }
-has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx "$1"; }
 is_host() { [[ $(cat /tmp/host) == "$1" ]]; }
 has_one_device() { [[ $(find /dev -name 'ublkb*' | wc -l) == 1 ]]; }
 is_elsewhere() { ! is_host "$1"; }
@@ -139,7 +138,7 @@ install -d -o postgres -m 700 "$store/postgres"
 as_postgres initdb -D "$store/postgres" --no-sync --data-checksums --auth trust --locale C --encoding UTF8 \
     --wal-segsize 1 >/dev/null
 cluster_begin
-within 60 has_voters 3
+within 60 cluster_has_voters 3
 node 1 volume create db --size 256M
 node 1 volume attach db --ublk
 within 90 test -s /tmp/host

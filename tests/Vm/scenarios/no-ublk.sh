@@ -16,7 +16,6 @@ cluster=$store/cluster
 mkdir "$cluster" /mnt/fs
 export QUBLK_NO_NETNS=1
 
-has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx 3; }
 is_healthy() { node 1 volume show tank --json | grep -q '"health": "healthy"'; }
 
 say "doctor on $(uname -r)"
@@ -27,7 +26,7 @@ says 'qublk doctor --need nbd'
 
 say 'three nodes and a volume'
 cluster_begin
-within 60 has_voters
+within 60 cluster_has_voters 3
 node 1 volume create tank --size 16M
 expect_code 3 node 1 volume attach tank --ublk
 says --nbd

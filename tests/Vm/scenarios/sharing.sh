@@ -15,7 +15,6 @@ mkdir "$cluster"
 export QUBLK_SILENCE=10m # The frozen writer must keep its turn.
 source=/dev/ublkb0 standby=/dev/ublkb1
 
-has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx 3; }
 has_size() { (($(blockdev --getsize64 "$1") == $2 << 20)); }
 block_at() { dd if="$1" bs=1M skip="$2" count=1 iflag=direct status=none; }
 
@@ -28,7 +27,7 @@ end_daemon() {
 }
 
 cluster_begin
-within 60 has_voters
+within 60 cluster_has_voters 3
 node 1 volume create tank --size 32M
 node 1 volume attach tank --ublk
 node 1 volume share tank beta
