@@ -75,6 +75,13 @@ need_dotnet() {
     fi
 }
 
+# compile ARGUMENT...: dotnet, for a build. The compiler ends before profiling itself or shrinking its heap would
+# pay. Not exported, because the native qublk reads the collector's settings too. The size is hexadecimal.
+compile() {
+    DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcConcurrent=0 DOTNET_GCRetainVM=1 \
+        DOTNET_GCgen0size=8000000 DOTNET_GCDynamicAdaptationMode=0 dotnet "$@" -c Release --nologo -v quiet
+}
+
 # What publishing with NativeAOT needs besides the SDK.
 need_native_toolchain() {
     need_packages 'clang|gcc:gcc' '/usr/include/zlib.h:zlib1g-dev'
