@@ -58,6 +58,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private BlockFile(FileHandle file, int alignBytes, Loop loop, int maxOperations, bool isInTable)
     {
         loop.Reserve(maxOperations);
+        file.UnlocksAtClose = false; // The lock must outlast every write that the kernel still has.
         _file = file;
         _alignBytes = alignBytes;
         _loop = loop;

@@ -296,6 +296,7 @@ public sealed partial class BlockImage : IDisposable
         }
 
         ThrowIfFailed(result, "lock");
+        File.UnlocksAtClose = true;
     }
 
     private unsafe void ReadProperties(in FileStatus status)

@@ -20,6 +20,12 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
         }
     }
 
+    /// <summary>
+    /// Whether closing ends the file's lock at once. Otherwise it lasts while anything refers to the open
+    /// file, as a child process does between its fork and its exec.
+    /// </summary>
+    internal bool UnlocksAtClose { get; set; }
+
     /// <summary>Opens a file or device.</summary>
     /// <param name="path">Path.</param>
     /// <param name="access">Read only, or read and write.</param>
@@ -151,7 +157,15 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
     }
 
     /// <inheritdoc/>
-    protected override bool ReleaseHandle() => Libc.Close((int)handle) == 0;
+    protected override bool ReleaseHandle()
+    {
+        if (UnlocksAtClose)
+        {
+            _ = Libc.FileLock((int)handle, FileLocks.Unlock);
+        }
+
+        return Libc.Close((int)handle) == 0;
+    }
 }
 
 /// <summary>How a file is opened.</summary>

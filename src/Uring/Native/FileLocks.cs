@@ -3,6 +3,8 @@ namespace Ublk.Uring.Native;
 /// <summary>Locks of flock(2). A lock lasts until its file is closed and no longer mapped.</summary>
 public static class FileLocks
 {
+    internal const int Unlock = 8;
+
     private const int Shared = 1;
     private const int Exclusive = 2;
     private const int NonBlocking = 4;

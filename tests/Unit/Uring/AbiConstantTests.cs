@@ -98,6 +98,7 @@ public sealed partial class AbiConstantTests
           Shared LOCK_SH
           Exclusive LOCK_EX
           NonBlocking LOCK_NB
+          Unlock LOCK_UN
         BlockImage
           SectorBytes own the unit of the block layer, fixed for ever
           BlkGetSize64 BLKGETSIZE64

@@ -186,6 +186,18 @@ public sealed class BlockFileTests : IDisposable
         using var last = new BlockFile<Told>(image, loop, 15);
     }
 
+    [Fact]
+    public void AClosedImageStaysLockedWhileARingHoldsIt()
+    {
+        string path = _directory.File("image", 65536);
+        using Loop loop = TestLoop.Create();
+        BlockImage image = BlockImage.Open(path, readOnly: false, DirectMode.Off);
+        using var file = new BlockFile<Told>(image, loop, 4);
+        image.Dispose();
+        Assert.Equal(BlockImageError.Busy, Assert.Throws<BlockImageException>(
+            () => BlockImage.Open(path, readOnly: false, DirectMode.Off)).Error);
+    }
+
     [Fact(Timeout = 20_000)]
     public void OutlivesItsLoop()
     {

@@ -39,6 +39,25 @@ public sealed class BlockImageTests : IDisposable
     }
 
     [Fact]
+    public async Task AChildThatIsBeingStartedKeepsNoImageLocked()
+    {
+        string path = _directory.File("image", 1 << 20);
+        Task children = Task.Run(() =>
+        {
+            for (int i = 0; i < 50; i++)
+            {
+                Assert.Equal(0, Programs.Run("true", out _));
+            }
+        });
+        while (!children.IsCompleted)
+        {
+            BlockImage.Open(path, readOnly: true, DirectMode.Off).Dispose();
+        }
+
+        await children;
+    }
+
+    [Fact]
     public void ReadOnlyImageTakesNoWrites()
     {
         string path = _directory.File("image", 65536);
