@@ -9,6 +9,7 @@
 #                vote-threshold 2, read-pattern fifo. It waits for all three writes, whatever the threshold
 #   quorum-tls   the same over TLS, with certificates at both ends
 #   plain        one server of a file at the unix socket: no copies, no network
+#   bare         bare.c: the least work that qublk's protocol needs. Only for fio, with images in memory
 # By way of the page cache the servers of files are nbdkit's, and qublk runs with --direct off. With DIRECT=on
 # they are qemu-nbd with cache none, since nbdkit cannot get past the page cache.
 #
@@ -219,6 +220,18 @@ start_contenders() {
     for name in "${contenders[@]}"; do within 20 "$name serves" nbdinfo --size "${uris[$name]}"; done
     # Otherwise the copies are written back during the first contender's first run.
     sync -f "$files"
+}
+
+start_bare() {
+    local copy
+    gcc -O2 -Wall -Wextra -Werror -o "$run/bare-server" eng/bench.d/bare.c -lcrypto -lisal
+    for copy in bare{1,2,3}; do cp --sparse=never "$input" "$files/$copy"; done
+    launch bare "$run/bare-server" "$run/bare" "$files"/bare{1,2,3}
+    contenders+=(bare)
+    uris[bare]="nbd+unix:///?socket=$run/bare"
+    images[bare]="$files/bare1 $files/bare2 $files/bare3"
+    within 20 'bare serves' nbdinfo --size "${uris[bare]}"
+    pids[bare]+=" $(pgrep -d ' ' -P "${pids[bare]}")"
 }
 
 # Sets uris[NAME-neighbour] for qublk, quorum and plain.
