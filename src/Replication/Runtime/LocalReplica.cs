@@ -121,8 +121,8 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Whether messages can be given to it.</summary>
     public bool IsOpen => Driver is { IsStopped: false };
 
-    /// <summary>Completes when its files are closed; immediately if they already are.</summary>
-    public Task Closed => Driver is null ? Task.CompletedTask
+    /// <summary>Completes when its files are closed, and no other thread is opening them.</summary>
+    public Task Closed => Driver is null && !IsOpening ? Task.CompletedTask
         : (_closed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
 
     /// <summary>Something failed: the next attempt waits.</summary>
@@ -238,6 +238,11 @@ internal sealed class LocalReplica : IReplicaHome
     {
         driver.Dispose();
         Driver = null;
+        OnClosed();
+    }
+
+    private void OnClosed()
+    {
         _closed?.TrySetResult();
         _closed = null;
         _keeper.OnClosed(this);
@@ -256,8 +261,9 @@ internal sealed class LocalReplica : IReplicaHome
             {
                 files = ReplicaFiles.Open(Image, settings.Direct, settings.LiveDirectory);
             }
-            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+            catch (Exception failure) when (failure is not OutOfMemoryException)
             {
+                // Whatever it is, the loop must hear of it: a stop waits for that.
                 problem = failure.Message;
                 fault = ReplicaFaults.Of(failure);
             }
@@ -280,7 +286,7 @@ internal sealed class LocalReplica : IReplicaHome
             Problem = refusal ?? Problem;
             _fault = files is null ? fault : refusal is null ? _fault : ReplicaFault.WrongReplica;
             Pause();
-            _keeper.OnClosed(this);
+            OnClosed();
         }
         else
         {

@@ -34,6 +34,24 @@ public sealed class ReplicaServerTests : IDisposable
         Assert.Equal(CloseReason.UnknownReplica, peer.End().Reason);
     }
 
+    // Otherwise its files would be locked and written after their removal.
+    [Fact]
+    public void ClosingAReplicaWaitsUntilItsReopeningIsOver()
+    {
+        var served = _world.Nodes[0].Served;
+        _world.Until(() => served.IsOpen);
+        _world.Run(served.Close("to be opened again"));
+        served.Replica.IsHeld = false;
+        served.Replica.Hurry();
+        _ = served.OnTick();
+        Assert.True(served.Replica.IsOpening);
+
+        Task closed = served.Close("it was removed");
+        Assert.False(closed.IsCompleted);
+        _world.Run(closed);
+        Assert.True(served.Replica is { IsOpening: false, Driver: null });
+    }
+
     [Fact]
     public void AReplicaThatIsRemovedIsGoneForThoseWhoSpeakWithIt()
     {
