@@ -34,7 +34,7 @@ node() {
 cluster_uri() { node "$1" volume show "$2" --json | sed -n 's/^ *"nbd": "\(nbd[a-z+]*:\/\/[^"]*\)".*/\1/p'; }
 
 # cluster_has_voters COUNT
-cluster_has_voters() { [[ $(node 1 node list | grep -c -E ' (leader|voter) ') == "$1" ]]; }
+cluster_has_voters() { node 1 node list | grep -c -E ' (leader|voter) ' | grep -qx "$1"; }
 
 # Namespaces, and a pair of interfaces for every two of them.
 cluster_wire() {
