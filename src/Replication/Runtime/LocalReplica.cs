@@ -121,8 +121,11 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Whether messages can be given to it.</summary>
     public bool IsOpen => Driver is { IsStopped: false };
 
+    /// <summary>Whether its files are neither in use nor being opened.</summary>
+    public bool IsClosed => Driver is null && !IsOpening;
+
     /// <summary>Completes when its files are closed, and no other thread is opening them.</summary>
-    public Task Closed => Driver is null && !IsOpening ? Task.CompletedTask
+    public Task Closed => IsClosed ? Task.CompletedTask
         : (_closed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
 
     /// <summary>Something failed: the next attempt waits.</summary>
@@ -201,7 +204,7 @@ internal sealed class LocalReplica : IReplicaHome
                 Lose(hasFailed: true, Driver.WithCause(problem));
             }
         }
-        else if (Driver is null && !IsOpening && !IsHeld && _loop.NowNs >= NextAttemptAt)
+        else if (IsClosed && !IsHeld && _loop.NowNs >= NextAttemptAt)
         {
             Open();
         }

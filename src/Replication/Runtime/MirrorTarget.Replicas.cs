@@ -6,8 +6,7 @@ namespace Ublk.Replication.Runtime;
 /// <content>Opens, closes and reports the replicas.</content>
 public sealed partial class MirrorTarget
 {
-    private protected override bool IsQuiet =>
-        !Array.Exists(_replicas, replica => replica.Driver is not null || replica.IsOpening);
+    private protected override bool IsQuiet => Array.TrueForAll(_replicas, replica => replica.IsClosed);
 
     /// <summary>The status of each replica.</summary>
     public IReadOnlyList<LocalReplicaStatus> Status()
