@@ -21,8 +21,9 @@ internal enum HistoryKind
 /// <param name="HasSecondLoss">Whether an in-sync replica was lost during the resync of another.</param>
 /// <param name="Snapshots">How many snapshots were taken and judged.</param>
 /// <param name="Exclusions">How many exclusions the log has accepted.</param>
+/// <param name="Batches">How many batches were begun for spare replicas.</param>
 internal readonly record struct SimulatedHistory(
-    ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions)
+    ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions, int Batches)
 {
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="kind">Which of its histories.</param>

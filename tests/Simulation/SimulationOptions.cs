@@ -94,6 +94,12 @@ internal sealed partial record SimulationOptions
     /// <summary>How long the host waits for a silent replica that fills the window, in ms.</summary>
     public int SilenceLimitMs { get; init; }
 
+    /// <summary>
+    /// How long writes may wait before they are sent to a spare replica. Only odd seeds above a million have
+    /// batches, so that the seeds that once found bugs keep their histories.
+    /// </summary>
+    public int BatchDelayMs => Seed > 1_000_000 && Seed % 2 == 1 ? (int)(Seed % 40) : 0;
+
     /// <summary>Operations of the write window.</summary>
     public int WindowOperations { get; init; } = 256;
 

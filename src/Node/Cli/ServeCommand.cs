@@ -36,6 +36,8 @@ internal static class ServeCommand
             "this node: on (default) or off"),
         Setting("polling", "Whether a busy I/O thread polls for a moment before it sleeps, which trades " +
             "idle processor time for latency: on (default) or off"),
+        Setting("batching", "Whether replicas that the quorum does not need may get short writes in " +
+            "batches, up to 1 ms later: on (default) or off"),
         Setting("direct", "Whether image I/O bypasses the page cache: auto, on or off"),
         Setting("loops", "Number of I/O threads; each serves some of the volumes (default: half the " +
             "number of processors)"),

@@ -64,6 +64,12 @@ internal sealed record NodeSettings
     /// <summary>Whether a busy I/O thread polls for a moment before it sleeps.</summary>
     public OnOff Polling { get; init; }
 
+    /// <summary>Whether spare replicas may get short writes in batches.</summary>
+    public OnOff Batching { get; init; }
+
+    /// <summary>How long a write may wait for its batch. Longer waits save no more.</summary>
+    public TimeSpan BatchDelay => Batching == OnOff.On ? TimeSpan.FromMilliseconds(1) : TimeSpan.Zero;
+
     /// <summary>Threads that do the I/O, each for some of the volumes.</summary>
     public required int Loops { get; init; }
 
@@ -150,6 +156,7 @@ internal sealed record NodeSettings
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
             Pacing = Parse(configuration, "pacing", OnOff.On, TryEnum, "on or off"),
+            Batching = Parse(configuration, "batching", OnOff.On, TryEnum, "on or off"),
             Polling = Parse(configuration, "polling", OnOff.On, TryEnum, "on or off"),
             Loops = Parse(
                 configuration, "loops", Math.Clamp(Environment.ProcessorCount / 2, 1, MostLoops), TryLoops,
@@ -216,7 +223,7 @@ internal sealed record NodeSettings
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
-            "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room",
+            "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
         ];
 
     private delegate bool Parser<T>(string text, out T value);

@@ -195,6 +195,7 @@ internal sealed class RunningNode : IAsyncDisposable
             Run = run,
             Hook = new VolumeHook(settings.Hook, run, surroundings.Events, log, time),
             WindowBytes = settings.WindowBytes,
+            BatchDelay = settings.BatchDelay,
             Events = surroundings.Events,
             Log = log,
             Time = time,

@@ -26,6 +26,7 @@ internal static class ShownSettings
         ["window"] = Sizes.Format(settings.WindowBytes),
         ["pacing"] = ValueWords.Of(settings.Pacing),
         ["polling"] = ValueWords.Of(settings.Polling),
+        ["batching"] = ValueWords.Of(settings.Batching),
         ["direct"] = ValueWords.Of(settings.Direct),
         ["loops"] = $"{settings.Loops}",
         ["processor"] = settings.Processor is { } processor ? $"{processor}" : null,

@@ -82,6 +82,7 @@ internal sealed partial class ServedVolume
         DegradeTimes = _reason is null ? new DegradeTimes() : DegradeTimes.AfterFailover,
         MaxRequests = MaxRequests,
         Contention = _seat.Home.Replicas.Contention,
+        BatchDelay = _host.BatchDelay,
     };
 
     // Whether this node's clients may remember data that another writer has changed (rule 7). The partner of

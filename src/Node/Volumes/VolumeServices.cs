@@ -38,6 +38,9 @@ internal sealed record VolumeServices
     /// <summary>Bytes for the payload of the host's writes, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
+    /// <summary>How long a short write may wait before it is sent to a spare replica.</summary>
+    public required TimeSpan BatchDelay { get; init; }
+
     /// <summary>The operator's hook program.</summary>
     public required VolumeHook Hook { get; init; }
 

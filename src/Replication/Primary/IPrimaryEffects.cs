@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
 
@@ -33,6 +34,13 @@ public interface IPrimaryEffects
     /// <typeparam name="T">Type of the message.</typeparam>
     void SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload)
         where T : struct, IMessage<T>, allows ref struct;
+
+    /// <summary>
+    /// Let writes to these replicas wait, and send what waits for all others. A message of another kind
+    /// uncorks its session, so it never waits, and the order stays.
+    /// </summary>
+    /// <param name="replicas">Their places; never that of the local replica.</param>
+    void Cork(ReplicaMask replicas);
 
     /// <summary>
     /// End a session; ends with <see cref="VolumePrimary.OnSessionEnded"/>. The driver opens the next one.

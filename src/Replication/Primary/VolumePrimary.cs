@@ -301,6 +301,8 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     void IVolumeEffects.SetAlarm(long at) => _effects.SetAlarm(at);
 
+    void IVolumeEffects.Cork(ReplicaMask replicas) => _effects.Cork(replicas);
+
     void IVolumeEffects.CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter) =>
         _admissions.CopyFirst(offsetBytes, lengthBytes, waiter);
 

@@ -67,6 +67,9 @@ public sealed record ClusterVolumeOptions
     /// <summary>Shared by the volumes whose bulk writes yield to each other's commits.</summary>
     public Contention Contention { get; init; } = new();
 
+    /// <summary>How long a short write may wait before it is sent to a spare replica.</summary>
+    public TimeSpan BatchDelay { get; init; }
+
     /// <summary>Lease in milliseconds.</summary>
     public int LeaseMs { get; init; } = 2000;
 

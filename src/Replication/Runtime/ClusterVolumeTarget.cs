@@ -172,6 +172,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
                 ChecksLocalReads = _options.HasChecksums,
                 AcknowledgesDurable = _options.AcknowledgesDurable,
                 OnQuorumLoss = _options.OnQuorumLoss,
+                BatchDelay = (long)_options.BatchDelay.TotalNanoseconds,
             },
         });
     }

@@ -31,6 +31,9 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
     /// <inheritdoc cref="IReplicaLink.Features"/>
     public SessionFeatures Features => SessionFeatures.All;
 
+    /// <summary>While set, messages for the replica stay queued.</summary>
+    public bool IsHeld { get; set; }
+
     /// <inheritdoc/>
     public void Open() => _session = replica.Driver!.Open(this);
 
@@ -55,7 +58,7 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
     public bool TryDeliver(int place, WriterDriver writer)
     {
         bool wasAny = false;
-        while (!_toReplica.IsEmpty)
+        while (!IsHeld && !_toReplica.IsEmpty)
         {
             wasAny = true;
             MessageHead head = _toReplica.Dequeue(out IoBuffer payload);

@@ -113,6 +113,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     public void Send<T>(in T message) where T : struct, IMessage<T>, allows ref struct
     {
         _running!.Send(message);
+        _running.IsCorked = false;
         FlushLater();
     }
 
@@ -120,7 +121,18 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     public void Send<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct
     {
         _running!.Send(message, payload);
+        _running.IsCorked &= typeof(T) == typeof(Write);
         FlushLater();
+    }
+
+    /// <summary>Lets writes wait, or sends them. A message of another kind sends them too.</summary>
+    public void Cork(bool isCorked)
+    {
+        if (IsOpen && _running!.IsCorked != isCorked)
+        {
+            _running.IsCorked = isCorked;
+            FlushLater();
+        }
     }
 
     /// <inheritdoc/>

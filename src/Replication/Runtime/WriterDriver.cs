@@ -7,41 +7,6 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Callbacks from a writer. Called within its turn.</summary>
-internal interface IWriterHome
-{
-    /// <summary>The writer's stage has changed.</summary>
-    void OnStage(PrimaryStage stage);
-
-    /// <summary>The writer ends a session.</summary>
-    /// <param name="place">The replica's place.</param>
-    /// <param name="reason">The reason.</param>
-    /// <param name="text">The human-readable message.</param>
-    void OnClosing(int place, CloseReason reason, string text);
-
-    /// <summary>A session has ended, and the writer knows of it.</summary>
-    /// <param name="place">The replica's place.</param>
-    void OnSessionEnded(int place);
-
-    /// <summary>A replica's node asks bulk writes to pause.</summary>
-    /// <param name="pauseNs">For how long.</param>
-    void OnCongested(long pauseNs);
-
-    /// <summary>A configuration has come into force.</summary>
-    void OnConfigured();
-
-    /// <summary>A replica's data is corrupt: its disk or memory cannot be trusted.</summary>
-    /// <param name="place">The replica's place.</param>
-    /// <param name="damage">Describes the corruption.</param>
-    void OnDamaged(int place, string damage);
-
-    /// <summary>A scrub has found a difference.</summary>
-    void OnDifference(in ScrubDifference difference);
-
-    /// <summary>A scrub has ended.</summary>
-    void OnScrubbed(ScrubReport report);
-}
-
 /// <summary>
 /// The writer of a volume on a loop, one attempt after the other: carries out what
 /// <see cref="VolumePrimary"/> decides, over one link to each replica. Used on the loop's thread.
@@ -57,6 +22,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private readonly PayloadHolder _payloads;
     private readonly List<(BlockRequest Request, IBlockCompletion Completion)> _left = [];
     private readonly LoopTimer _alarm;
+    private readonly PeersFirst _peersFirst;
     private VolumePrimary? _primary;
     private Epoch _served;
     private bool _hasStageChanged;
@@ -82,6 +48,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _home = home;
         _payloads = new PayloadHolder(memory);
         _alarm = new LoopTimer(OnAlarm);
+        _peersFirst = new PeersFirst(loop, turn, links);
         if (local is not null)
         {
             local.Reader = this;
@@ -108,8 +75,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     public int PayloadCount => _payloads.Count;
 
     /// <summary>The image of the local replica; null while the volume has none open.</summary>
-    public BlockImage? LocalImage =>
-        !_isLocalGone && _local is { IsOpen: true } ? _local.Driver?.Image : null;
+    public BlockImage? LocalImage => LocalDriver?.Image;
+
+    private ReplicaDriver? LocalDriver => !_isLocalGone && _local is { IsOpen: true } ? _local.Driver : null;
 
     private long Now => _loop.NowNs;
 
@@ -193,8 +161,10 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             _payloads.Hold(request.Buffer);
         }
 
+        _peersFirst.Before(request);
         Primary.Submit(request, completion, Now);
         _turn.End();
+        _peersFirst.After();
     }
 
     private void SubmitIfFast(in BlockRequest request, IBlockCompletion completion)
@@ -255,6 +225,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         _isFreed = true; // First, because a completion may submit another request.
         _alarm.Cancel();
+        _peersFirst.Free();
         TakeLeft();
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
@@ -340,6 +311,14 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
     }
 
+    void IPrimaryEffects.Cork(ReplicaMask replicas)
+    {
+        for (int place = 0; place < _links.Length; place++)
+        {
+            (_links[place] as PeerLink)?.Cork(replicas.Has(place));
+        }
+    }
+
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _home.OnClosing(replica, reason, text);
@@ -351,8 +330,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     void IPrimaryEffects.SetAlarm(long at) => _loop.ScheduleAt(_alarm, at);
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
-        !_isLocalGone && _local is { IsOpen: true, Driver: { } driver } &&
-        driver.Machine.IsCurrent(offsetBytes, lengthBytes);
+        LocalDriver?.Machine.IsCurrent(offsetBytes, lengthBytes) == true;
 
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>
         _local!.Driver!.ReadForHost(read, offsetBytes, buffer);

@@ -47,6 +47,10 @@ public interface IVolumeEffects
     /// <param name="at">When; the highest value for never.</param>
     void SetAlarm(long at);
 
+    /// <summary>Let writes to these replicas wait, and send what waits for all others.</summary>
+    /// <param name="replicas">Their places.</param>
+    void Cork(ReplicaMask replicas);
+
     /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     /// <param name="offsetBytes">Start.</param>
     /// <param name="lengthBytes">Length.</param>
@@ -176,6 +180,12 @@ public sealed record VolumeOptions
 
     /// <summary>An idle volume is flushed after this long without a flush, in ticks.</summary>
     public long IdleFlushInterval { get; init; } = 1_000_000_000;
+
+    /// <summary>How long a write may wait before it is sent to a spare replica, in ticks.</summary>
+    public long BatchDelay { get; init; }
+
+    /// <summary>Writes that must follow each other closely, without a flush, before any waits.</summary>
+    public int WritesBeforeBatches { get; init; } = 16;
 }
 
 /// <summary>The kind of request that waits for the copy of a region.</summary>

@@ -9,17 +9,15 @@ namespace Ublk.Replication.State;
 /// </summary>
 internal sealed class VolumeFlushes
 {
-    private const long Never = long.MaxValue;
-
     private readonly HostRequests _requests;
     private readonly ReplicaTable _replicas;
     private readonly VolumeSyncs _syncs;
     private readonly VolumeClock _clock;
+    private readonly VolumeAlarm _alarm;
     private readonly IVolumeEffects _effects;
     private readonly Queue<WaitingFlush> _waiting;
     private ulong _wanted;
     private ulong _askedToRecord;
-    private long _lateAt = Never;
 
     /// <summary>Starts with nothing in flight.</summary>
     /// <param name="options">Settings.</param>
@@ -27,14 +25,16 @@ internal sealed class VolumeFlushes
     /// <param name="requests">The host's requests.</param>
     /// <param name="replicas">Knows what is durable where.</param>
     /// <param name="clock">The time.</param>
+    /// <param name="alarm">Ends the wait for a late replica.</param>
     /// <param name="effects">The driver that performs I/O.</param>
     public VolumeFlushes(
         VolumeOptions options, ulong firstSequence, HostRequests requests, ReplicaTable replicas,
-        VolumeClock clock, IVolumeEffects effects)
+        VolumeClock clock, VolumeAlarm alarm, IVolumeEffects effects)
     {
         _requests = requests;
         _replicas = replicas;
         _clock = clock;
+        _alarm = alarm;
         _effects = effects;
         _syncs = new VolumeSyncs(replicas, firstSequence, options.IdleFlushInterval, clock, effects);
         _waiting = new Queue<WaitingFlush>(options.MaxRequests);
@@ -95,11 +95,11 @@ internal sealed class VolumeFlushes
     /// <summary>Asks for records if flushes wait for a replica that is late, or no longer counts.</summary>
     public void Step()
     {
-        bool isLate = _clock.Now >= _lateAt;
+        bool isLate = _clock.Now >= _alarm.SyncLateAt;
         if (isLate)
         {
             _syncs.OnLate();
-            SetAlarm(Never);
+            _alarm.SyncLateAt = VolumeAlarm.Never;
         }
 
         if (_waiting.Count > 0 && _wanted > _askedToRecord && (isLate || !_syncs.IsPossible))
@@ -143,10 +143,10 @@ internal sealed class VolumeFlushes
             }
 
             _ = _waiting.Dequeue();
-            if (_lateAt != Never)
+            if (_alarm.SyncLateAt != VolumeAlarm.Never)
             {
                 _syncs.OnPrompt();
-                SetAlarm(Never);
+                _alarm.SyncLateAt = VolumeAlarm.Never;
             }
         }
     }
@@ -156,16 +156,12 @@ internal sealed class VolumeFlushes
     private void WatchForLateReplica()
     {
         WaitingFlush oldest = _waiting.Peek();
-        if (_lateAt == Never && oldest.Through > _askedToRecord && _syncs.IsOnQuorum(oldest.Through))
+        if (_alarm.SyncLateAt == VolumeAlarm.Never && oldest.Through > _askedToRecord &&
+            _syncs.IsOnQuorum(oldest.Through))
         {
-            SetAlarm(Math.Max(_clock.Now, _syncs.AnsweredAt + (_syncs.AnsweredAt - oldest.AskedAt)));
+            long took = _syncs.AnsweredAt - oldest.AskedAt;
+            _alarm.SyncLateAt = Math.Max(_clock.Now, _syncs.AnsweredAt + took);
         }
-    }
-
-    private void SetAlarm(long at)
-    {
-        _lateAt = at;
-        _effects.SetAlarm(at);
     }
 
     private readonly record struct WaitingFlush(ulong Id, ulong Through, long AskedAt);

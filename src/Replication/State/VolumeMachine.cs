@@ -42,11 +42,13 @@ public sealed partial class VolumeMachine
         _requests = new HostRequests(options.MaxRequests, effects);
         _replicas = new ReplicaTable(configuration);
         var reading = new RangeIndex(options.MaxRequests);
-        _flushes = new VolumeFlushes(options, firstSequence, _requests, _replicas, _clock, effects);
+        var alarm = new VolumeAlarm(effects);
+        _flushes = new VolumeFlushes(options, firstSequence, _requests, _replicas, _clock, alarm, effects);
         _writes = new VolumeWrites(
             options, _requests, _replicas, firstSequence, _flushes, reading, local, _clock, effects)
         {
             OnAcknowledged = first => _reads!.WakeChain(first, _clock.Now),
+            Batching = new WriteBatching(options, _replicas, local, alarm, effects),
         };
         _reads = new VolumeReads(
             _requests, _writes, _replicas, options.MaxRequests, reading, local, options.ChecksLocalReads,
@@ -110,6 +112,7 @@ public sealed partial class VolumeMachine
         }
         else if (request.Operation == BlockOperation.Flush)
         {
+            _writes.Batching.EndRun();
             _flushes.Start(id, Acknowledged);
             _writes.CopyWhatIsTouched();
         }
@@ -340,6 +343,7 @@ public sealed partial class VolumeMachine
     private void Settle()
     {
         _flushes.Step();
+        _writes.Batching.Step(_clock.Now);
         if (Stage == VolumeStage.Releasing)
         {
             _writes.LeaveWhoLacksRoom();

@@ -79,6 +79,9 @@ internal sealed partial class VolumeWrites
     /// <summary>Called with the first read that waited for an operation which has its quorum now.</summary>
     public required Action<ulong> OnAcknowledged { get; init; }
 
+    /// <summary>Decides which replicas get their writes in batches.</summary>
+    public required WriteBatching Batching { get; init; }
+
     /// <summary>Starts a write, discard or write-zeroes.</summary>
     /// <param name="id">The request.</param>
     public void Start(ulong id)
@@ -271,13 +274,15 @@ internal sealed partial class VolumeWrites
         Absences.Add(operation);
         _open.Add(Window.SlotOf(operation.Sequence), operation.Sequence, operation.OffsetBytes,
             operation.LengthBytes);
+        bool isCommit = MustBeDurable(operation) ||
+            (operation.Flags & BlockRequestFlags.FlushFollows) != BlockRequestFlags.None;
+        Batching.OnSequenced(operation, isCommit);
         foreach (int place in _replicas.InStream)
         {
             _effects.SendOperation(place, operation, _replicas.Committed);
         }
 
-        if (MustBeDurable(operation) ||
-            (operation.Flags & BlockRequestFlags.FlushFollows) != BlockRequestFlags.None)
+        if (isCommit)
         {
             _flushes.Anticipate(operation.Sequence);
         }
@@ -327,6 +332,7 @@ internal sealed partial class VolumeWrites
         }
 
         operation.IsAcknowledged = true;
+        Batching.OnAcknowledged(operation, _clock.Now);
         Acknowledged = Math.Max(Acknowledged, operation.Sequence);
         _open.Remove(Window.SlotOf(operation.Sequence));
         foreach (int place in _replicas.InStream.Outside(operation.AnsweredBy))

@@ -20,6 +20,20 @@ public sealed partial class Session
     /// <summary>Approximate number of bytes queued since the last completed flush.</summary>
     public long UnsentBytes => _unsentBytes;
 
+    /// <summary>
+    /// Messages sent while this is set give <see cref="Flush"/> no reason to send, until it is cleared. They
+    /// keep their order, and leave earlier if a flush is owed to the messages before them.
+    /// </summary>
+    public bool IsCorked
+    {
+        get;
+        set
+        {
+            _hasUnflushed |= field && !value && Stage == SessionStage.Open;
+            field = value;
+        }
+    }
+
     /// <summary>Sends a message without payload.</summary>
     /// <param name="message">The message.</param>
     /// <typeparam name="T">Its type.</typeparam>
@@ -88,7 +102,7 @@ public sealed partial class Session
 
     private void Write<T>(in T message) where T : struct, IMessage<T>, allows ref struct
     {
-        _hasUnflushed = true;
+        _hasUnflushed |= !IsCorked;
         if (T.MaxBytes <= MessageLimits.MaxHeadBytes)
         {
             int length = MessageWriter.Write(message, _output.GetSpan(MessageLimits.MaxHeadBytes));

@@ -3,7 +3,6 @@ using Ublk.Replication.State;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
 using Ublk.Tests.Simulation.World;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
@@ -92,7 +91,7 @@ internal sealed partial class ClusterHistory
             history.Run();
             return new SimulatedHistory(
                 pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count,
-                history.Exclusions);
+                history.Exclusions, history._world.Batches);
         }
         catch (Exception failure)
         {
@@ -227,44 +226,6 @@ internal sealed partial class ClusterHistory
             _world, node, OptionsFor(index, epoch, record, local) with { Former = former }, _hosts, local));
         Hurry(wish: _wanted);
     }
-
-    private PrimaryOptions OptionsFor(int index, ulong epoch, VolumeRecord record, ReplicaHost? local) =>
-        new()
-        {
-            Volume = _world.Volume,
-            Epoch = new Epoch(epoch),
-            Writer = new Writer(new NodeId((uint)index + 1), _nonce),
-            Origin = _options.Kind == HistoryKind.Snapshots ? _random.NextBits() >> 12 : 0,
-            Configuration = record.Configuration,
-            Members = record.Members,
-            GivenUp = record.GivenUp,
-            Local = local?.Place ?? -1,
-            SizeBytes = record.SizeBytes,
-            BlockBytes = _options.BlockBytes,
-            LeaseMs = _options.LeaseMs,
-            AnswerLimitNs = (_isScripted ? 10_000 : 100 + (int)(epoch * 997 % 9_900)) *
-                LatencyModel.Millisecond,
-            RegionsBeforeServing = _isScripted ? RegionsBeforeServing : (int)(epoch % 3),
-            CopyIntervalNs = CopyIntervalOf(epoch),
-            RewriteStreak = _options.RewriteStreak,
-            Serving = new VolumeOptions
-            {
-                WindowOperations = _options.WindowOperations,
-                WindowBytes = _options.WindowBytes,
-                AcknowledgesDurable = _options.AcknowledgesDurable,
-                KeepsForAbsent = _options.KeepsForAbsent,
-                SilenceLimit = _options.SilenceLimitMs * LatencyModel.Millisecond,
-                ChecksLocalReads = _options.HasChecksums,
-                OnQuorumLoss = _isScripted || epoch % 3 != 0 ? QuorumLoss.Suspend : QuorumLoss.Error,
-                RequestLimit = _options.RequestLimitMs * LatencyModel.Millisecond,
-                HeartbeatInterval = _options.LeaseMs * LatencyModel.Millisecond / 5,
-                IdleFlushInterval = _random.Between(20, 1000) * LatencyModel.Millisecond,
-            },
-        };
-
-    private long CopyIntervalOf(ulong epoch) =>
-        _options.CopyIntervalNs > 0 ? _options.CopyIntervalNs : LatencyModel.Millisecond *
-            (_isScripted ? CopyIntervalMs : epoch % 4 == 0 ? (int)(epoch * 991 % 4000) : 0);
 
     // Stops waiting for a candidate that does not get the volume in time.
     private void Hurry(int wish) => _world.Clock.After(20 * LatencyModel.Second, () =>

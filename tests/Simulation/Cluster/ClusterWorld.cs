@@ -69,6 +69,9 @@ internal sealed class ClusterWorld
     /// <summary>Offsets of 4 KiB blocks that at some time had no intact copy.</summary>
     public HashSet<long> LostBlocks { get; } = [];
 
+    /// <summary>How many batches the writers have begun for spare replicas.</summary>
+    public int Batches { get; set; }
+
     public VolumeId Volume { get; } = new(7);
 
     public int MaxHotGrains { get; init; }

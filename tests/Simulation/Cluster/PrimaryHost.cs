@@ -16,7 +16,7 @@ namespace Ublk.Tests.Simulation.Cluster;
 /// The writer of a volume on its host: the production machine over the network of the world. Lives as long as
 /// its process, or until it has ended.
 /// </summary>
-internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
+internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
 {
     private readonly List<IoBuffer> _payloads = [];
     private readonly ClusterWorld _world;
@@ -83,12 +83,6 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
 
     /// <summary>The payload bytes of those copies.</summary>
     public long PushedBytes { get; private set; }
-
-    /// <summary>What scrubs have found.</summary>
-    public List<ScrubDifference> Differences { get; } = [];
-
-    /// <summary>The last scrub that has come to an end.</summary>
-    public ScrubReport? Scrubbed { get; private set; }
 
     /// <summary>Whether the writer has ended.</summary>
     public bool IsOver { get; private set; }
@@ -224,6 +218,15 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         OpenTo(replica)?.SendRented(message, _world.Memory.Copy(payload));
     }
 
+    void IPrimaryEffects.Cork(ReplicaMask replicas)
+    {
+        _world.Batches += replicas.Count;
+        for (int place = 0; place < _sessions.Length; place++)
+        {
+            OpenTo(place)?.Cork(replicas.Has(place));
+        }
+    }
+
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _world.Note($"primary {Options.Epoch} closes {replica}: {reason}, {text}");
@@ -313,42 +316,6 @@ internal sealed class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
 
         _node.Post(() => _world.OnConfigurationChanged(this));
-    }
-
-    void IPrimaryEffects.StillDiffers(int replica, int region)
-    {
-        if (!_world.HasRot)
-        {
-            throw new HistoryException($"replica {replica}: region {region} was copied, and differs still");
-        }
-    }
-
-    void IPrimaryEffects.BlockLost(int replica, long offsetBytes)
-    {
-        _world.Note($"primary {Options.Epoch}: the block at {offsetBytes} of replica {replica} is lost");
-        _ = _world.LostBlocks.Add(offsetBytes);
-        if (!_world.HasRot)
-        {
-            throw new HistoryException($"a block is lost, and no disk decays: {offsetBytes} of {replica}");
-        }
-    }
-
-    void IPrimaryEffects.Differs(in ScrubDifference difference)
-    {
-        _world.Note($"primary {Options.Epoch}: {difference}");
-        bool isExpected = _world.HasRot || _world.Options.Image.ReadErrorPermille > 0;
-        if (!isExpected)
-        {
-            throw new HistoryException($"a scrub finds what cannot be: {difference}");
-        }
-
-        Differences.Add(difference);
-    }
-
-    void IPrimaryEffects.ScrubEnded(ScrubReport report)
-    {
-        _world.Note($"primary {Options.Epoch}: {report}");
-        Scrubbed = report;
     }
 
     // A session that is still opening is closed once it is open.

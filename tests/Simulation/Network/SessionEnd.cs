@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Ublk.Tests.Simulation.World;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
@@ -8,9 +9,11 @@ namespace Ublk.Tests.Simulation.Network;
 internal sealed class SessionEnd
 {
     private readonly SimulatedNetwork _network;
+    private readonly Queue<(Write Message, byte[] Payload)> _corked = new();
     private readonly Queue<Frame> _wire = new();
     private readonly int _process;
     private long _lastArrival;
+    private bool _isCorked;
     private bool _isStalled;
 
     internal SessionEnd(SimulatedNetwork network, int id, SimulatedNode node, LatencyModel latency)
@@ -48,6 +51,16 @@ internal sealed class SessionEnd
 
     internal bool IsReset { get; set; }
 
+    /// <summary>Lets writes wait in this process, until another message or an uncorking sends them.</summary>
+    public void Cork(bool isCorked)
+    {
+        _isCorked = isCorked;
+        while (!isCorked && _corked.TryDequeue(out (Write Message, byte[] Payload) write))
+        {
+            SendRented(write.Message, _network.Memory.Copy(write.Payload));
+        }
+    }
+
     /// <summary>Sends a message without payload.</summary>
     /// <param name="message">The message.</param>
     /// <typeparam name="T">Its type.</typeparam>
@@ -61,7 +74,11 @@ internal sealed class SessionEnd
     public void Send<T>(in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct
     {
-        if (CanSend)
+        if (_isCorked && typeof(T) == typeof(Write))
+        {
+            _corked.Enqueue((Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)), payload.Span.ToArray()));
+        }
+        else if (CanSend)
         {
             SendRented(message, _network.Memory.Copy(payload.Span));
         }
@@ -74,6 +91,11 @@ internal sealed class SessionEnd
     public void SendRented<T>(in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct
     {
+        if (_isCorked)
+        {
+            Cork(isCorked: false);
+        }
+
         if (!CanSend)
         {
             _network.Memory.Return(payload);

@@ -61,6 +61,14 @@ public sealed class ClusterHistoryTests : IDisposable
         Assert.NotEqual(0, SimulatedHistory.Run(HistoryKind.Witness, (ulong)seed, _pools).Exclusions));
 
     [Fact]
+    public void HistoriesWithABatchDelayHaveBatches()
+    {
+        int hits = Enumerable.Range(0, 30).Count(number =>
+            SimulatedHistory.Run(HistoryKind.Mixed, 1_000_001 + 2 * (ulong)number, _pools).Batches > 0);
+        Assert.InRange(hits, 10, 30);
+    }
+
+    [Fact]
     public void OneSeedIsOneHistory()
     {
         using var others = new WorldPools();

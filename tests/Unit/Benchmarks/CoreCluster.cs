@@ -123,6 +123,8 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => SessionFeatures.All;
 
     // No replica is late here.
+    void IPrimaryEffects.Cork(ReplicaMask replicas) => throw new NotSupportedException();
+
     void IPrimaryEffects.SetAlarm(long at)
     {
     }

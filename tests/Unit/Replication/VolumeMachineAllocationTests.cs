@@ -1,6 +1,5 @@
 using Ublk.Replication.State;
 using Ublk.Testing;
-using Ublk.Uring;
 using Ublk.Wire.Blocks;
 using Xunit;
 
@@ -14,7 +13,7 @@ public sealed class VolumeMachineAllocationTests
     [Fact]
     public void SteadyStateAllocatesNothing()
     {
-        var effects = new Silent();
+        var effects = new SilentEffects();
         var group = new ReplicaGroup(ReplicaMask.First(3), QuorumRule.Majority(3));
         var machine = new VolumeMachine(
             new VolumeOptions(), new VolumeConfiguration(1, group), 1, local: 0, effects);
@@ -39,7 +38,7 @@ public sealed class VolumeMachineAllocationTests
         Assert.Equal(0, machine.RequestCount);
     }
 
-    private static void Round(VolumeMachine machine, Silent effects, int i)
+    private static void Round(VolumeMachine machine, SilentEffects effects, int i)
     {
         long offset = i % 1000 * 4096L;
         ulong sequence = machine.Window.Next;
@@ -63,64 +62,5 @@ public sealed class VolumeMachineAllocationTests
         }
 
         machine.OnTick(i);
-    }
-
-    private sealed class Silent : IVolumeEffects, IBlockCompletion
-    {
-        public int CompletedCount { get; private set; }
-
-        public ulong LastRead { get; private set; }
-
-        public void SendOperation(int replica, in WindowOperation operation, ulong committed)
-        {
-        }
-
-        public void SendFlush(int replica, ulong through)
-        {
-        }
-
-        public bool CanAllSync => true;
-
-        public void SendSync(int replica, ulong through)
-        {
-        }
-
-        public void SetAlarm(long at)
-        {
-        }
-
-        public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
-        {
-        }
-
-        public void SendHeartbeat(int replica, long sentAt, ulong acknowledged, ulong committed)
-        {
-        }
-
-        public bool CanReadLocally(long offsetBytes, long lengthBytes) => true;
-
-        public void ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) => LastRead = read;
-
-        public void ReadFromPeer(
-            int replica, ulong read, long offsetBytes, in IoBuffer buffer, ulong acknowledged)
-        {
-        }
-
-        public void LeaveStream(int replica, LeaveReason reason)
-        {
-        }
-
-        public void ReleasePayload(in IoBuffer payload)
-        {
-        }
-
-        public void Ended(VolumeStage stage)
-        {
-        }
-
-        public void OnBlockCompleted(ulong token, BlockStatus status)
-        {
-            CompletedCount += status == BlockStatus.Ok ? 1 : 0; // An assertion would allocate.
-        }
     }
 }

@@ -205,6 +205,8 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
     {
     }
 
+    public void Cork(ReplicaMask replicas) => Check(isTrue: false, "a batch without a batch delay");
+
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
     }

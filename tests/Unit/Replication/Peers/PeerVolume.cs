@@ -73,6 +73,9 @@ internal sealed class PeerVolume : IDisposable
     /// <summary>How long a stopping writer tries to finish its requests.</summary>
     public TimeSpan StopLimit { get; set; } = TimeSpan.FromSeconds(20);
 
+    /// <summary>How long a write may wait before it is sent to a spare replica.</summary>
+    public TimeSpan BatchDelay { get; init; } = TimeSpan.FromMilliseconds(1);
+
     /// <summary>The epoch that was given out last.</summary>
     public ulong LastEpoch { get; set; }
 
@@ -151,6 +154,7 @@ internal sealed class PeerVolume : IDisposable
                 : Task.FromResult(new Epoch(LastEpoch = Math.Max(above.Value, LastEpoch) + 1)),
             Tick = TimeSpan.FromMilliseconds(10),
             StopLimit = StopLimit,
+            BatchDelay = BatchDelay,
         }, Loop, pool, TimeProvider.System);
 
     /// <summary>Turns the loop until a condition holds.</summary>

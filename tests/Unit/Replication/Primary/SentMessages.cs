@@ -1,4 +1,5 @@
 using Ublk.Replication.Primary;
+using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
 using Xunit;
@@ -38,6 +39,8 @@ internal sealed class SentMessages : IPrimaryEffects
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) => Assert.Fail(text);
 
     SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => SessionFeatures.All;
+
+    void IPrimaryEffects.Cork(ReplicaMask replicas) => Assert.Fail("a batch");
 
     void IPrimaryEffects.SetAlarm(long at) => Assert.Fail("an alarm");
 

@@ -22,6 +22,24 @@ public sealed class SessionTests
         Assert.Equal(["opened by 2 in 1"], bench.Handler.Heard);
     }
 
+    // Otherwise a writer that begins each batch as it ends the last would never send one.
+    [Fact]
+    public void CorkedMessagesWaitAndASecondCorkDoesNotHoldThemAgain()
+    {
+        using var bench = new SessionBench();
+        bench.Say(SessionBench.Theirs());
+        _ = bench.Hear();
+        var message = new Release(new Epoch(4));
+        bench.Session.IsCorked = true;
+        bench.Session.Send(message);
+        bench.Session.Flush();
+        Assert.Empty(bench.Hear());
+        bench.Session.IsCorked = false;
+        bench.Session.IsCorked = true;
+        bench.Session.Flush();
+        Assert.Equal(SessionBench.BytesOf(message), bench.Hear());
+    }
+
     // The same bytes in pieces of every length are the same messages.
     [Fact]
     public void WhereAStreamIsCutDoesNotMatter()

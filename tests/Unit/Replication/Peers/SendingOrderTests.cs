@@ -1,0 +1,60 @@
+using Xunit;
+
+namespace Ublk.Tests.Unit.Replication.Peers;
+
+/// <summary>When each replica gets a write, over real sockets.</summary>
+public sealed class SendingOrderTests
+{
+    // The batch is never due, so only the next heartbeat or idle flush can take it along.
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AnotherMessageSendsTheBatchBeforeIt(bool hasTls)
+    {
+        using PeerVolume world = WithWaitingBatch(hasTls);
+        world.Until(() => world.Volume.Primary.Volume!.Window.Count == 0);
+        world.Stop();
+        world.AssertIdentical();
+    }
+
+    [Fact]
+    public void TheSpareReplicaTakesOverFromAPeerThatStops()
+    {
+        using PeerVolume world = WithWaitingBatch(hasTls: true);
+        PeerNode[] peers = [.. world.Nodes.Skip(1).OrderBy(node => node.OperationCount)];
+        peers[1].Stop();
+        Assert.True(world.TryWrite(maxBlocks: 1));
+        world.CheckAll();
+        world.Stop();
+        world.AssertIdentical(world.Nodes[0], peers[0]);
+    }
+
+    [Fact]
+    public void TheLocalReplicaGetsAShortWriteAfterThePeersEvenIfTheVolumeStops()
+    {
+        using PeerVolume world = WithWaitingBatch(hasTls: true);
+        long before = world.Nodes[0].OperationCount;
+        Assert.True(world.TryWrite(maxBlocks: 1));
+        Assert.Equal(before, world.Nodes[0].OperationCount);
+        world.Stop();
+        Assert.Equal(0, world.OpenCount);
+        world.AssertIdentical();
+    }
+
+    private static PeerVolume WithWaitingBatch(bool hasTls)
+    {
+        var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()], true, hasTls, sizeBytes: 1 << 20)
+        {
+            BatchDelay = TimeSpan.FromHours(1),
+        };
+        world.Attach();
+        world.UntilInSync();
+        world.Until(() =>
+        {
+            Assert.True(world.TryWrite(maxBlocks: 1));
+            world.Settle();
+            return world.Volume.Primary.Volume!.Window.Count >= 8;
+        });
+        return world;
+    }
+}
