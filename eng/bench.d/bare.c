@@ -1,5 +1,5 @@
-// The contender "bare" of eng/bench cluster --ram: only the work that no implementation of qublk's protocol can
-// avoid. Three processes each checksum a write and put it into an image; it travels to two of them over TCP
+// The contender "bare" of eng/bench cluster --ram: only the work that qublk's protocol requires for each
+// write. Three processes each checksum a write and put it into an image; it travels to two of them over TCP
 // with AES-128-GCM; the client's answer waits for one of the two. Everything is batched, no payload is copied
 // in user space, and every wait polls first.
 //

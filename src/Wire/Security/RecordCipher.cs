@@ -1,5 +1,7 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using Ublk.Uring.Native;
 
 namespace Ublk.Wire.Security;
 
@@ -17,10 +19,10 @@ internal sealed class RecordCipher : IDisposable
     public const int HeadBytes = 5;
 
     /// <summary>Bytes by which a record is longer than its plaintext.</summary>
-    public const int OverheadBytes = HeadBytes + TagBytes;
+    public const int OverheadBytes = HeadBytes + GcmKey.TagBytes;
 
     /// <summary>The most plaintext in one record: what the length can express.</summary>
-    public const int MaxPlainBytes = ushort.MaxValue - TagBytes;
+    public const int MaxPlainBytes = ushort.MaxValue - GcmKey.TagBytes;
 
     /// <summary>
     /// Records after which both sides derive the next key. They hold at most 2^36 bytes; RFC 8446, section
@@ -28,13 +30,11 @@ internal sealed class RecordCipher : IDisposable
     /// </summary>
     public const int RecordsPerKey = 1 << 20;
 
-    private const int TagBytes = 16, KeyBytes = 16, NonceBytes = 12;
-
     // Pinned, so that the collector leaves no copies that cannot be wiped.
     private readonly byte[] _secret = GC.AllocateArray<byte>(RecordKeys.SecretBytes, pinned: true);
-    private readonly byte[] _iv = GC.AllocateArray<byte>(NonceBytes, pinned: true);
+    private readonly byte[] _iv = GC.AllocateArray<byte>(GcmKey.NonceBytes, pinned: true);
     private readonly int _recordsPerKey;
-    private AesGcm _aes;
+    private GcmKey _aes;
     private long _number;
 
     /// <summary>Derives the first key.</summary>
@@ -54,7 +54,7 @@ internal sealed class RecordCipher : IDisposable
     /// <exception cref="IOException">No record begins like this.</exception>
     public static int PlainBytesOf(ReadOnlySpan<byte> head)
     {
-        int length = BinaryPrimitives.ReadUInt16BigEndian(head[Prefix.Length..]) - TagBytes;
+        int length = BinaryPrimitives.ReadUInt16BigEndian(head[Prefix.Length..]) - GcmKey.TagBytes;
         return head.StartsWith(Prefix) && length >= 0 ? length
             : throw new IOException("the peer sent something that is not an encrypted record");
     }
@@ -65,13 +65,11 @@ internal sealed class RecordCipher : IDisposable
     public int Seal(ReadOnlySpan<byte> plain, Span<byte> record)
     {
         Prefix.CopyTo(record);
-        ushort length = checked((ushort)(plain.Length + TagBytes));
+        ushort length = checked((ushort)(plain.Length + GcmKey.TagBytes));
         BinaryPrimitives.WriteUInt16BigEndian(record[Prefix.Length..], length);
-        Span<byte> nonce = stackalloc byte[NonceBytes];
+        Span<byte> nonce = stackalloc byte[GcmKey.NonceBytes];
         NextNonce(nonce);
-        _aes.Encrypt(
-            nonce, plain, record.Slice(HeadBytes, plain.Length),
-            record.Slice(HeadBytes + plain.Length, TagBytes), record[..HeadBytes]);
+        _aes.Encrypt(nonce, record[..HeadBytes], plain, record.Slice(HeadBytes, length));
         return plain.Length + OverheadBytes;
     }
 
@@ -79,18 +77,15 @@ internal sealed class RecordCipher : IDisposable
     /// <param name="record">The whole record.</param>
     /// <param name="plain">Exactly as long as its plaintext; zeros after a failure.</param>
     /// <exception cref="IOException">It is not the record that the peer sent next.</exception>
-    public void Open(ReadOnlySpan<byte> record, Span<byte> plain)
+    public void Open(in ReadOnlySequence<byte> record, Span<byte> plain)
     {
-        Span<byte> nonce = stackalloc byte[NonceBytes];
+        Span<byte> nonce = stackalloc byte[GcmKey.NonceBytes];
         NextNonce(nonce);
-        try
+        Span<byte> head = stackalloc byte[HeadBytes];
+        record.Slice(0, HeadBytes).CopyTo(head);
+        if (!_aes.TryDecrypt(nonce, head, record.Slice(HeadBytes), plain))
         {
-            _aes.Decrypt(
-                nonce, record[HeadBytes..^TagBytes], record[^TagBytes..], plain, record[..HeadBytes]);
-        }
-        catch (AuthenticationTagMismatchException mismatch)
-        {
-            throw new IOException("an encrypted record was changed, repeated or lost on its way", mismatch);
+            throw new IOException("an encrypted record was changed, repeated or lost on its way");
         }
     }
 
@@ -130,12 +125,12 @@ internal sealed class RecordCipher : IDisposable
     }
 
     // RFC 8446, section 7.3.
-    private AesGcm DeriveKey()
+    private GcmKey DeriveKey()
     {
-        Span<byte> key = stackalloc byte[KeyBytes];
+        Span<byte> key = stackalloc byte[GcmKey.KeyBytes];
         RecordKeys.Expand(_secret, "key"u8, key);
         RecordKeys.Expand(_secret, "iv"u8, _iv);
-        var aes = new AesGcm(key, TagBytes);
+        var aes = new GcmKey(key);
         CryptographicOperations.ZeroMemory(key);
         return aes;
     }

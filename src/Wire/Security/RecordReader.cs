@@ -211,33 +211,17 @@ internal sealed class RecordReader(RecordCipher cipher, PipeReader input) : Pipe
         int wanted = Math.Min(_destination.LengthBytes, plainBytes);
         if (wanted == plainBytes)
         {
-            Decrypt(record, _destination.Span[..plainBytes]);
+            cipher.Open(record, _destination.Span[..plainBytes]);
         }
         else
         {
-            Decrypt(record, _plain.Room(plainBytes).Span[..plainBytes]);
+            cipher.Open(record, _plain.Room(plainBytes).Span[..plainBytes]);
             _plain.Add(plainBytes);
             _plain.MoveTo(_destination.Span[..wanted]);
             _isUnexamined = true;
         }
 
         _destination = _destination.Slice(wanted, _destination.LengthBytes - wanted);
-    }
-
-    // The cipher takes a record in one piece only.
-    private void Decrypt(in ReadOnlySequence<byte> record, Span<byte> plain)
-    {
-        int length = (int)record.Length;
-        if (record.FirstSpan.Length == length)
-        {
-            cipher.Open(record.FirstSpan, plain);
-            return;
-        }
-
-        byte[] joined = ArrayPool<byte>.Shared.Rent(length);
-        record.CopyTo(joined);
-        cipher.Open(joined.AsSpan(0, length), plain);
-        ArrayPool<byte>.Shared.Return(joined);
     }
 
     private ReadResult HandOut()

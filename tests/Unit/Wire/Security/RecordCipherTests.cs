@@ -55,7 +55,7 @@ public sealed class RecordCipherTests
         {
             byte[] record = Records.Seal(sending, Pattern.Bytes(10));
             Assert.True(seen.Add(Convert.ToHexString(record)), $"record {i} repeats a key and its nonce");
-            receiving.Open(record, plain);
+            receiving.Open(new(record), plain);
             Assert.Equal(Pattern.Bytes(10), plain);
         }
     }
@@ -65,7 +65,7 @@ public sealed class RecordCipherTests
     {
         using RecordKeys client = RecordKeys.Derive(s_clientShare, s_clientShare, isServer: false);
         byte[] record = Records.Seal(client.Sending, "qublk"u8);
-        Assert.Throws<IOException>(() => client.Receiving.Open(record, new byte[5]));
+        Assert.Throws<IOException>(() => client.Receiving.Open(new(record), new byte[5]));
     }
 
     [Theory]
