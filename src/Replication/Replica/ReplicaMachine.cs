@@ -114,6 +114,9 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     /// <summary>The promise.</summary>
     public PromiseEntry Promise => _promises.Current;
 
+    /// <inheritdoc cref="ReplicaPromises.IsLeased"/>
+    internal bool IsLeased => _promises.IsLeased;
+
     /// <summary>Whether a metadata write has failed. The replica then no longer answers.</summary>
     public bool IsDead => _isDead;
 

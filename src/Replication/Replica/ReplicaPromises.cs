@@ -109,13 +109,16 @@ internal sealed class ReplicaPromises
     /// </summary>
     public bool MayAnswer => IsAsked && _isDurable && !WaitsForGrant;
 
+    /// <summary>Whether a writer has a valid grant.</summary>
+    public bool IsLeased => _context.Now < _grantEnds;
+
     /// <summary>Whether draining has taken too long.</summary>
     public bool IsOverdue =>
         IsAsked && _context.Now - _askedAt > _context.Options.DrainLimitNs && !WaitsForGrant;
 
     // A writer that lost a session asks again within its attempt, and keeps reading meanwhile; before
     // its next attempt it stops reading. Its grant stays valid and makes only other writers wait.
-    private bool WaitsForGrant => _context.Now < _grantEnds && !_isAskedByHolder;
+    private bool WaitsForGrant => IsLeased && !_isAskedByHolder;
 
     /// <summary>Takes the session that waits for the claim.</summary>
     public int TakeAsker()

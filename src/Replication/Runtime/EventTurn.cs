@@ -22,6 +22,7 @@ internal sealed class EventTurn
     private readonly List<ITurnParty> _parties = [];
     private readonly List<Session> _unflushed = [];
     private readonly Queue<PayloadPool> _postponed = new(4);
+    private readonly Queue<Action> _afterFlush = new(4);
     private int _depth;
 
     /// <summary>Called at the start of every outermost event.</summary>
@@ -86,6 +87,9 @@ internal sealed class EventTurn
         }
     }
 
+    /// <summary>Calls an action once, when the current event's sessions have been flushed.</summary>
+    public void AfterFlush(Action action) => _afterFlush.Enqueue(action);
+
     private bool TryDeliver()
     {
         bool wasAny = false;
@@ -106,5 +110,9 @@ internal sealed class EventTurn
         }
 
         _unflushed.Clear();
+        while (_afterFlush.TryDequeue(out Action? action))
+        {
+            action();
+        }
     }
 }

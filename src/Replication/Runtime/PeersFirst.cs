@@ -16,6 +16,7 @@ internal sealed class PeersFirst
     private readonly EventTurn _turn;
     private readonly IReplicaLink[] _links;
     private readonly LoopTimer _endOfRound;
+    private readonly Action _onFlushed;
     private LocalLink? _held;
 
     /// <summary>Holds nothing yet.</summary>
@@ -25,23 +26,40 @@ internal sealed class PeersFirst
     public PeersFirst(Loop loop, EventTurn turn, IReplicaLink[] links)
     {
         (_loop, _turn, _links) = (loop, turn, links);
-        _endOfRound = new LoopTimer(Release);
+        _endOfRound = new LoopTimer(OnEndOfRound);
+        _onFlushed = OnFlushed;
     }
 
-    /// <summary>A request is about to go to the writer.</summary>
+    /// <summary>A request is about to go to the writer, within a turn.</summary>
     public void Before(in BlockRequest request)
     {
-        if (_held is null &&
-            request is { Operation: BlockOperation.Write, LengthBytes: <= ShortWriteBytes } &&
-            Array.Exists(_links, static link => link is PeerLink { IsOpen: true }))
+        if (request.Operation != BlockOperation.Write)
+        {
+            return;
+        }
+
+        if (request.LengthBytes > ShortWriteBytes)
+        {
+            Release();
+        }
+        else if (_held is null && Array.Exists(_links, static link => link is PeerLink { IsOpen: true }))
         {
             _held = (LocalLink?)Array.Find(_links, static link => link is LocalLink);
             _held?.IsHeld = true;
+            _turn.AfterFlush(_onFlushed);
         }
     }
 
-    /// <summary>Its turn has ended. Timers fire in order, so the sessions' sends come before ours.</summary>
-    public void After()
+    /// <summary>Ends the hold: the end of the turn delivers its messages.</summary>
+    public void Release()
+    {
+        _endOfRound.Cancel();
+        _held?.IsHeld = false;
+        _held = null;
+    }
+
+    // Timers fire in order, and the sessions have just scheduled their sends.
+    private void OnFlushed()
     {
         if (_held is not null && !_endOfRound.IsScheduled)
         {
@@ -49,15 +67,11 @@ internal sealed class PeersFirst
         }
     }
 
-    /// <summary>The volume has closed its links.</summary>
-    public void Free() => _endOfRound.Cancel();
-
-    private void Release()
+    private void OnEndOfRound()
     {
         _loop.SubmitNow();
         _turn.Begin();
-        _held!.IsHeld = false;
-        _held = null;
+        Release();
         _turn.End();
     }
 }

@@ -164,7 +164,6 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _peersFirst.Before(request);
         Primary.Submit(request, completion, Now);
         _turn.End();
-        _peersFirst.After();
     }
 
     private void SubmitIfFast(in BlockRequest request, IBlockCompletion completion)
@@ -225,7 +224,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         _isFreed = true; // First, because a completion may submit another request.
         _alarm.Cancel();
-        _peersFirst.Free();
+        _peersFirst.Release();
         TakeLeft();
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
@@ -238,6 +237,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     bool ITurnParty.TryDeliver()
     {
+        // The next stage may close the links, which drops their messages.
+        if (_hasStageChanged)
+        {
+            _peersFirst.Release();
+        }
+
         bool wasAny = false;
         for (int place = 0; place < _links.Length; place++)
         {

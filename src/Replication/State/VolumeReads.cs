@@ -193,6 +193,11 @@ internal sealed class VolumeReads
             }
             else
             {
+                if (source != _local)
+                {
+                    _writes.Batching.EndRun();
+                }
+
                 _effects.ReadFromPeer(
                     source, id, read.OffsetBytes, read.Buffer, _writes.NeededFor(read, source));
             }

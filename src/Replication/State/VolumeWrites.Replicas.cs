@@ -86,6 +86,7 @@ internal sealed partial class VolumeWrites
     {
         _kept = _kept.Set(replica, mayReturn && (_replicas.Counting | _kept).Has(replica));
         Absences.Begin(replica);
+        Batching.EndRun();
         _replicas.Move(replica, stage, isCurrent: false);
         if (replica == _local)
         {

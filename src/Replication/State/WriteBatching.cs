@@ -77,7 +77,7 @@ internal sealed class WriteBatching(
         }
     }
 
-    /// <summary>The next writes go to all replicas at once, because a flush waits for all of them.</summary>
+    /// <summary>A spare replica may be needed: the next writes go to all replicas at once.</summary>
     public void EndRun()
     {
         _runWrites = 0;

@@ -1,5 +1,6 @@
 using Ublk.Replication.State;
 using Ublk.Testing;
+using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 using Xunit;
 
@@ -48,6 +49,31 @@ public sealed class WriteBatchingTests
         Assert.True(host.Effects.Corked.IsEmpty);
         host.Write(16);
         Assert.Equal(1, host.Batched);
+    }
+
+    [Fact]
+    public void TheLossOfAPeerSendsTheBatch()
+    {
+        Host host = Batching();
+        host.Machine.OnReplicaLost(1, host.Now);
+        Assert.True(host.Effects.Corked.IsEmpty);
+    }
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(-1, true)]
+    public void OnlyAReadFromAPeerEndsTheRun(int local, bool ends)
+    {
+        var host = new Host(local: local);
+        host.Machine.OnGrant(0, 0, int.MaxValue, 0);
+        host.Machine.OnGrant(1, 0, int.MaxValue, 0);
+        host.Write(WritesToFirstBatch);
+        Assert.False(host.Effects.Corked.IsEmpty);
+        using var memory = MemoryMapping.Allocate(4096);
+        var read = new BlockRequest(BlockOperation.Read, default, 0, 4096, memory.Slice(0, 4096), 1);
+        host.Machine.Submit(read, 0, host.Effects, host.Now);
+        Assert.Equal(ends, host.Effects.Corked.IsEmpty);
+        Assert.Equal(ends, host.Effects.LastRead == 0);
     }
 
     [Fact]

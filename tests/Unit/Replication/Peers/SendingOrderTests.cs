@@ -1,3 +1,5 @@
+using Ublk.Uring;
+using Ublk.Wire.Blocks;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Peers;
@@ -39,6 +41,24 @@ public sealed class SendingOrderTests
         world.Stop();
         Assert.Equal(0, world.OpenCount);
         world.AssertIdentical();
+    }
+
+    // Otherwise the next writer would wait for the end of the lease.
+    [Fact]
+    public void TheLocalReplicaIsReleasedWhileAFrontendKeepsWriting()
+    {
+        using PeerVolume world = WithWaitingBatch(hasTls: false);
+        Assert.True(world.Nodes[0].Served.Replica.Driver!.Machine.IsLeased);
+        Assert.True(world.Pool.TryRent(PeerVolume.BlockBytes, out IoBuffer block));
+        var write = new BlockRequest(BlockOperation.Write, default, 0, block.LengthBytes, block, 1);
+        Task stopping = world.Volume.StopAsync();
+        world.Until(() =>
+        {
+            world.Volume.Submit(write, new SilentEffects());
+            return stopping.IsCompleted;
+        });
+        world.Pool.Return(block);
+        Assert.False(world.Nodes[0].Served.Replica.Driver!.Machine.IsLeased);
     }
 
     private static PeerVolume WithWaitingBatch(bool hasTls)
