@@ -42,10 +42,11 @@ internal sealed class PeersFirst
         {
             Release();
         }
-        else if (_held is null && Array.Exists(_links, static link => link is PeerLink { IsOpen: true }))
+        else if (_held is null && Array.Find(_links, static link => link is LocalLink) is LocalLink local &&
+            Array.Exists(_links, static link => link is PeerLink { IsOpen: true }))
         {
-            _held = (LocalLink?)Array.Find(_links, static link => link is LocalLink);
-            _held?.IsHeld = true;
+            _held = local;
+            local.IsHeld = true;
             _turn.AfterFlush(_onFlushed);
         }
     }
