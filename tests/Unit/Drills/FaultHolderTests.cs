@@ -3,6 +3,7 @@ using Ublk.Node.Drills;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring.Native;
 using Xunit;
@@ -41,6 +42,60 @@ public sealed class FaultHolderTests
         Assert.Contains("did not hear the coordinator", holder.State.Problem);
     }
 
+    [Theory]
+    [Trait("Kind", "Integration")]
+    [InlineData(5500, "+", null)]
+    [InlineData(0, "++++++-+", null)]
+    [InlineData(0, "-", "the fault showed no effect after 5 s")]
+    [InlineData(0, "+-", "the fault showed no effect after 5 s")]
+    public async Task OnlyAFaultThatStaysWithoutEffectIsGivenUp(int beginMs, string proofs, string? problem)
+    {
+        var fault = new UnsteadyFault(beginMs, proofs);
+        var holder = new FaultHolder(fault, Scenarios.Named("link-cut"), Far, TimeProvider.System);
+        await holder.ArmAsync();
+        holder.Begin();
+        await Wait.UntilAsync(() =>
+        {
+            holder.Hear();
+            return holder.Over.IsCompleted || (problem is null && fault.Asked >= proofs.Length);
+        });
+        holder.End(null);
+        await holder.Over;
+        Assert.Equal(problem, holder.State.Problem);
+    }
+
+    [Fact]
+    [Trait("Kind", "Integration")]
+    public async Task AFullDiskIsProvenAlthoughADaemonHasFreedSpaceDuringAnEarlierProof()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may mount a small filesystem");
+        using var data = new TempDirectory();
+        Assert.Equal(0, Programs.Run("mount", out _, "-t", "tmpfs", "-o", "size=64m", "none", data.Root));
+        try
+        {
+            _ = Directory.CreateDirectory(data.File("drills"));
+            await File.WriteAllBytesAsync(data.File("image"), new byte[32 << 20]);
+            using var fault = new FullDiskFault(data.Root, Far);
+            await fault.ArmAsync();
+            await fault.BeginAsync();
+            await using FileStream image = File.OpenWrite(data.File("image"));
+            while (image.Length > 0)
+            {
+                Task freeing = Task.Run(() => image.SetLength(image.Length - 8192));
+                while (!freeing.IsCompleted)
+                {
+                    _ = await fault.ProveAsync();
+                }
+
+                Assert.NotNull(await fault.ProveAsync());
+            }
+        }
+        finally
+        {
+            _ = Programs.Run("umount", out _, "-l", data.Root);
+        }
+    }
+
     [Fact]
     public void AnOrderToArmThatIsOvertakenByTheOrderToEndIsRefused()
     {
@@ -75,6 +130,23 @@ public sealed class FaultHolderTests
             File.WriteAllText(hold.Path, text);
             Assert.False(hold.Holds(), text);
         }
+    }
+
+    /// <summary>Its proofs succeed at each "+" of a text, whose last character goes on for ever.</summary>
+    private sealed class UnsteadyFault(int beginMs, string proofs) : IFault
+    {
+        public int Asked { get; private set; }
+
+        public string UndoByHand => "";
+
+        public Task BeginAsync() => Task.Delay(beginMs);
+
+        public Task<string?> ProveAsync() =>
+            Task.FromResult(proofs[Math.Min(Asked++, proofs.Length - 1)] == '+' ? "proof" : null);
+
+        public Task EndAsync() => Task.CompletedTask;
+
+        public Task<string?> ConfirmEndAsync() => Task.FromResult<string?>("gone");
     }
 
     private sealed class ScriptedFault(string failing) : IFault

@@ -111,7 +111,7 @@ internal sealed class FaultHolder(IFault fault, Scenario scenario, long deadline
 
     private async Task<string?> HoldAsync()
     {
-        long nextProofNs = 0;
+        long nextProofNs = 0, provenByNs = 0;
         while (IsWanted && BootClock.NowNs is var now)
         {
             if (now - Volatile.Read(ref _heardNs) > SilenceNs && !(scenario.HidesAgent && _mayBegin))
@@ -119,19 +119,21 @@ internal sealed class FaultHolder(IFault fault, Scenario scenario, long deadline
                 return "the node that held the fault did not hear the coordinator for 5 s";
             }
 
-            if (_state is { BeganNs: { } began, Proof: null } && now - began > ProofNs && !scenario.IsOneAct)
-            {
-                return "the fault showed no effect after 5 s";
-            }
-
             if (_mayBegin && _state.BeganNs is null && now < deadlineNs - MarginNs)
             {
                 _state = _state with { BeganNs = now };
                 await fault.BeginAsync().ConfigureAwait(false);
+                provenByNs = BootClock.NowNs + ProofNs;
             }
             else if (_state.BeganNs is not null && now >= nextProofNs)
             {
                 await ProveAsync().ConfigureAwait(false);
+                provenByNs = _state.Proof is null ? provenByNs : BootClock.NowNs + ProofNs;
+                if (now > provenByNs && !scenario.IsOneAct)
+                {
+                    return "the fault showed no effect after 5 s";
+                }
+
                 nextProofNs = now + (_state.Proof is null ? MarginNs : DrillRules.Second);
             }
 

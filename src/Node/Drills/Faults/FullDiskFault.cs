@@ -14,6 +14,7 @@ internal sealed class FullDiskFault(string data, long deadlineNs) : IFault, IDis
     private const long QuickNs = DrillRules.Second / 50;
     private const int BlockBytes = 4096;
     private const int TestBytes = 64 << 10;
+    private const int TestWrites = 4;
 
     private FileHandle? _filler;
     private SignalTimer? _timer;
@@ -57,10 +58,21 @@ internal sealed class FullDiskFault(string data, long deadlineNs) : IFault, IDis
 
     public async Task<string?> ProveAsync()
     {
-        // Others may have freed space since.
-        await BeginAsync().ConfigureAwait(false);
-        return _filler!.WriteAt(new byte[TestBytes], _filledBytes + TestBytes) == -Errno.ENOSPC
-            ? $"a test write in {data} got ENOSPC" : null;
+        // Others may have freed space since, and may do so between the filling and the write.
+        for (int i = 0; i < TestWrites; i++)
+        {
+            await BeginAsync().ConfigureAwait(false);
+            int result = _filler!.WriteAt(new byte[TestBytes], _filledBytes);
+            if (result < 0)
+            {
+                return result == -Errno.ENOSPC ? $"a test write in {data} got ENOSPC" : null;
+            }
+
+            // A write to these bytes would succeed again, also on a full disk.
+            _filledBytes += result;
+        }
+
+        return null;
     }
 
     public Task EndAsync()
