@@ -57,17 +57,23 @@ cluster_wire() {
     done
 }
 
+# cluster_spawn I NAME VERB...: starts the program on a node, and records its process ID in I/NAME.pid.
+cluster_spawn() {
+    # In a subshell, so that bash prints no message when the process is killed.
+    (
+        trap - ERR
+        # shellcheck disable=SC2016 # for the inner shell
+        in_node "$1" env QUBLK_RUN_DIR="$cluster/$1/run" setsid sh -c 'echo $$ >"$0" && exec "$@"' \
+            "$cluster/$1/$2.pid" "$qublk" "${@:3}" >>"$cluster/$1/log" 2>&1 &
+    )
+}
+
 # cluster_start I: starts the daemon of a node, and waits until it answers.
 cluster_start() {
     local i=$1 limit=$((SECONDS + ${cluster_limit:-30}))
     mkdir -p "$cluster/$i/run"
     rm -f "$cluster/$i/run/admin.sock"
-    # In a subshell, so that bash prints no message when the daemon is killed.
-    (
-        trap - ERR
-        in_node "$i" env QUBLK_RUN_DIR="$cluster/$i/run" setsid "$qublk" serve --data "$cluster/$i/data" \
-            --listen "$(cluster_address "$i")" --log text >>"$cluster/$i/log" 2>&1 &
-    )
+    cluster_spawn "$i" daemon serve --data "$cluster/$i/data" --listen "$(cluster_address "$i")" --log text
     until [[ -S $cluster/$i/run/admin.sock ]] && node "$i" status >/dev/null 2>&1; do
         if ((SECONDS > limit)); then
             cat "$cluster/$i/log" >&2
@@ -80,13 +86,9 @@ cluster_start() {
 
 # cluster_agent I: starts the drill agent of a node. Export QUBLK_DRILLS before the daemons start.
 cluster_agent() {
-    # The file's name tells this cluster's agents from others.
+    # The file's name shows cluster_pid that the process is this cluster's.
     [[ -e $cluster/agents.json ]] || echo '{}' >"$cluster/agents.json"
-    (
-        trap - ERR
-        in_node "$1" env QUBLK_RUN_DIR="$cluster/$1/run" setsid "$qublk" drill agent \
-            --config "$cluster/agents.json" >>"$cluster/$1/log" 2>&1 &
-    )
+    cluster_spawn "$1" agent drill agent --config "$cluster/agents.json"
     local limit=$((SECONDS + ${cluster_limit:-30}))
     until [[ -S $cluster/$1/run/drill.sock ]]; do
         ((SECONDS <= limit)) || { echo "the drill agent of node $1 does not start" >&2; return 1; }
@@ -94,8 +96,14 @@ cluster_agent() {
     done
 }
 
-# cluster_pid I: prints the PID of a node's daemon, or nothing if it is not running.
-cluster_pid() { { pgrep -f "serve --data $cluster/$1/data" || true; } | head -n 1; }
+# cluster_pid I [agent]: prints the recorded ID of a node's daemon or agent, or nothing if that has ended. The ID
+# may belong to another process by now.
+cluster_pid() {
+    local pid
+    if read -r pid 2>/dev/null <"$cluster/$1/${2:-daemon}.pid" && grep -qsF "$cluster/" "/proc/$pid/cmdline"; then
+        echo "$pid"
+    fi
+}
 
 # cluster_signal SIGNAL I
 cluster_signal() { kill "-$1" "$(cluster_pid "$2")"; }
@@ -127,10 +135,8 @@ cluster_heal() {
 # cluster_end: removes everything except the directory.
 cluster_end() {
     local i pid
-    [[ ! -e $cluster/agents.json ]] || pkill -9 -f "drill agent --config $cluster/" || true
     for ((i = 1; i <= nodes; i++)); do
-        pid=$(cluster_pid "$i")
-        [[ -z $pid ]] || kill -9 "$pid" 2>/dev/null || true
+        for pid in $(cluster_pid "$i" agent) $(cluster_pid "$i"); do kill -9 "$pid" 2>/dev/null || true; done
         ! [[ -e $cluster/apart ]] || ip netns delete "$(cluster_namespace "$i")" 2>/dev/null || true
     done
 }
