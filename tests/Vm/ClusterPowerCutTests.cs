@@ -135,7 +135,8 @@ public sealed class ClusterPowerCutTests : IDisposable
     {
         await FlushesAsync(FlushesBeforeCut);
         await File.WriteAllTextAsync($"{Journal}.stop", "");
-        await holder.DoAsync($"while pgrep qublk-guest; do sleep 0.1; done; cat {Journal}.output");
+        await holder.DoAsync($"while pgrep qublk-guest; do sleep 0.1; done; ! grep . {Journal}.output");
+        await CheckAsync(holder, "acknowledged");
         await HealthyAsync(holder);
         await holder.DoAsync($"qublk volume detach {Volume}");
         string[] sums = await Task.WhenAll(_machines.Select(machine =>
@@ -145,7 +146,7 @@ public sealed class ClusterPowerCutTests : IDisposable
     }
 
     private Task<string> WorkAsync(TestMachine machine) => machine.DoAsync(
-        $"setsid qublk-guest volume-work /dev/ublkb0 {Journal} >{Journal}.output 2>&1 &");
+        $"setsid qublk-guest volume-work /dev/ublkb0 {Journal} 1 400 >{Journal}.output 2>&1 &");
 
     private async Task CheckAsync(TestMachine machine, string owed) =>
         Say($"{machine.Name} has what was {owed}: " +

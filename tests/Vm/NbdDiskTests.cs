@@ -15,8 +15,6 @@ public sealed class NbdDiskTests : IDisposable
 {
     private const long ImageBytes = 256 << 20;
 
-    private static readonly TimeSpan s_load = TimeSpan.FromSeconds(5);
-
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-nbd-disk-");
     private Process? _export;
 
@@ -43,9 +41,11 @@ public sealed class NbdDiskTests : IDisposable
         while (await machine.StandardOutput.ReadLineAsync() is { } line)
         {
             output.Add(line);
-            if (line.EndsWith(": under load", StringComparison.Ordinal))
+            if (line.Split("goes on: before ") is [_, string signal])
             {
-                await InterruptTheLoad(blockBytes);
+                Assert.Equal(signal == "INT", await EndAsync($"-{signal}") == 0);
+                await ServeAsync(blockBytes);
+                await File.WriteAllTextAsync(PathOf(signal), "");
             }
         }
 
@@ -63,18 +63,6 @@ public sealed class NbdDiskTests : IDisposable
         _export?.Kill();
         _export?.Dispose();
         _directory.Delete(recursive: true);
-    }
-
-    private async Task InterruptTheLoad(int blockBytes)
-    {
-        await Task.Delay(s_load);
-        Assert.NotEqual(0, await EndAsync("-KILL"));
-        await ServeAsync(blockBytes);
-        await Task.Delay(s_load);
-        Assert.Equal(0, await EndAsync("-INT"));
-        await ServeAsync(blockBytes);
-        await Task.Delay(s_load);
-        await File.WriteAllTextAsync(PathOf("stop"), "");
     }
 
     private async Task ServeAsync(int blockBytes)

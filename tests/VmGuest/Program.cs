@@ -7,7 +7,7 @@ if (args.Length > 1 && args[0] is ("crash-work" or "crash-check"))
     return args[0] == "crash-work" ? CrashChild.Run(args[1..]) : CrashChild.Check(args[1..]);
 }
 
-// A volume whose machines are to lose their power, and what judges it then; see ClusterPowerCutTests.
+// The load of the scenarios and of ClusterPowerCutTests, and what judges its volume after a fault.
 if (args.Length > 1 && args[0] is ("volume-work" or "volume-check"))
 {
     return args[0] == "volume-work" ? await VolumeLoad.RunAsync(args[1..]) : VolumeLoad.Check(args[1..]);

@@ -1,21 +1,21 @@
+using System.Globalization;
 using System.Text;
 using Ublk.Uring.Native;
 
 namespace Ublk.Tests.Guest;
 
 /// <summary>
-/// A load on a device whose machine is to lose its power, and what judges the device afterwards. What was
-/// acknowledged is in a journal that another machine keeps, before anything else is done.
+/// A load on a device or a file that is to meet faults, and what judges it afterwards. What was acknowledged
+/// is in a journal elsewhere, before anything else is done.
 /// </summary>
 internal sealed class VolumeLoad : IDisposable
 {
-    private const int Workers = 4;
-    private const int MaxBlocksAtOnce = 8;
+    private const int Workers = 16;
+    private const int MaxBlocksAtOnce = 16;
     private const int BlocksOfWorker = BlockHistory.Count / Workers;
 
     // Between two flushes, so that there is something to lose.
     private const int LongestPauseMs = 1000;
-    private const int LongestRestMs = 40;
 
     private readonly FileHandle _device;
     private readonly FileStream _journal;
@@ -35,21 +35,28 @@ internal sealed class VolumeLoad : IDisposable
     private bool IsOver => File.Exists(_stop);
 
     /// <summary>Writes, reads and flushes until there is a file JOURNAL.stop.</summary>
-    /// <param name="args">DEVICE JOURNAL.</param>
+    /// <param name="args">DEVICE JOURNAL SEED REST: a worker rests for up to REST ms after a write.</param>
     public static async Task<int> RunAsync(string[] args)
     {
         using var load = new VolumeLoad(args[0], args[1]);
-        Task[] workers = [.. Enumerable.Range(0, Workers).Select(number => Task.Factory.StartNew(
-            () => load.Work(number), CancellationToken.None, TaskCreationOptions.LongRunning,
-            TaskScheduler.Default))];
-        var random = new Random(Workers);
-        while (!load.IsOver && !workers.Any(worker => worker.IsCompleted))
+        var seeds = new Random(int.Parse(args[2], CultureInfo.InvariantCulture));
+        int longestRestMs = int.Parse(args[3], CultureInfo.InvariantCulture);
+        Task Start(Action<Random> work)
         {
-            load.Flush();
-            await Task.Delay(random.Next(LongestPauseMs));
+            var random = new Random(seeds.Next());
+            return Task.Factory.StartNew(
+                () => work(random), CancellationToken.None, TaskCreationOptions.LongRunning,
+                TaskScheduler.Default);
         }
 
-        await Task.WhenAll(workers);
+        // The first failure ends the load.
+        await foreach (Task ended in Task.WhenEach(Enumerable.Range(0, Workers)
+            .Select(worker => Start(random => load.Work(worker, random, longestRestMs)))
+            .Append(Start(load.FlushNowAndThen))))
+        {
+            await ended;
+        }
+
         load.Flush();
         return 0;
     }
@@ -58,7 +65,7 @@ internal sealed class VolumeLoad : IDisposable
     /// <param name="args">
     /// DEVICE JOURNAL acknowledged|flushed: the last one tells what may not be lost.
     /// </param>
-    /// <returns>0 when nothing is lost; otherwise 1, after what is wrong on the standard output.</returns>
+    /// <returns>0 if there were writes and none is lost; otherwise 1, after printing what is wrong.</returns>
     public static int Check(string[] args)
     {
         bool isFlushedOnly = args[2] == "flushed";
@@ -87,7 +94,7 @@ internal sealed class VolumeLoad : IDisposable
         File.Move($"{args[1]}.new", args[1], overwrite: true);
         Console.WriteLine(
             $"{history.LastValue} writes, {problems} blocks are wrong, {older} lost what was not flushed");
-        return problems == 0 ? 0 : 1;
+        return problems == 0 && history.LastValue > 0 ? 0 : 1;
     }
 
     public void Dispose()
@@ -97,41 +104,45 @@ internal sealed class VolumeLoad : IDisposable
     }
 
     // Each has blocks of its own.
-    private void Work(int worker)
+    private void Work(int worker, Random random, int longestRestMs)
     {
-        var random = new Random(worker);
         using MemoryMapping memory = MemoryMapping.Allocate(MaxBlocksAtOnce * BlockHistory.Bytes);
         ulong[] values = [.. Enumerable.Range(worker * BlocksOfWorker, BlocksOfWorker)
             .Select(_history.Acknowledged)];
         while (!IsOver)
         {
-            // The daemon has the same processor.
-            Thread.Sleep(random.Next(LongestRestMs));
             int count = random.Next(1, MaxBlocksAtOnce + 1);
             int at = random.Next(BlocksOfWorker - count + 1);
             int first = worker * BlocksOfWorker + at;
             Span<byte> bytes = memory.Bytes[..(count * BlockHistory.Bytes)];
             long offset = (long)first * BlockHistory.Bytes;
-            if (random.Next(4) == 0)
-            {
-                Bench.Equal(bytes.Length, _device.ReadAt(bytes, offset), "bytes read");
-                Compare(bytes, first, values.AsSpan(at, count));
-                continue;
-            }
 
+            // Read first, or this write would hide the loss of an earlier one.
+            Expect(bytes.Length, _device.ReadAt(bytes, offset), "a read");
+            Compare(bytes, first, values.AsSpan(at, count));
             ulong value = Interlocked.Increment(ref _value);
             Fill(bytes, first, value);
             Tell(BlockHistory.Line(JournalEntry.Write, value, first, count));
-            Bench.Equal(bytes.Length, _device.WriteAt(bytes, offset), "bytes written");
+            Expect(bytes.Length, _device.WriteAt(bytes, offset), "a write");
             Tell(BlockHistory.Line(JournalEntry.Written, value, first, count));
             values.AsSpan(at, count).Fill(value);
+            Thread.Sleep(random.Next(longestRestMs));
+        }
+    }
+
+    private void FlushNowAndThen(Random random)
+    {
+        while (!IsOver)
+        {
+            Flush();
+            Thread.Sleep(random.Next(LongestPauseMs));
         }
     }
 
     private void Flush()
     {
         Tell(BlockHistory.Line(JournalEntry.Flush));
-        Bench.Equal(0, _device.Sync(), "a flush");
+        Expect(0, _device.Sync(), "a flush");
         Tell(BlockHistory.Line(JournalEntry.Flushed));
     }
 
@@ -142,6 +153,9 @@ internal sealed class VolumeLoad : IDisposable
             _journal.Write(Encoding.ASCII.GetBytes(line));
         }
     }
+
+    private static void Expect(int wanted, int result, string request) =>
+        Bench.Check(result == wanted, $"{request} failed with {result}");
 
     private static void Fill(Span<byte> bytes, int first, ulong value)
     {

@@ -4,8 +4,7 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400
-# long-kernels: newest
-# full-kernels: 6.18 6.12
+# kernels: newest 6.18 6.12
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
@@ -53,7 +52,7 @@ make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 
-load_begin /mnt/fs --fsync=64 --size=16M --io_size=4M
+load_begin /mnt/fs
 load_goes_on 'all is well'
 
 # mend NODE: restores its disk, remounts its filesystem and restarts its daemon.

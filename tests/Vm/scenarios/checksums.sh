@@ -3,8 +3,7 @@
 # disk: 1G 1G 1G
 # timeout: 600
 # full-timeout: 1200
-# long-kernels: newest
-# full-kernels: 6.12
+# kernels: newest 6.12
 . "$(dirname "$0")/lib.sh"
 
 step=$(pick 8 1)

@@ -2,8 +2,7 @@
 # title: the local verbs: errors and their exit codes, signals, resize in use, thin store, no root
 # disk: 2G
 # timeout: 300
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 make_store

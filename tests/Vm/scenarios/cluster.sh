@@ -4,8 +4,7 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400
-# long-kernels: newest
-# full-kernels: 6.18 6.12
+# kernels: newest 6.18 6.12
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
@@ -119,9 +118,11 @@ expect_code 6 node 1 volume detach tank
 says 'in use'
 echo kept >/mnt/fs/kept
 sync
-no_io_errors
 
 say 'the host is lost while it writes; another one goes on'
+load_begin /mnt/fs
+load_goes_on 'before the loss of the host'
+no_io_errors
 cluster_signal KILL 1
 expect_code 6 node 2 volume attach tank --ublk
 says 'attached to node alpha'
@@ -131,12 +132,14 @@ dev2=$(device 2)
 mkdir -p /mnt/fs2
 mount "$dev2" /mnt/fs2
 [[ $(cat /mnt/fs2/kept) == kept ]] || fail 'what was flushed is lost'
+load_check /mnt/fs2
 cluster_start 1
 # The old device fails its requests and disappears.
+load_fails 'failed with'
 within 60 test ! -e "$dev"
 grep -q 'is attached to node beta now' "$cluster/1/log" || fail "the old host does not say why"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs
-run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=32M --verify=crc32c --do_verify=1
+run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=32M --direct=1 --verify=crc32c --do_verify=1
 umount /mnt/fs2
 check_fs ext4 "$dev2"
 within 60 is_healthy
@@ -150,6 +153,7 @@ within 90 test -s /tmp/host
 host=$(cat /tmp/host)
 say "mounted on ${cluster_names[$host]} after $(($(date +%s%3N) - killed)) ms"
 [[ $host != 2 && $(cat /mnt/hook/kept) == kept ]] || fail 'what was flushed is lost'
+load_check /mnt/hook
 cluster_start 2
 within 60 test ! -e "$dev2"
 within 60 is_healthy

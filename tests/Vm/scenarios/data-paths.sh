@@ -3,8 +3,7 @@
 # disk: 1G
 # timeout: 400
 # full-timeout: 1800
-# kernels: newest
-# full-kernels: 7.2 6.18 6.17 6.16 6.12
+# kernels: newest 7.2 6.18 6.17 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 features=$("$qublk" doctor | sed -n 's/.*features \(0x[0-9a-f]*\).*/\1/p') || true
@@ -32,12 +31,11 @@ life() {
     dev=$("$qublk" local "$@" --background | awk '{ print $1; exit }')
     [[ $1 != mirror ]] || make_fs ext4 "$dev"
     mount "$dev" /mnt/fs
-    # A job on each processor, and so on each queue.
-    load_begin /mnt/fs --numjobs=2 --cpus_allowed=0-1 --cpus_allowed_policy=split --size=4M --io_size=4M \
-        --rate_iops=0 --verify_backlog=16
+    # Without pauses its workers use every processor, and so every queue.
+    load_begin /mnt/fs 0
     for signal in KILL TERM; do
         serves
-        pid=$(sed -n 's/^ *"pid": \([0-9]*\).*/\1/p' "/run/qublk/local/$(number "$dev").json")
+        pid=$(server_of "$dev")
         kill "-$signal" "$pid"
         [[ $signal == KILL ]] || within 60 is_gone "$pid"
         "$qublk" local recover "$dev" --background >/dev/null

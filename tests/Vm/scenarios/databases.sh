@@ -4,7 +4,7 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 1800
-# full-kernels: newest 6.12
+# kernels: newest 6.12
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
@@ -39,11 +39,12 @@ if [[ \$1 == start ]]; then
     fi
     install -d -o postgres "/tmp/\$node"
     as_postgres pg_ctl start --wait -D "\$fs/postgres" -l "/tmp/\$node/log" \\
-        -o "-c listen_addresses= -c unix_socket_directories=/tmp/\$node -c shared_buffers=16MB" >/dev/null
+        -o "-c listen_addresses= -c unix_socket_directories=/tmp/\$node -c shared_buffers=16MB" \\
+        -o "-c external_pid_file=/tmp/\$node/pid" >/dev/null
     echo "\$node" >/tmp/host
 elif mountpoint --quiet "\$fs"; then
     # If the volume was lost, a clean stop is no longer possible.
-    as_postgres pg_ctl stop --mode fast -D "\$fs/postgres" || pkill -KILL -f -- "-D \$fs/postgres" || true
+    as_postgres pg_ctl stop --mode fast -D "\$fs/postgres" || kill -KILL "\$(cat "/tmp/\$node/pid")" || true
     umount "\$fs" || umount --lazy "\$fs"
 fi
 HOOK
@@ -74,6 +75,7 @@ commit() {
     local last
     last=$(cat "/tmp/$1.last")
     coproc client "$1"
+    echo "$COPROC_PID" >"/tmp/$1.pid"
     while [[ ! -e /tmp/commit.stop ]]; do
         echo "INSERT INTO t VALUES ($((last + 1)), 'word $((last + 1))') RETURNING n;" >&"${COPROC[1]}" || return 1
         read -r last <&"${COPROC[0]}" || return 1
@@ -128,8 +130,8 @@ host_dies() {
     cluster_signal KILL "$1"
     kill -KILL "${committing[@]}"
     wait "${committing[@]}" 2>/dev/null || true
-    pkill -KILL -f -- "-D /mnt/$1/postgres" || true
-    pkill -KILL -f "/mnt/$1/sqlite" || true
+    kill -KILL "$(cat "/tmp/$1/pid")" "$(cat /tmp/sqlite.pid)" 2>/dev/null || true
+    rm "/tmp/$1/pid"
 }
 
 say 'three nodes, a volume, and two databases on it'

@@ -6,9 +6,7 @@
 # full-timeout: 3000
 # boots: 1
 # full-boots: 2
-# alone: yes
-# kernels: newest
-# full-kernels: 6.12
+# kernels: newest 6.12
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
@@ -32,18 +30,11 @@ is_ready() { node 2 drill run freeze "${on_alpha[@]}" --dry-run; }
 is_in_journal() { [[ -n $(host journalctl --quiet --unit qublk "$@") ]]; }
 last_is() { node 2 drill status | grep -E '^20' | tail -n 1 | grep -q "$1"; }
 
-# passes SCENARIO [OPTION...]: six processes can starve an emulated machine, and a drill then rightly says
-# INCONCLUSIVE, or is refused. It gets three tries; a FAIL gets none.
+# passes SCENARIO [OPTION...]
 passes() {
-    local try code
-    for try in 1 2 3; do
-        within 120 node 2 drill clean
-        within 120 is_ready
-        code=0
-        message=$(node 2 drill run "$@" "${on_alpha[@]}" 2>&1) || code=$?
-        ((code == 6 || code == 11)) || break
-        say "$1, try $try: $(tail -n 2 <<<"$message")"
-    done
+    within 120 node 2 drill clean
+    within 120 is_ready
+    expect_code 0 node 2 drill run "$@" "${on_alpha[@]}"
     says 'verdict: PASS'
     say "$1: PASS; $(grep -o 'writes paused for [0-9.]* s' <<<"$message")"
 }
@@ -54,6 +45,13 @@ begins() {
         kill -0 $! 2>/dev/null || fail "the drill ended before its fault was seen: $(cat /tmp/drill.log)"
         sleep 0.5
     done
+}
+
+# has_lines: the volume has both lines. A new mount has nothing in the page cache.
+has_lines() {
+    umount "$store"
+    mount /run/qublk/devices/db "$store"
+    [[ $(tr '\n' ' ' <"$store/file") == 'first second ' ]] || fail "content: $(cat "$store/file")"
 }
 
 boot() {
@@ -73,10 +71,11 @@ boot() {
     mkdir -p "$cluster/1"
     ln -sfn /run/qublk "$cluster/1/run"
     rm -rf "$cluster"/[23]/run
-    in_node 1 unshare --pid --fork --mount-proc --propagation private env container=vm \
-        /lib/systemd/systemd --system --unit=basic.target --show-status=no >/tmp/systemd.log 2>&1 &
-    within 20 pgrep -x systemd
-    init=$(pgrep -o -x systemd)
+    hide_host_units
+    nsenter --net="/run/netns/$(cluster_namespace 1)" unshare --pid --fork --mount-proc --propagation private \
+        env container=vm /lib/systemd/systemd --system --unit=basic.target --show-status=no >/tmp/systemd.log 2>&1 &
+    within 20 pgrep -P $!
+    init=$(pgrep -P $!)
     within 60 host systemctl is-active basic.target
     host systemctl start qublk qublk-drill qublk-drill-plan.timer qublk-drill-volume.timer
     for i in 2 3; do
@@ -119,7 +118,7 @@ expect_code 1 host systemctl start qublk-drill-plan.service
 passes restart
 says 'the filesystem stayed mounted'
 echo second >>"$store/file"
-sync -f "$store"
+has_lines
 no_io_errors
 [[ $full == 1 ]] || exit 0
 
@@ -138,9 +137,7 @@ within 240 last_is INCONCLUSIVE
 [[ $(main_pid qublk) == "$daemon" ]] || fail 'the frozen daemon was restarted'
 say 'a frozen daemon wakes without its agent'
 
-umount "$store"
-mount /run/qublk/devices/db "$store"
-[[ $(tr '\n' ' ' <"$store/file") == 'first second ' ]] || fail "content: $(cat "$store/file")"
+has_lines
 umount "$store"
 node 1 volume detach db
 host systemctl start qublk-drill-plan.service

@@ -2,8 +2,7 @@
 # title: ext4, xfs and btrfs on a device: copy a tree, fsck clean, same content from the raw image
 # disk: 3G
 # timeout: 400
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 make_store
@@ -23,10 +22,7 @@ for fs in ext4 xfs btrfs; do
     mkdir -p /mnt/fs
     mount -t "$fs" "$dev" /mnt/fs
     cp -r "$tree" /mnt/fs/tree
-    sync
-    # Drop the cache: what is compared next comes through the device.
-    echo 3 >/proc/sys/vm/drop_caches
-    tree_sums /mnt/fs/tree | cmp - /tmp/want.sums || fail "$fs: content differs through the device"
+    has_sums /mnt/fs/tree /tmp/want.sums || fail "$fs: content differs through the device"
     rm -rf /mnt/fs/tree/linux
     cp -r "$tree/linux" /mnt/fs/tree/linux
     fstrim /mnt/fs

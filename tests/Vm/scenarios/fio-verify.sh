@@ -3,8 +3,7 @@
 # disk: 2G
 # timeout: 600
 # full-timeout: 5400
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 make_store "${STORE_FS:-ext4}"

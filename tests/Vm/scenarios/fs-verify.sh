@@ -3,7 +3,7 @@
 # disk: 3G
 # timeout: 500
 # full-timeout: 14400
-# long-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 
 make_store

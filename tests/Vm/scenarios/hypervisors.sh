@@ -5,7 +5,7 @@
 # timeout: 900
 # full-timeout: 2400
 # hypervisors: yes
-# full-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"

@@ -3,8 +3,7 @@
 # disk: 1G 64M
 # memory: 1G
 # timeout: 400
-# kernels: newest 6.12 6.17
-# full-kernels: 7.2 6.18 6.16
+# kernels: newest 7.2 6.18 6.17 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 partitions() {

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# title: the whole way on an older kernel: filesystem, verify, kill and take-over, discard, detach
+# title: the whole way on one device: filesystem, verify, kill and take-over, discard, detach
 # disk: 1G
 # memory: 1G
 # timeout: 300
-# kernels: 6.12
-# full-kernels: 6.16 6.17 6.18 7.2
+# kernels: newest 7.2 6.18 6.17 6.16 6.12
+# packages: fio:fio mkfs.ext4:e2fsprogs /usr/include/linux:linux-libc-dev
 . "$(dirname "$0")/lib.sh"
 
 say "kernel $(uname -r)"
@@ -20,24 +20,23 @@ run_fio --name=file --directory=/mnt/fs --ioengine=libaio --direct=1 --iodepth=1
     --bsrange=4k-128k --size=32M --verify=xxhash --verify_fatal=1
 tree_sums /mnt/fs/tree >/tmp/want.sums
 
-kill -9 "$(field "$dev" pid)"
+kill -9 "$(server_of "$dev")"
 cp -r /usr/include/linux /mnt/fs/more &
 writer=$!
 "$qublk" local recover --background
 wait "$writer"
-sync
-echo 3 >/proc/sys/vm/drop_caches
-tree_sums /mnt/fs/tree | cmp - /tmp/want.sums || fail 'content differs after the take-over'
-tree_sums /mnt/fs/more | cmp - /tmp/want.sums || fail 'what was written meanwhile differs'
+has_sums /mnt/fs/tree /tmp/want.sums || fail 'content differs after the take-over'
+has_sums /mnt/fs/more /tmp/want.sums || fail 'what was written meanwhile differs'
 fstrim /mnt/fs
 umount /mnt/fs
 check_fs ext4 "$dev"
 
-path=$(field "$dev" dataPath)
-copied=$(field "$dev" readsThroughMemory)
+report=$("$qublk" local show "$dev" --json)
+path=$(member dataPath <<<"$report")
+copied=$(member readsThroughMemory <<<"$report")
 case $path in
     auto-buffers) [[ $copied == 0 ]] || fail "$copied reads were copied" ;;
-    user-copy) [[ $(field "$dev" readsIntoRequest) == 0 ]] || fail 'zero copy on a kernel without it' ;;
+    user-copy) [[ $(member readsIntoRequest <<<"$report") == 0 ]] || fail 'zero copy on a kernel without it' ;;
     *) fail "data path $path" ;;
 esac
 if [[ $path == user-copy ]]; then

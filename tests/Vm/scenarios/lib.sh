@@ -7,6 +7,7 @@ set -eEuo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 qublk=${QUBLK:-$root/artifacts/qublk/qublk}
+guest=$root/artifacts/guest/qublk-guest
 seed=${SEED:-1}
 full=${FULL:-0}
 store=/mnt/store
@@ -53,10 +54,14 @@ detach() { "$qublk" local detach "$@" >/dev/null; }
 # number DEVICE: 3 for /dev/ublkb3.
 number() { echo "${1#/dev/ublkb}"; }
 
+# member NAME: the first value of that name in the JSON on the standard input.
+member() { sed -n "s/^ *\"$1\": \"\\{0,1\\}\\([^\",]*\\).*/\\1/p" | head -n 1; }
+
 # field DEVICE NAME: a number from the device's report.
-field() {
-    "$qublk" local show "$1" --json | sed -n "s/^ *\"$2\": \"\\{0,1\\}\\([^\",]*\\).*/\\1/p" | head -n 1
-}
+field() { "$qublk" local show "$1" --json | member "$2"; }
+
+# server_of DEVICE: the ID of its process, without the time that the program takes to start.
+server_of() { member pid <"/run/qublk/local/$(number "$1").json"; }
 
 # expect_code CODE COMMAND...: the command must end with the code, its messages go to $message.
 expect_code() {
@@ -86,6 +91,11 @@ says() { [[ $message == *"$1"* ]] || fail "expected '$1' in: $message"; }
 # tree_sums DIR: a checksum of every file, by path.
 tree_sums() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 sha256sum); }
 
+# has_sums DIR FILE: the device under DIR, not the page cache, holds the tree whose tree_sums are in FILE.
+has_sums() {
+    sync --file-system "$1" && echo 3 >/proc/sys/vm/drop_caches && tree_sums "$1" | cmp - "$2"
+}
+
 make_fs() {
     case $1 in
         ext4) mkfs.ext4 -q -F "$2" ;;
@@ -111,34 +121,55 @@ no_io_errors() {
     fi
 }
 
-# run_fio ARG...: fio with its report on failure.
+# hide_host_units: the machine runs on the host's files, and its systemd must start nothing that the host
+# happens to have installed.
+hide_host_units() {
+    local directory
+    for directory in /etc/systemd/system /lib/systemd/system/*.wants; do mount -t tmpfs none "$directory"; done
+    ln -s ../systemd-journald.service /lib/systemd/system/sysinit.target.wants
+    export SYSTEMD_GENERATOR_PATH=/run/generators
+    mkdir "$SYSTEMD_GENERATOR_PATH"
+    ln -s /lib/systemd/system-generators/systemd-fstab-generator "$SYSTEMD_GENERATOR_PATH"
+}
+
+# run_fio ARG...: fio with its report on failure. Each run has a seed of its own, or the blocks of an earlier
+# run would pass for those that this one wrote.
+fio_runs=0
 run_fio() {
-    fio --output=/tmp/fio.log --verify_state_save=0 --randseed="$seed" --allrandrepeat=1 "$@" || {
+    fio --output=/tmp/fio.log --verify_state_save=0 --randseed=$((seed * 1000 + ++fio_runs)) \
+        --allrandrepeat=1 "$@" || {
         cat /tmp/fio.log >&2
         fail "fio $*"
     }
 }
 
-# load_begin DIRECTORY [OPTION...]: fio writes there until load_end. Every block carries its checksum and is
-# read back; an error or a lost byte ends the load. It leaves the processors time for what happens meanwhile.
+# load_begin DIRECTORY [PAUSE]: writes, reads and flushes a file there with direct I/O until load_end. Each write
+# has a number of its own, and is read back before it is overwritten. An error or a wrong block ends the load.
+# Its workers pause for up to PAUSE ms; the default leaves the processors time for what happens meanwhile.
 load_begin() {
-    rm -f /tmp/load.*
-    while [[ ! -e /tmp/load.stop ]]; do
-        fio --name=load --directory="$1" --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
-            --bsrange=4k-64k --size=24M --io_size=8M --rate_iops=150 --verify=xxhash \
-            --verify_backlog=32 --verify_fatal=1 --verify_state_save=0 --randseed="$seed" \
-            --output=/tmp/load.log "${@:2}" || return 1
-    done &
-    load=$!
+    rm -f /tmp/load /tmp/load.*
+    dd if=/dev/zero of="$1/load" bs=1M count=8 oflag=direct conv=fsync status=none
+    "$guest" volume-work "$1/load" /tmp/load "$seed" "${2:-200}" >/tmp/load.log 2>&1 &
+    load=$! load_directory=$1
     load_device=$(findmnt --noheadings --output SOURCE --target "$1")
 }
+
+# load_check DIRECTORY: the load's file there has every write that was acknowledged.
+load_check() { "$guest" volume-check "$1/load" /tmp/load acknowledged || fail "writes are lost in $1"; }
 
 # load_is_well WHAT: the load has met no error until now.
 load_is_well() { kill -0 "$load" 2>/dev/null || { cat /tmp/load.log >&2; fail "the load ended: $*"; }; }
 
 load_end() {
     touch /tmp/load.stop
-    wait "$load" || { cat /tmp/load.log >&2; fail 'fio reported errors'; }
+    wait "$load" || { cat /tmp/load.log >&2; fail 'the load met an error'; }
+    load_check "$load_directory"
+}
+
+# load_fails TEXT: waits until the load ends by itself, with that in its message.
+load_fails() {
+    within 60 is_gone "$load"
+    if wait "$load" || ! grep -q "$1" /tmp/load.log; then fail "the load did not fail so: $(cat /tmp/load.log)"; fi
 }
 
 # load_requests: the total requests that the device of the load has completed.

@@ -2,8 +2,7 @@
 # title: several devices at once, on one ring and on rings of their own, with verify
 # disk: 3G
 # timeout: 400
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 make_store

@@ -3,8 +3,7 @@
 # disk: 3G
 # memory: 384M
 # timeout: 500
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 make_store

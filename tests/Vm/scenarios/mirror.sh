@@ -3,8 +3,7 @@
 # disk: 1G 1G 1G
 # timeout: 900
 # full-timeout: 1800
-# long-kernels: newest
-# full-kernels: 6.18 6.12
+# kernels: newest 6.18 6.12
 . "$(dirname "$0")/lib.sh"
 
 rounds=$(pick 1 3)
@@ -63,7 +62,7 @@ head -c 20M /dev/urandom >/mnt/fs/kept/random
 sync
 tree_sums /mnt/fs/kept >/tmp/want.sums
 
-load_begin /mnt/fs --fsync=64
+load_begin /mnt/fs
 
 for ((round = 1; round <= rounds; round++)); do
     for place in 0 1 2; do
@@ -74,7 +73,7 @@ for ((round = 1; round <= rounds; round++)); do
         within 30 is_closed "$place"
         load_is_well "$place lost"
         within 30 has_written $(($(field "$dev" writes) + 100))
-        tree_sums /mnt/fs/kept | cmp - /tmp/want.sums || fail "content without replica $place"
+        has_sums /mnt/fs/kept /tmp/want.sums || fail "content without replica $place"
         within 30 umount "/mnt/d$place"
         mount_disk "$place"
         within 90 is_in_sync "$place"
@@ -192,8 +191,7 @@ load_is_well 'taken over after SIGTERM'
 within 60 are_in_sync
 
 load_end
-echo 3 >/proc/sys/vm/drop_caches
-tree_sums /mnt/fs/kept | cmp - /tmp/want.sums || fail 'content changed'
+has_sums /mnt/fs/kept /tmp/want.sums || fail 'content changed'
 umount /mnt/fs
 check_fs ext4 "$dev"
 

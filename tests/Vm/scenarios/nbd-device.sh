@@ -2,7 +2,7 @@
 # title: an image and a mirror, each served as a device and over NBD at once: the same bytes on every way
 # disk: 2G
 # timeout: 600
-# long-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 
 make_store
@@ -52,12 +52,11 @@ survives_a_kill() {
     mkdir -p /mnt/fs
     mount "$dev" /mnt/fs
     dd if=/dev/urandom of=/mnt/fs/file bs=1M count=4 conv=fsync status=none
-    local sums
-    sums=$(tree_sums /mnt/fs)
+    tree_sums /mnt/fs >/tmp/want.sums
     kill -9 "$(field "$dev" pid)"
     within 20 expect_no_server
     "$qublk" local recover --background "$(number "$dev")" >/dev/null
-    [[ $(tree_sums /mnt/fs) == "$sums" ]] || fail 'files changed'
+    has_sums /mnt/fs /tmp/want.sums || fail 'files changed'
     [[ $("$qublk" local show "$dev") == *"$uri"* ]] || fail 'NBD is not where it was'
     umount /mnt/fs
     check_fs ext4 "$dev"

@@ -4,8 +4,7 @@
 # timeout: 900
 # full-timeout: 3600
 # modules: nbd
-# long-kernels: newest
-# full-kernels: 6.12
+# kernels: newest 6.12
 . "$(dirname "$0")/lib.sh"
 
 rounds=$(pick 1 10)
@@ -123,7 +122,7 @@ for connections in 1 4; do
     head -c 8M /dev/urandom >/mnt/fs/kept
     sync
     sha256sum /mnt/fs/kept >/tmp/kept.sum
-    load_begin /mnt/fs --fsync=64
+    load_begin /mnt/fs
     for ((round = 1; round <= rounds; round++)); do
         within 60 has_written $(($(sectors_written) + 4096))
         kill -9 "$server"

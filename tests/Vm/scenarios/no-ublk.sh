@@ -4,7 +4,6 @@
 # memory: 1G
 # modules: nbd
 # timeout: 400
-# alone: yes
 # kernels: 6.1
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh

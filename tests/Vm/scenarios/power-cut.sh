@@ -3,15 +3,13 @@
 # disk: 1G
 # timeout: 600
 # full-timeout: 1800
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.12
+# kernels: newest 7.2 6.18 6.12
 . "$(dirname "$0")/lib.sh"
 
 rounds=$(pick 5 30)
 RANDOM=$seed
 export DM_DISABLE_UDEV=1
 modprobe dm-flakey || fail 'this kernel has no dm-flakey'
-guest=$root/artifacts/guest/qublk-guest
 disk=/dev/mapper/power
 sectors=$(blockdev --getsz /dev/vda)
 image=$store/replica

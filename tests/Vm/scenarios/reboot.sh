@@ -5,7 +5,6 @@
 # timeout: 500
 # boots: 3
 # full-boots: 11
-# alone: yes
 # kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
@@ -180,6 +179,7 @@ case ${1:-} in
             done
         fi
         rm -f "$cluster"/*/log
+        hide_host_units
         install_units
         ((BOOT == 1)) || mv "$store/disk" "$store/late"
         echo on >/proc/sys/kernel/printk_devkmsg

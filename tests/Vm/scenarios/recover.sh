@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# title: kill -9 of the server under a mounted filesystem with fio running, take-over, again and again
+# title: kill -9 of the server under a mounted filesystem under load, take-over, again and again
 # disk: 2G
 # timeout: 400
 # full-timeout: 900
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16 6.12
+# kernels: newest 7.2 6.18 6.16 6.12
 . "$(dirname "$0")/lib.sh"
 
 rounds=$(pick 5 20)
@@ -15,7 +14,7 @@ make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 
-load_begin /mnt/fs --numjobs=2
+load_begin /mnt/fs 0
 
 for ((round = 1; round <= rounds; round++)); do
     before=$(field "$dev" writes)
@@ -32,11 +31,10 @@ done
 say "$rounds kills and take-overs"
 
 load_end
-tree_sums /mnt/fs >/tmp/want.sums
 umount /mnt/fs
 check_fs ext4 "$dev"
 mount "$dev" /mnt/fs
-tree_sums /mnt/fs | cmp - /tmp/want.sums || fail 'content changed'
+load_check /mnt/fs
 umount /mnt/fs
 detach "$dev"
 no_io_errors

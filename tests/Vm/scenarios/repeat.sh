@@ -2,7 +2,7 @@
 # title: the local verbs with --if-not-exists and --if-exists, twice at once and once more
 # disk: 1G
 # timeout: 600
-# full-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 
 # repeat ARG...: two runs at once succeed, one of them reports a change, and a third run reports none.

@@ -2,7 +2,7 @@
 # title: the standby's device of a shared volume: it grows while its daemon is down, and never delays a shutdown
 # disk: 1G
 # timeout: 500
-# full-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"

@@ -2,8 +2,7 @@
 # title: in steady state nothing is allocated, and reads are not copied
 # disk: 1G
 # timeout: 400
-# long-kernels: newest
-# full-kernels: 7.2 6.18 6.16
+# kernels: newest 7.2 6.18 6.16
 . "$(dirname "$0")/lib.sh"
 
 make_store

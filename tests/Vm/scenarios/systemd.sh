@@ -9,6 +9,7 @@
 # systemd as the first process of a process namespace, in this root; this script again inside.
 if [[ ${1:-} != inside ]]; then
     make_store
+    hide_host_units
     mkdir -p /run/systemd/system
     sed "s#^ExecStart=qublk #ExecStart=$qublk #" \
         "$root/deploy/systemd/qublk-local@.service" >/run/systemd/system/qublk-local@.service

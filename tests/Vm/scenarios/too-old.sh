@@ -2,7 +2,7 @@
 # title: a kernel whose io_uring is too old: doctor calls it unusable, and an export does fail
 # memory: 512M
 # modules: nbd
-# long-kernels: 5.10
+# kernels: 5.10
 . "$(dirname "$0")/lib.sh"
 
 expect_code 3 "$qublk" doctor --need nbd

@@ -3,7 +3,7 @@
 # disk: 2G
 # memory: 2G
 # timeout: 900
-# full-kernels: newest
+# kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
@@ -55,20 +55,22 @@ load_goes_on 'the other node is frozen'
 is_alone || fail "no replica is excluded: $(shown 3)"
 echo alone >/mnt/fs/kept
 cluster_signal CONT 2
-load_end
 within 120 is_healthy
 sync
+load_goes_on 'the other node is back'
 no_io_errors
 
-say 'the host is lost, and the node that was excluded goes on alone'
+say 'the host is lost while it writes, and the node that was excluded goes on alone'
 cluster_signal KILL 1
 within 90 has_device 2
 dev2=$(device 2)
 mount "$dev2" /mnt/fs2
 [[ $(cat /mnt/fs2/kept) == alone ]] || fail 'what one replica had alone is lost'
-run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=16M --verify=crc32c --do_verify=1
+load_check /mnt/fs2
+run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=16M --direct=1 --verify=crc32c --do_verify=1
 umount /mnt/fs2
 cluster_start 1
+load_fails 'failed with'
 within 60 test ! -e "$dev"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs
 within 120 is_healthy
