@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -19,7 +20,11 @@ public sealed class BenchTests
 
             // With a full quorum no replica lags, so each run sees the end of the one before.
             await alpha.DoAsync("volume", "create", "db", "--size", "16M", "--quorum", "3");
-            (await Qublk.InterruptedAsync(alpha.Run, [.. s_bench, "60"])).Refused(130);
+            string image = cluster.ImagesOf((await alpha.VolumeAsync("db"))!.Value)[0];
+            string[] isEmpty = ["cmp", "--silent", "--bytes=4M", image, "/dev/zero"];
+            (await Qublk.InterruptedAsync(alpha.Run, [.. s_bench, "60"], () => Wait.UntilAsync(
+                async () => (await Qublk.RunAsync(isEmpty, alpha.Run)).Code == 1, () => "it writes nothing")))
+                .Refused(130);
 
             // It writes again only if the interrupted run has left every replica empty.
             JsonElement report = (await alpha.DoAsync([.. s_bench, "0.1"])).Json;

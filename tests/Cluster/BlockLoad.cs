@@ -386,7 +386,7 @@ internal sealed class BlockLoad : IAsyncDisposable
             catch (Exception failure) when (failure is IOException or OperationCanceledException)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                if (Stopwatch.GetElapsedTime(start) > TimeSpan.FromMinutes(2))
+                if (Stopwatch.GetElapsedTime(start) > Wait.Limit)
                 {
                     throw new TimeoutException($"nobody serves {socket}: {failure.Message}", failure);
                 }

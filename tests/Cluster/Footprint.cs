@@ -30,8 +30,7 @@ internal readonly record struct Footprint(int Descriptors, long MemoryKiB)
                         now.MemoryKiB <= before.MemoryKiB + SpareMemoryKiB);
                 },
                 () => $"{node.Name} grows: {now}, and was {before}; it has open " +
-                    string.Join(", ", Open(node.ProcessId)),
-                TimeSpan.FromSeconds(20));
+                    string.Join(", ", Open(node.ProcessId)));
             TestContext.Current.TestOutputHelper?.WriteLine($"  {node.Name}: {now}, and was {before}");
         }
     }

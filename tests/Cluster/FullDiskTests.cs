@@ -72,7 +72,7 @@ public sealed class FullDiskTests
             cluster.Disks.ToList().ForEach(disk => disk.Fill());
             Task<uint> waiting = clients[0].WriteAsync(2 * Mebibyte, DataOf(2), isFua: true);
             uint failed = await clients[1].WriteAsync(2 * Mebibyte, DataOf(2), isFua: true)
-                .WaitAsync(TimeSpan.FromSeconds(20));
+                .WaitAsync(Wait.Limit);
             Assert.NotEqual(0u, failed);
             foreach (NbdClient client in clients)
             {
@@ -83,7 +83,7 @@ public sealed class FullDiskTests
             Assert.False(waiting.IsCompleted, "a write ended without room");
 
             cluster.Disks.ToList().ForEach(disk => disk.MakeRoom());
-            Assert.Equal(0u, await waiting.WaitAsync(TimeSpan.FromSeconds(30)));
+            Assert.Equal(0u, await waiting.WaitAsync(Wait.Limit));
             foreach (string volume in (string[])["waits", "fails"])
             {
                 await TestCluster.UntilInSyncAsync(alpha, volume);
@@ -121,13 +121,13 @@ public sealed class FullDiskTests
 
     private static async Task WriteAsync(NbdClient client, int mebibyte) => Assert.Equal(
         0u, await client.WriteAsync((long)mebibyte * Mebibyte, DataOf(mebibyte), isFua: true)
-            .WaitAsync(TimeSpan.FromSeconds(20)));
+            .WaitAsync(Wait.Limit));
 
     private static async Task ReadAsync(NbdClient client, int mebibyte)
     {
         byte[] read = new byte[Mebibyte];
         Assert.Equal(0u, await client.ReadAsync((long)mebibyte * Mebibyte, read)
-            .WaitAsync(TimeSpan.FromSeconds(20)));
+            .WaitAsync(Wait.Limit));
         Assert.Equal(DataOf(mebibyte), read);
     }
 

@@ -11,8 +11,6 @@ namespace Ublk.Tests.Cluster;
 /// <param name="export">The volume.</param>
 internal sealed class Guest(string export) : IAsyncDisposable
 {
-    private static readonly TimeSpan s_endLimit = TimeSpan.FromMinutes(2);
-
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-guest-");
     private Process? _machine;
     private GuestDatabase[] _databases = [];
@@ -72,7 +70,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
     public async Task EndAsync()
     {
         await Task.WhenAll(_databases.Select(database => database.EndAsync()));
-        using var limit = new CancellationTokenSource(s_endLimit);
+        using var limit = new CancellationTokenSource(Wait.Limit);
         Task<string> said = _machine!.StandardOutput.ReadToEndAsync(limit.Token);
         _machine.StandardInput.Close();
         await _machine.WaitForExitAsync(limit.Token);

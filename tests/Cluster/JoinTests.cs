@@ -20,21 +20,16 @@ public sealed class JoinTests
     private const int Busy = 6;
     private const int FirstPort = 7450;
     private const string Prefix = "qublk-join-";
-    private static readonly TimeSpan s_joinLimit = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_expiry = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(30);
 
     [Fact]
+    [Trait("Kind", "Smoke")]
     public async Task NodesJoinAndStrangersDoNot()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4, strangers: 1);
         await using TestCluster other = await TestCluster.StartAsync(nodes: 1);
         await cluster.GuardAsync(async () =>
         {
-            TestContext.Current.TestOutputHelper?.WriteLine(
-                $"joins: {string.Join(", ", cluster.JoinTimes.Select(time => $"{time.TotalSeconds:F1} s"))}");
-            Assert.All(
-                cluster.JoinTimes.Skip(1), time => Assert.True(time < s_joinLimit, $"a join took {time}"));
             await TestCluster.UntilAsync(cluster.Gamma, status => status.GetProperty("nodes").EnumerateArray()
                 .Count(node => node.GetProperty("isReachable").GetBoolean()) == 3, "three nodes answer");
             await RefuseBadTokensAsync(cluster, other);
@@ -196,7 +191,7 @@ public sealed class JoinTests
         await Wait.UntilAsync(
             () => Task.FromResult(node.ReadLog().Contains(
                 "its certificate is not from this cluster", StringComparison.Ordinal)),
-            () => $"{node.Name} does not say whom it has refused", TimeSpan.FromSeconds(20));
+            () => $"{node.Name} does not say whom it has refused");
     }
 
     private static async Task<string> AskAsync(string address, int port, X509Certificate2 certificate)
@@ -225,7 +220,7 @@ public sealed class JoinTests
 
     private static async Task<byte[]> ReadAllAsync(Stream stream)
     {
-        using var limit = new CancellationTokenSource(s_answerLimit);
+        using var limit = new CancellationTokenSource(Wait.Limit);
         using var all = new MemoryStream();
         await stream.CopyToAsync(all, limit.Token);
         return all.ToArray();

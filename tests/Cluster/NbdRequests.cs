@@ -1,4 +1,5 @@
 global using NbdClient = Ublk.Node.Drills.History.NbdClient;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -12,7 +13,7 @@ internal static class NbdRequests
     {
         try
         {
-            Assert.NotEqual(0u, await request.WaitAsync(TimeSpan.FromSeconds(60)));
+            Assert.NotEqual(0u, await request.WaitAsync(Wait.Limit));
         }
         catch (IOException)
         {

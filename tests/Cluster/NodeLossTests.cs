@@ -6,8 +6,6 @@ namespace Ublk.Tests.Cluster;
 /// <summary>One node of three goes away while the volume is used.</summary>
 public sealed class NodeLossTests
 {
-    private static readonly TimeSpan s_frozen = TimeSpan.FromSeconds(6);
-
     public static TheoryData<string> Ends() => ["kill", "terminate", "freeze"];
 
     [Theory]
@@ -20,7 +18,7 @@ public sealed class NodeLossTests
             await using BlockLoad load = await BeginAsync(cluster);
             foreach (TestNode node in cluster.Nodes.Reverse())
             {
-                await AwayAsync(node, end, load, isAttached: node == cluster.Alpha);
+                await AwayAsync(cluster, node, end, load);
                 await load.GoOnAsync(200);
                 await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
             }
@@ -109,14 +107,13 @@ public sealed class NodeLossTests
             // Cut off a node that only has a replica.
             cluster.Network.Plug(2, isIn: false);
             await load.GoOnAsync(300);
-            await TestCluster.UntilAsync(cluster.Alpha, status => status.GetProperty("nodes").EnumerateArray()
-                .Any(node => !node.GetProperty("isReachable").GetBoolean()), "misses a node");
+            await cluster.UntilMissedAsync(cluster.Gamma);
             cluster.Network.Plug(2, isIn: true);
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
 
             // Cut off the writer for a while: requests stall, and none fails.
             cluster.Network.Plug(0, isIn: false);
-            await Task.Delay(s_frozen);
+            await Task.WhenAll(Task.Delay(Fault.CutOff.Lasts), cluster.UntilMissedAsync(cluster.Alpha));
             cluster.Network.Plug(0, isIn: true);
             await load.GoOnAsync(200);
             await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
@@ -145,7 +142,7 @@ public sealed class NodeLossTests
         return await BlockLoad.StartAsync(cluster.Alpha.SocketOf("db"), "db");
     }
 
-    private static async Task AwayAsync(TestNode node, string end, BlockLoad load, bool isAttached)
+    private static async Task AwayAsync(TestCluster cluster, TestNode node, string end, BlockLoad load)
     {
         switch (end)
         {
@@ -157,11 +154,11 @@ public sealed class NodeLossTests
                 break;
             default:
                 node.Freeze();
-                await Task.Delay(s_frozen);
+                await Task.WhenAll(Task.Delay(Fault.Freeze.Lasts), cluster.UntilMissedAsync(node));
                 break;
         }
 
-        if (!isAttached)
+        if (node != cluster.Alpha)
         {
             await load.GoOnAsync(200);
         }

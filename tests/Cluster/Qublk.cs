@@ -65,17 +65,26 @@ internal static class Qublk
         ProgramAsync(new Dictionary<string, string>(StringComparer.Ordinal) { ["QUBLK_RUN_DIR"] = run },
             [.. program, .. arguments]);
 
-    /// <summary>Runs a long-running verb, and sends Ctrl-C after some seconds.</summary>
+    /// <summary>Runs a long-running verb, and sends Ctrl-C when it is under way.</summary>
     /// <param name="run">As above.</param>
     /// <param name="arguments">As above.</param>
-    public static Task<Outcome> InterruptedAsync(string run, params string[] arguments) =>
-        RunAsync(
-            [
-                // The test runner may ignore SIGINT, and children inherit that. Send one signal, not two.
-                "env", "--default-signal=INT", "timeout", "--foreground", "--preserve-status",
-                "--signal=INT", "2", .. Command,
-            ],
-            run, arguments);
+    /// <param name="underWayAsync">Waits for that; null for a second after its first output.</param>
+    public static Task<Outcome> InterruptedAsync(
+        string run, string[] arguments, Func<Task>? underWayAsync = null) => ProgramAsync(
+        s_limit, new Dictionary<string, string>(StringComparer.Ordinal) { ["QUBLK_RUN_DIR"] = run },
+        ["env", "--default-signal=INT", .. Command, .. arguments], // The runner may ignore SIGINT.
+        async process =>
+        {
+            await (underWayAsync?.Invoke() ?? Task.Run(() =>
+            {
+                _ = process.StandardOutput.Peek();
+                return Task.Delay(TimeSpan.FromSeconds(1));
+            }));
+            if (!process.HasExited)
+            {
+                Signals.Send(process.Id, Signals.Interrupt);
+            }
+        });
 
     /// <summary>Runs a program to its end.</summary>
     /// <param name="variables">Additional environment variables.</param>
@@ -90,7 +99,8 @@ internal static class Qublk
         ProgramAsync(5 * s_limit, variables, command);
 
     private static async Task<Outcome> ProgramAsync(
-        TimeSpan time, IReadOnlyDictionary<string, string> variables, string[] command)
+        TimeSpan time, IReadOnlyDictionary<string, string> variables, string[] command,
+        Func<Process, Task>? beginAsync = null)
     {
         var start = new ProcessStartInfo(command[0], command[1..])
         {
@@ -107,10 +117,11 @@ internal static class Qublk
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
         using var limit = new CancellationTokenSource(time);
-        Task<string> output = process.StandardOutput.ReadToEndAsync(limit.Token);
-        Task<string> errors = process.StandardError.ReadToEndAsync(limit.Token);
         try
         {
+            await (beginAsync?.Invoke(process) ?? Task.CompletedTask).WaitAsync(limit.Token);
+            Task<string> output = process.StandardOutput.ReadToEndAsync(limit.Token);
+            Task<string> errors = process.StandardError.ReadToEndAsync(limit.Token);
             await process.WaitForExitAsync(limit.Token);
             return new Outcome(process.ExitCode, await output, await errors);
         }

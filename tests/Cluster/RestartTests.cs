@@ -17,7 +17,6 @@ public sealed class RestartTests
     private const int LongestStallMs = 1000;
     private const int LongestOrderlyStallMs = 500;
 
-    private static readonly bool s_isMeasured = IsSet("QUBLK_MEASURE");
     private static readonly bool s_hasChecksums = IsSet("QUBLK_CHECKSUMS");
     private static readonly bool s_isOrderly = IsSet("QUBLK_ORDERLY");
 
@@ -31,13 +30,13 @@ public sealed class RestartTests
         {
             string[] options = s_hasChecksums ? ["--checksums"] : [];
             await cluster.Alpha.DoAsync(
-                ["volume", "create", "db", "--size", s_isMeasured ? "8G" : "64M", .. options]);
+                ["volume", "create", "db", "--size", Thoroughness.IsMeasured ? "8G" : "64M", .. options]);
             await cluster.Alpha.DoAsync("volume", "attach", "db", "--nbd");
             await using BlockLoad load = await BlockLoad.StartAsync(cluster.Alpha.SocketOf("db"), "db");
             var stalls = new List<double>();
             for (int round = 0; round < rounds; round++)
             {
-                if (s_isMeasured)
+                if (Thoroughness.IsMeasured)
                 {
                     await WriteLatency.HeatAsync(cluster.Alpha, "db", seconds: 3);
                 }
@@ -57,7 +56,8 @@ public sealed class RestartTests
                 $"{stalls[^1]:F0} ms (longest) in {rounds} restarts";
             TestContext.Current.TestOutputHelper?.WriteLine(told);
             int limitMs = s_isOrderly ? LongestOrderlyStallMs : LongestStallMs;
-            Assert.True(!s_isMeasured || stalls[^1] < limitMs, $"{told}, and may for {limitMs} ms");
+            Assert.True(
+                !Thoroughness.IsMeasured || stalls[^1] < limitMs, $"{told}, and may for {limitMs} ms");
             await cluster.Alpha.ReadyAsync();
             await cluster.DetachAndCompareAsync(cluster.Alpha, "db");
         });

@@ -9,6 +9,8 @@ public sealed class SharingFaultTests
 {
     private const int TimedOut = 8;
 
+    private readonly Random _random = new(1);
+
     [Fact]
     public Task EitherDaemonIsKilledWhileTheTurnChangesHands() => RunAsync(async (cluster, volume) =>
     {
@@ -17,7 +19,7 @@ public sealed class SharingFaultTests
         foreach (TestNode node in (TestNode[])[beta, alpha, alpha, beta, alpha])
         {
             await reader.GoOnAsync();
-            await Task.Delay(Random.Shared.Next(500)); // Any moment of a turn or a hand-over.
+            await Task.Delay(_random.Next(500)); // Any moment of a turn or a hand-over.
             await node.KillAsync();
             await node.StartAsync();
             await volume.Load.GoOnAsync(100);
@@ -118,7 +120,7 @@ public sealed class SharingFaultTests
                 alpha.Freeze();
                 Task read = asking.ReadAsync(0, new byte[BlockRecord.Bytes]);
                 Task unshare = beta.DoAsync("volume", "unshare", "db", "beta", "--force", "--yes");
-                await Task.Delay(Random.Shared.Next(100));
+                await Task.Delay(_random.Next(100));
                 alpha.Thaw();
                 await unshare;
                 await read.ConfigureAwait(
@@ -178,7 +180,7 @@ public sealed class SharingFaultTests
             Assert.False(held.IsCompleted);
 
             await voters[1].StartAsync();
-            Assert.Equal(0u, await held.WaitAsync(TimeSpan.FromMinutes(2)));
+            Assert.Equal(0u, await held.WaitAsync(Wait.Limit));
             await volume.MoveClientAsync(destination);
             await volume.FinishAsync(destination);
         });
@@ -233,7 +235,7 @@ public sealed class SharingFaultTests
         public Task StopAsync()
         {
             _isStopped = true;
-            return _reading.WaitAsync(TimeSpan.FromMinutes(2));
+            return _reading.WaitAsync(Wait.Limit);
         }
 
         public ValueTask DisposeAsync()

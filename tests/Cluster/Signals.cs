@@ -6,6 +6,7 @@ namespace Ublk.Tests.Cluster;
 /// <summary>Signals that a test sends to the daemons that it has started.</summary>
 internal static class Signals
 {
+    public const int Interrupt = 2;
     public const int Kill = 9;
     public const int Terminate = 15;
     public const int Continue = 18;

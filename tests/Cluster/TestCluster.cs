@@ -74,9 +74,6 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <summary>The links between the nodes; null if they share the host's loopback interface.</summary>
     public TestNetwork Network => _network!;
 
-    /// <summary>How long each join took. The first entry is the creation of the cluster.</summary>
-    public List<TimeSpan> JoinTimes { get; } = [];
-
     /// <summary>Starts daemons that belong to no cluster.</summary>
     /// <param name="nodes">How many.</param>
     /// <param name="set">Configures each node.</param>
@@ -148,11 +145,9 @@ internal sealed class TestCluster : IAsyncDisposable
         string? token = null;
         foreach (TestNode node in Nodes.Take(count))
         {
-            long start = System.Diagnostics.Stopwatch.GetTimestamp();
             string[] how = token is null ? ["init"]
                 : node.IsWitness ? ["join", token, "--witness"] : ["join", token];
             await node.DoAsync(["node", .. how, "--address", node.Address, "--name", node.Name]);
-            JoinTimes.Add(System.Diagnostics.Stopwatch.GetElapsedTime(start));
             token ??= await TokenAsync("--uses", $"{count}");
         }
 
@@ -213,6 +208,13 @@ internal sealed class TestCluster : IAsyncDisposable
             async () => (last = await node.TryStatusAsync()) is { } status && isSo(status),
             () => $"not so at {node.Name}: {what}; it says {last?.ToString() ?? "nothing"}");
     }
+
+    /// <summary>Waits until another node says that this one does not answer.</summary>
+    public Task UntilMissedAsync(TestNode away) => UntilAsync(
+        Nodes.First(node => node != away), status => status.GetProperty("nodes").EnumerateArray().Any(node =>
+            node.GetProperty("name").GetString() == away.Name &&
+            !node.GetProperty("isReachable").GetBoolean()),
+        $"it misses {away.Name}");
 
     /// <summary>Waits until a node sees a volume in a certain way.</summary>
     public static Task UntilVolumeAsync(
@@ -280,8 +282,7 @@ internal sealed class TestCluster : IAsyncDisposable
             async () => (difference = await Task.Run(() => images.Skip(1).Select(
                 image => ImageFile.DifferenceOf(images[0], image)).FirstOrDefault(one => one is not null)))
                 is null,
-            () => $"the images of volume {volume} differ: {difference}",
-            TimeSpan.FromSeconds(10));
+            () => $"the images of volume {volume} differ: {difference}");
     }
 
     /// <summary>Runs an action, and shows the logs if it fails.</summary>

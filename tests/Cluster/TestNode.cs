@@ -16,9 +16,6 @@ namespace Ublk.Tests.Cluster;
 internal sealed class TestNode(string name, string address, string directory, string? space = null)
     : IAsyncDisposable
 {
-    private static readonly TimeSpan s_startLimit = TimeSpan.FromSeconds(90);
-    private static readonly TimeSpan s_stopLimit = TimeSpan.FromSeconds(60);
-
     private readonly HttpClient _admin = new(new SocketsHttpHandler
     {
         UseProxy = false,
@@ -32,7 +29,7 @@ internal sealed class TestNode(string name, string address, string directory, st
         },
     })
     {
-        BaseAddress = new Uri("http://localhost/v1/"), Timeout = TimeSpan.FromSeconds(30),
+        BaseAddress = new Uri("http://localhost/v1/"), Timeout = Wait.Limit,
     };
 
     private Process? _process;
@@ -108,7 +105,7 @@ internal sealed class TestNode(string name, string address, string directory, st
     public Task ReadyAsync() => Wait.UntilAsync(
         async () => await TryStatusAsync() is { } status &&
             (!IsNodes || status.Member("node") is not null),
-        () => $"{name} does not start{(IsRunning ? "" : ", it has ended")}", s_startLimit);
+        () => $"{name} does not start{(IsRunning ? "" : ", it has ended")}");
 
     /// <summary>Kills the daemon.</summary>
     public async Task KillAsync()
@@ -131,7 +128,7 @@ internal sealed class TestNode(string name, string address, string directory, st
         Signals.Send(ProcessId, Signals.Stop);
 
         // On a busy host its other threads run on for some milliseconds, and serve requests.
-        Assert.True(SpinWait.SpinUntil(IsFrozen, s_stopLimit), $"{name} does not stand still");
+        Assert.True(SpinWait.SpinUntil(IsFrozen, Wait.Limit), $"{name} does not stand still");
     }
 
     /// <summary>Resumes the daemon.</summary>
@@ -140,14 +137,14 @@ internal sealed class TestNode(string name, string address, string directory, st
     /// <summary>Waits for the daemon to exit, and returns its exit code.</summary>
     public async Task<int> EndedAsync()
     {
-        using var limit = new CancellationTokenSource(s_stopLimit);
+        using var limit = new CancellationTokenSource(Wait.Limit);
         try
         {
             await _process!.WaitForExitAsync(limit.Token);
         }
         catch (OperationCanceledException late)
         {
-            throw new TimeoutException($"{name} does not end within {s_stopLimit}", late);
+            throw new TimeoutException($"{name} does not end within {Wait.Limit}", late);
         }
 
         return _process.ExitCode;

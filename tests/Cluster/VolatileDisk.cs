@@ -17,7 +17,7 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
 
     private int _cache;
     private Process? _server;
-    private string? _device;
+    private bool _isMounted;
 
     /// <summary>How long each write to the disk takes, from the next time that it gets power.</summary>
     public int WriteMs { get; set; }
@@ -61,8 +61,10 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         await Wait.UntilAsync(
             () => Task.FromResult(server.HasExited || File.Exists(Served)),
             () => $"nbdfuse does not serve {Served}");
-        _device = (await RunAsync("losetup", "--find", "--show", Served)).Trim();
-        _ = await RunAsync("mount", "-t", "ext4", _device, mount);
+
+        // Such a loop device goes with its mount, also if the test is killed.
+        _ = await RunAsync("mount", "-t", "ext4", "-o", "loop", Served, mount);
+        _isMounted = true;
     }
 
     /// <summary>The disk answers with errors from now on, and stays mounted.</summary>
@@ -88,11 +90,10 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
             server.Dispose();
         }
 
-        if (_device is { } device)
+        if (_isMounted)
         {
-            _device = null;
+            _isMounted = false;
             await ReleaseAsync("umount", mount);
-            await ReleaseAsync("losetup", "--detach", device);
             await ReleaseAsync("umount", Path.GetDirectoryName(Served)!);
         }
     }

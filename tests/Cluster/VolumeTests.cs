@@ -42,6 +42,7 @@ public sealed class VolumeTests
     }
 
     [Fact]
+    [Trait("Kind", "Smoke")]
     public async Task AVolumeMovesFromNodeToNode()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();

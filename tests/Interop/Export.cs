@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Interop;
@@ -7,9 +8,6 @@ namespace Ublk.Tests.Interop;
 /// <summary>An image of our own that 'qublk local export' serves while the test runs.</summary>
 internal sealed class Export : IAsyncDisposable
 {
-    // Twice the time that the server gives its clients to finish.
-    private static readonly TimeSpan s_stopLimit = TimeSpan.FromSeconds(60);
-
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-nbd-");
     private Process? _process;
     private Task<string>? _errors;
@@ -118,11 +116,13 @@ internal sealed class Export : IAsyncDisposable
         await Tool.Run("kill", "-INT", $"{process.Id}");
         for (int i = 1; i < times; i++)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(300), TestContext.Current.CancellationToken);
+            // A signal that is still pending would swallow the next one.
+            await Wait.UntilAsync(() => System.IO.File.ReadLines($"/proc/{process.Id}/status")
+                .Contains("ShdPnd:\t0000000000000000", StringComparer.Ordinal));
             await Tool.Run("kill", "-INT", $"{process.Id}");
         }
 
-        using var limit = new CancellationTokenSource(s_stopLimit);
+        using var limit = new CancellationTokenSource(Wait.Limit);
         await process.WaitForExitAsync(limit.Token);
         int code = process.ExitCode;
         process.Dispose();

@@ -1,3 +1,4 @@
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Interop;
@@ -124,7 +125,7 @@ public sealed class NbdExportTests
     // A replica that was away gets what it has missed while the volume is served.
     private static async Task UntilSameAsync(Export export, string[] images)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        using var limit = new CancellationTokenSource(Wait.Limit);
         await export.ServeAsync([.. images, "--mirror", "--nbd", export.File("nbd")]);
         while (!await IsSameAsync(images[0], images[2]))
         {

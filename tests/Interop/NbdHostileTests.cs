@@ -1,5 +1,7 @@
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
+using Ublk.Node.Drills.History;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Interop;
@@ -31,14 +33,15 @@ public sealed partial class NbdHostileTests
         await using Export export = await Export.StartAsync();
         Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", null);
         var random = new Random(1);
+        int sockets = SocketsOf(export);
 
         // Open the maximum number of connections first, so that all pooled memory is already allocated.
         List<Socket> many = [.. Enumerable.Range(0, 300).Select(_ => Connect(export))];
         many.ForEach(socket => socket.Dispose());
         await Attack(export, random, WarmUp);
-        Use before = await UseOf(export);
+        Use before = await UseOf(export, sockets);
         await Attack(export, random, BadConnections);
-        Use after = await UseOf(export);
+        Use after = await UseOf(export, sockets);
         TestContext.Current.TestOutputHelper?.WriteLine($"{before} before, {after} after");
         Assert.InRange(after.Descriptors, 0, before.Descriptors + 2);
         Assert.InRange(after.Mappings, 0, before.Mappings * 1.05);
@@ -52,16 +55,17 @@ public sealed partial class NbdHostileTests
     public async Task WhoSaysNothingKeepsNobodyFromBeingServed()
     {
         await using Export export = await Export.StartAsync();
-        Task<string> client = Tool.Run("qemu-io", "-f", "raw", "-c", "write -P 7 0 1M", "-c", "sleep 3000",
-            "-c", "read -P 7 0 1M", export.Uri);
-        await Task.Delay(TimeSpan.FromSeconds(1), TestContext.Current.CancellationToken);
+        using NbdClient client = await NbdClient.ConnectAsync(export.File("nbd"), "disk", default);
         var strangers = new List<Socket>();
         for (int i = 0; i < 1000; i++)
         {
             strangers.Add(Connect(export));
         }
 
-        Assert.DoesNotContain("failed", await client);
+        byte[] written = [.. Enumerable.Repeat((byte)7, 1 << 20)], read = new byte[1 << 20];
+        Assert.Equal(0u, await client.WriteAsync(0, written, isFua: false));
+        Assert.Equal(0u, await client.ReadAsync(0, read));
+        Assert.Equal(written, read);
         strangers.ForEach(stranger => stranger.Dispose());
         Assert.Equal("67108864", (await Tool.Run("nbdinfo", "--size", export.Uri)).Trim());
         Assert.Equal(0, await export.StopAsync());
@@ -73,13 +77,16 @@ public sealed partial class NbdHostileTests
     {
         await using Export export = await Export.StartAsync();
         using Socket client = Connect(export);
-        await client.SendAsync((byte[])[.. s_go, .. s_write]);
-        await Task.Delay(TimeSpan.FromMilliseconds(500), TestContext.Current.CancellationToken);
+
+        // The answer to a read of 4 KiB shows that the server has got the write behind it.
+        await client.SendAsync((byte[])[.. s_go, .. s_read[..^4], 0, 0, 16, 0, .. s_write]);
+        await Wait.UntilAsync(() => client.Available > 4096);
         Assert.Equal(1, await export.InterruptAsync(2));
     }
 
     // TCP has its own timeout for peers that do not read.
     [Fact]
+    [Trait("Kind", "Long")]
     public async Task WhoTakesNothingForAWhileGetsAllOfItThen()
     {
         const int Length = 32 << 20;
@@ -144,17 +151,20 @@ public sealed partial class NbdHostileTests
     }
 
     // Measures after the last connection is gone: the server notices each close a moment later.
-    private static async Task<Use> UseOf(Export export)
+    private static async Task<Use> UseOf(Export export, int sockets)
     {
         _ = await Tool.Run("nbdinfo", "--size", export.Uri);
-        await Task.Delay(TimeSpan.FromSeconds(2), TestContext.Current.CancellationToken);
         string process = $"/proc/{export.ProcessId}";
+        await Wait.UntilAsync(() => SocketsOf(export) <= sockets);
         Match resident = Resident().Match(await File.ReadAllTextAsync($"{process}/status"));
         return new Use(
             Directory.GetFileSystemEntries($"{process}/fd").Length,
             (await File.ReadAllLinesAsync($"{process}/maps")).Length,
             int.Parse(resident.Groups[1].Value));
     }
+
+    private static int SocketsOf(Export export) => Directory.GetFiles($"/proc/{export.ProcessId}/fd").Count(
+        one => new FileInfo(one).LinkTarget?.StartsWith("socket:", StringComparison.Ordinal) == true);
 
     [GeneratedRegex(@"VmRSS:\s+(\d+) kB")]
     private static partial Regex Resident();

@@ -116,13 +116,9 @@ public sealed class NbdTlsTests : IDisposable
         Assert.Contains("export-size", await Tool.Run("nbdinfo", With(export.Uri, _ours)));
         File.CreateSymbolicLink($"{data}.new", _others.Folder);
         await Tool.Run("mv", "--no-target-directory", $"{data}.new", data);
-        var waited = System.Diagnostics.Stopwatch.StartNew();
-        while ((await Tool.Try("nbdinfo", With(export.Uri, _others))).Code != 0)
-        {
-            Assert.True(waited.Elapsed < TimeSpan.FromMinutes(1), "the files of before are still used");
-            await Task.Delay(TimeSpan.FromMilliseconds(500), TestContext.Current.CancellationToken);
-        }
-
+        await Wait.UntilAsync(
+            async () => (await Tool.Try("nbdinfo", With(export.Uri, _others))).Code == 0,
+            () => "the files of before are still used");
         Assert.NotEqual(0, (await Tool.Try("nbdinfo", With(export.Uri, _ours))).Code);
         Assert.Equal(0, await export.StopAsync());
     }

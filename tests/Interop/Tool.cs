@@ -21,7 +21,7 @@ internal static class Tool
     {
         if (Find(program) is not { } path)
         {
-            Assert.Skip($"{program} is not installed; eng/test installs it");
+            Assert.Skip($"{program} is not installed; eng/test --ci installs it");
             return default;
         }
 

@@ -7,7 +7,7 @@ namespace Ublk.Testing;
 public sealed class S3TestServer : IDisposable
 {
     /// <summary>Why a test is skipped unless <see cref="IsInstalled"/>.</summary>
-    public const string Missing = "python3-swift or s3cmd is missing; eng/test installs them";
+    public const string Missing = "python3-swift or s3cmd is missing; eng/test --ci installs them";
 
     /// <summary>The secret key, with the signs that those of AWS have.</summary>
     public const string Secret = "wJa/lrX+UtnFEMI=";

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Drills;
 
-/// <summary>A fault ends by its deadline and a second, whatever dies, and the drill is closed.</summary>
+/// <summary>A fault ends by itself after its deadline, whatever dies, and the drill is closed.</summary>
 public sealed class DeadlineTests
 {
     private static readonly string[] s_victims = ["terminal", "coordinator", "agent", "network", "daemon"];
@@ -53,7 +53,7 @@ public sealed class DeadlineTests
                 async () => (await cluster.Alpha.AskAsync("drill", "clean")).Code == 0, () =>
                     "it is not cleaned");
             await cluster.UntilReadyAsync();
-            witness.AssertOverInTime();
+            witness.AssertOver();
         });
 
     [Theory]
@@ -68,7 +68,7 @@ public sealed class DeadlineTests
         await witness.Begun;
         Signals.Send(cluster.AgentOf(cluster.Gamma), Signals.Stop);
         await witness.OutlastAsync(SecondsOf(fault));
-        witness.AssertOverInTime();
+        witness.AssertOver();
         terminal.Kill();
     });
 
@@ -83,7 +83,8 @@ public sealed class DeadlineTests
         Outcome outcome = await running;
         Assert.True(outcome.Code == 11, outcome.Text);
         Assert.Contains("an operator stopped the drill", outcome.Output);
-        witness.AssertOverInTime(graceSeconds: -5);
+        witness.AssertOver();
+        Assert.True(witness.HasEndedEarly);
     });
 
     private static int SecondsOf(string fault) => DrillCluster.SecondsOf(fault, usual: 4);

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Text.Json;
+using Ublk.Testing;
 using Ublk.Uring.Native;
 using Xunit;
 
@@ -18,6 +19,7 @@ internal sealed class FaultWitness : IAsyncDisposable
     private readonly Task _watching;
     private long _deadlineNs;
     private long _seenNs;
+    private long _absentNs;
 
     public FaultWitness(DrillCluster cluster, string fault)
     {
@@ -27,27 +29,35 @@ internal sealed class FaultWitness : IAsyncDisposable
             fault == "kill" ? DrillCluster.SuperviseAsync(cluster.Gamma, _over.Token) : Task.CompletedTask);
     }
 
-    /// <summary>Completes when the fault is seen in force.</summary>
-    public Task Begun => _begun.Task.WaitAsync(TimeSpan.FromMinutes(2));
+    /// <summary>Whether the fault was last seen over a second before its deadline.</summary>
+    public bool HasEndedEarly => Volatile.Read(ref _seenNs) < Volatile.Read(ref _deadlineNs) - Second;
 
-    /// <summary>Waits until any fault that was armed, or is being armed, is two seconds overdue.</summary>
-    public async Task OutlastAsync(int faultSeconds)
+    /// <summary>Completes when the fault is seen in force.</summary>
+    public Task Begun => _begun.Task.WaitAsync(Wait.Limit);
+
+    /// <summary>
+    /// Waits until the deadline of any fault that was armed, or is being armed, has passed, and the fault is
+    /// seen to be over.
+    /// </summary>
+    public Task OutlastAsync(int faultSeconds)
     {
-        long latestNs = BootClock.NowNs + (faultSeconds * Second);
-        while (BootClock.NowNs < (Volatile.Read(ref _deadlineNs) is > 0 and long ns ? ns : latestNs) +
-            (2 * Second))
-        {
-            await Task.Delay(100);
-        }
+        long latestNs = BootClock.NowNs + ((faultSeconds + 2) * Second);
+        return Wait.UntilAsync(
+            () => _watching.IsFaulted || Volatile.Read(ref _absentNs) > Math.Max(
+                Volatile.Read(ref _seenNs), Volatile.Read(ref _deadlineNs) is > 0 and long ns ? ns : latestNs),
+            "the fault does not end by itself");
     }
 
-    public void AssertOverInTime(int graceSeconds = 1)
+    /// <summary>Asserts that the fault is over; for 'eng/bench deadlines', that it ended in time.</summary>
+    public void AssertOver()
     {
         Assert.False(_watching.IsFaulted, $"{_watching.Exception}");
-        double late = (double)(Volatile.Read(ref _seenNs) - _deadlineNs) / Second;
+        Assert.True(Volatile.Read(ref _absentNs) > Volatile.Read(ref _seenNs), "the fault is in force again");
+        double late = (double)(_seenNs - _deadlineNs) / Second;
         TestContext.Current.TestOutputHelper?.WriteLine(
             _seenNs == 0 ? "no fault began" : $"the fault was last seen {late:F2} s after its deadline");
-        Assert.True(_seenNs == 0 || late <= graceSeconds, $"the fault lasted {late:F2} s past its deadline");
+        Assert.False(
+            Thoroughness.IsMeasured && _seenNs != 0 && late > 1, "it outlasted its deadline and a second");
     }
 
     public async ValueTask DisposeAsync()
@@ -63,6 +73,7 @@ internal sealed class FaultWitness : IAsyncDisposable
         while (!_over.IsCancellationRequested)
         {
             long nowNs = BootClock.NowNs;
+            bool isInForce = false;
             try
             {
                 if (_deadlineNs == 0)
@@ -71,17 +82,15 @@ internal sealed class FaultWitness : IAsyncDisposable
                     _deadlineNs = order.RootElement.GetProperty("local").GetProperty("deadlineNs").GetInt64();
                 }
 
-                if (await IsInForceAsync(fault))
-                {
-                    Volatile.Write(ref _seenNs, nowNs);
-                    _ = _begun.TrySetResult();
-                }
+                isInForce = await IsInForceAsync(fault);
             }
             catch (IOException)
             {
                 // No fault is armed yet, or the daemon has just ended.
             }
 
+            Volatile.Write(ref isInForce ? ref _seenNs : ref _absentNs, nowNs);
+            _ = isInForce && _begun.TrySetResult();
             await Task.Delay(50);
         }
     }

@@ -45,7 +45,10 @@ public sealed class PlanTests
             await Task.WhenAll(volumes.Select(async one =>
             {
                 Assert.Equal(one.Outcome, FateOf(one.Volume).GetProperty("outcome").GetString());
-                bool[] writes = await Task.WhenAll(left.Select(node => WritesAsync(node, one.Volume)));
+
+                // The time can only hide a write that must not happen.
+                TimeSpan limit = one.Outcome == "stops" ? TimeSpan.FromSeconds(5) : Wait.Limit;
+                bool[] writes = await Task.WhenAll(left.Select(node => WritesAsync(node, one.Volume, limit)));
                 Assert.Equal(one.Outcome == "stops" ? 0 : 1, writes.Count(written => written));
             }));
         });
@@ -71,13 +74,12 @@ public sealed class PlanTests
         });
     }
 
-    private static async Task<bool> WritesAsync(TestNode node, string volume)
+    private static async Task<bool> WritesAsync(TestNode node, string volume, TimeSpan limit)
     {
         try
         {
             using NbdClient client = await NbdClient.ConnectAsync(node.SocketOf(volume), volume, default);
-            return await client.WriteAsync(0, new byte[4096], isFua: true)
-                .WaitAsync(TimeSpan.FromSeconds(5)) == 0;
+            return await client.WriteAsync(0, new byte[4096], isFua: true).WaitAsync(limit) == 0;
         }
         catch (Exception failure) when (failure is IOException or TimeoutException)
         {

@@ -16,7 +16,7 @@ public sealed class FillTests
     public async Task AVolumeIsWholeOrTakesNoHost()
     {
         Assert.SkipUnless(
-            File.Exists("/usr/bin/qemu-nbd"), "qemu-nbd is not installed; eng/test installs it");
+            File.Exists("/usr/bin/qemu-nbd"), "qemu-nbd is not installed; eng/test --ci installs it");
         using var bench = new Workbench();
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Exports;
@@ -43,7 +44,7 @@ internal sealed class Workbench : IDisposable
     /// <summary>Waits for a verb's end.</summary>
     public static async Task<Outcome> EndOfAsync(Process process)
     {
-        await process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(2));
+        await process.WaitForExitAsync().WaitAsync(Wait.Limit);
         return new Outcome(
             process.ExitCode, await process.StandardOutput.ReadToEndAsync(),
             await process.StandardError.ReadToEndAsync());

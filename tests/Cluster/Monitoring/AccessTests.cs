@@ -21,7 +21,7 @@ public sealed class AccessTests
     {
         TestPrometheus.SkipUnlessInstalled();
         await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 4, strangers: 1, set: node => node.Settings["web"] = $"0.0.0.0:{FreePort()}");
+            nodes: 4, strangers: 1, set: node => node.Settings["web"] = $"0.0.0.0:{Ports.Take()}");
         await cluster.GuardAsync(async () =>
         {
             // The fourth node is no voter, and has only a copy of the metadata.
@@ -58,13 +58,6 @@ public sealed class AccessTests
             cluster.Alpha.Settings["web"] = delta.Settings["web"];
             await cluster.Alpha.RefusesToStartAsync(Busy, "cannot serve metrics", "--web");
         });
-    }
-
-    private static int FreePort()
-    {
-        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        socket.Bind(new IPEndPoint(IPAddress.Any, 0));
-        return ((IPEndPoint)socket.LocalEndPoint!).Port;
     }
 
     private static string TargetOf(TestNode node) => node.Settings["web"].Replace("0.0.0.0", node.Address);

@@ -19,7 +19,7 @@ public sealed class StatusPageTests
         await using TestCluster cluster = await TestCluster.PrepareAsync(3, node =>
         {
             node.Settings["web"] =
-                node.Name == "beta" ? $"0.0.0.0:{FreePort()}" : $"{node.Address}:{Port}";
+                node.Name == "beta" ? $"0.0.0.0:{Ports.Take()}" : $"{node.Address}:{Port}";
             node.Settings["drills"] = "volume";
         });
         await cluster.GuardAsync(async () =>
@@ -152,13 +152,6 @@ public sealed class StatusPageTests
             "answers", "no, because the metadata has no leader, so no volume could fail over now");
         await browser.DoAsync("shows", "#node-counts", "2 not answering");
         await browser.DoAsync("picture", "leaderless");
-    }
-
-    private static int FreePort()
-    {
-        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        socket.Bind(new IPEndPoint(IPAddress.Any, 0));
-        return ((IPEndPoint)socket.LocalEndPoint!).Port;
     }
 
     private static async Task AttachAsync(TestNode node, string volume, string[] size, params string[] socket)

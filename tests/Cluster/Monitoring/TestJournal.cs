@@ -48,7 +48,7 @@ internal sealed class TestJournal : IAsyncDisposable
     public static async Task<TestJournal> StartAsync()
     {
         Assert.SkipUnless(Signals.IsRoot, "mount namespaces need root");
-        Assert.SkipUnless(File.Exists(Journald), "systemd is not installed; eng/test installs it");
+        Assert.SkipUnless(File.Exists(Journald), "systemd is not installed; eng/test --ci installs it");
         var journal = new TestJournal();
 
         // Until the mark is there, that path shows the host's /run.

@@ -76,7 +76,7 @@ internal static class Shelved
         for (int at = 0; at < bytes.Length; at += Mebibyte)
         {
             Assert.Equal(0u, await client.WriteAsync(at, bytes.AsMemory(at, Mebibyte), isFua: true)
-                .WaitAsync(TimeSpan.FromSeconds(60)));
+                .WaitAsync(Wait.Limit));
         }
 
         return bytes;
@@ -91,7 +91,7 @@ internal static class Shelved
 
     public static Task UntilLoggedAsync(this TestNode node, string words) => Wait.UntilAsync(
         () => Task.FromResult(node.ReadLog().Contains(words, StringComparison.Ordinal)),
-        () => $"{node.Name} does not log '{words}'", TimeSpan.FromSeconds(60));
+        () => $"{node.Name} does not log '{words}'");
 
     public static async Task IsRefusedAsync(this Task request, ExitCode code, params string[] words)
     {

@@ -45,7 +45,7 @@ public sealed class SnapshotRoomTests
             await Wait.UntilAsync(
                 async () => (own = string.Join(' ', (await client.SnapshotsAsync("db", default)).Snapshots
                     .Select(one => (one.OwnBytes + (Mebibyte / 2)) / Mebibyte))) == "4 12",
-                () => $"their own room is {own} MiB", TimeSpan.FromSeconds(60));
+                () => $"their own room is {own} MiB");
             AreSame(written, await node.BytesAsync("db@one"));
 
             await node.ServeAsync(ChainLoad.Volume("busy"));

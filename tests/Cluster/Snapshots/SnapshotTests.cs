@@ -12,6 +12,7 @@ namespace Ublk.Tests.Cluster.Snapshots;
 public sealed class SnapshotTests
 {
     [Fact]
+    [Trait("Kind", "Smoke")]
     public async Task ASnapshotIsOneMomentOfItsVolumes()
     {
         using var hook = new ScriptedHook();

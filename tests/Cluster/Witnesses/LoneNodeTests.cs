@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Witnesses;
@@ -36,7 +37,7 @@ public sealed class LoneNodeTests
             await run.HitAsync(cluster.Witness, Fault.Kill);
             long start = Stopwatch.GetTimestamp();
             await run.HitAsync(cluster.Beta, Fault.Kill);
-            Assert.NotEqual(0u, await run.Volumes[0].ProbeAsync().WaitAsync(TimeSpan.FromMinutes(1)));
+            Assert.NotEqual(0u, await run.Volumes[0].ProbeAsync().WaitAsync(Wait.Limit));
 
             // A busy host can only make it later.
             Assert.InRange(Stopwatch.GetElapsedTime(start), TimeSpan.FromSeconds(9), TimeSpan.MaxValue);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Testing;
 using Ublk.Testing.Network;
 using Xunit;
 
@@ -47,7 +48,7 @@ public sealed class WitnessStallTests
     // The load moves as soon as there is a socket; asking the daemons takes long while a node hangs.
     private static async Task FollowAsync(HostedLoad volume, TestNode next)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        using var limit = new CancellationTokenSource(Wait.Limit);
         while (!File.Exists(next.SocketOf(volume.Name)))
         {
             await Task.Delay(10, limit.Token);

@@ -148,6 +148,7 @@ public sealed class RepeatableCommandTests
     }
 
     [Fact]
+    [Trait("Kind", "Integration")]
     public async Task AnImageOfAnotherFormatIsNamedAndKept()
     {
         using var temp = new TempDirectory();

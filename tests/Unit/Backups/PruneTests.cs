@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Time.Testing;
 using Ublk.Node.Backups;
 using Ublk.Node.Common;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Unit.Backups.ChangingVolume;
 
@@ -177,7 +178,7 @@ public sealed class PruneTests
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(store, LockKind.Run, new Attendance(time, TimeSpan.Zero), default);
         string file = Assert.Single(repository.Files("locks"));
-        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        using var limit = new CancellationTokenSource(Wait.Limit);
         for (int minute = 0; minute < 12; minute++)
         {
             File.SetLastWriteTimeUtc(file, DateTime.UnixEpoch);

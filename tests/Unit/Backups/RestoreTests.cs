@@ -12,6 +12,7 @@ namespace Ublk.Tests.Unit.Backups;
 public sealed class RestoreTests
 {
     [Theory]
+    [Trait("Kind", "Integration")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task TheScriptRestoresWithoutQublk(bool isEncrypted)
@@ -138,6 +139,7 @@ public sealed class RestoreTests
     }
 
     [Fact]
+    [Trait("Kind", "Integration")]
     public async Task TheSpareCopiesStandIn()
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);

@@ -90,6 +90,7 @@ public sealed class DiskProbeTests
     }
 
     [Fact]
+    [Trait("Kind", "Integration")]
     public void AFullDiskIsNamedAndKeepsNoProbe()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may mount a small filesystem");

@@ -10,6 +10,7 @@ namespace Ublk.Tests.Unit.Explain;
 public sealed class ExplanationRulesTests
 {
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void HoldForAnyFacts() => Gen.Int[0, 999].Array[0, 240].Sample(
         choices => ExplanationRules.AssertHold(new RandomFacts(choices).Make()), iter: 20_000);
 

@@ -10,6 +10,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>A cluster's authority is replaced long before it expires, and no node is locked out.</summary>
+[Trait("Kind", "Integration")]
 public sealed class AuthorityTests : IDisposable
 {
     private static readonly TimeSpan s_own = TimeSpan.FromDays(10 * 365);

@@ -5,6 +5,7 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
 using Ublk.Node.Identity;
 using Ublk.Node.Peers;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
 
@@ -15,7 +16,6 @@ namespace Ublk.Tests.Unit.Identity;
 /// </summary>
 internal sealed class CalendarCluster : IAsyncDisposable
 {
-    private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
     private static int s_count;
 
@@ -44,6 +44,9 @@ internal sealed class CalendarCluster : IAsyncDisposable
             await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
         }
 
+        // A test may switch off any node, so each must know all voters by then.
+        await Wait.UntilAsync(
+            () => cluster.Nodes.All(node => node.Runtime.Metadata.Voters.Count == (count < 3 ? 1 : 3)));
         return cluster;
     }
 
@@ -105,7 +108,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
                 await AllAnswerAsync();
                 return;
             }
-            catch (CommandException) when (Clock.GetElapsedTime(start) < s_limit)
+            catch (CommandException) when (Clock.GetElapsedTime(start) < Wait.Limit)
             {
                 await Task.Delay(s_pause);
             }

@@ -6,6 +6,7 @@ namespace Ublk.Tests.Unit.Identity;
 /// <summary>
 /// Node clocks always differ by minutes, and sometimes by more than the cluster can tolerate.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class ClockTests
 {
     // The issuer's clock was ahead when it created the cluster, and has been corrected since.

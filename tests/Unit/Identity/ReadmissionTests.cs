@@ -15,6 +15,7 @@ namespace Ublk.Tests.Unit.Identity;
 /// Only a member with its own key is readmitted after its certificate has expired. Each case is presented to
 /// a node of this test, over the same kind of connection that nodes use.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class ReadmissionTests : IAsyncLifetime
 {
     private const uint Second = 2;

@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>Certificates of nodes outlive their dates, because they are renewed.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RenewalTests
 {
     // One node after the other is off for months, others get new keys meanwhile, and the authority is

@@ -12,6 +12,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Identity;
 
 /// <summary>Keys are rotated while nodes are away, and while commands are interrupted.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RotationTests
 {
     // The node knows none of the keys that the others present.

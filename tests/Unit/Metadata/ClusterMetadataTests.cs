@@ -2,6 +2,7 @@ using System.Text.Json;
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -9,6 +10,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>Every node of a cluster gives the same answers.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterMetadataTests
 {
     [Theory]
@@ -119,7 +121,7 @@ public sealed class ClusterMetadataTests
         TestNode leader = await cluster.LeaderAsync();
         foreach (TestNode node in cluster.Nodes.Where(node => node != leader))
         {
-            await RaftTestCluster.UntilAsync(() => node.Metadata.Leader == leader.Address, "it is not known");
+            await Wait.UntilAsync(() => node.Metadata.Leader == leader.Address, "it is not known");
             MetadataException refused = await Assert.ThrowsAsync<MetadataException>(
                 () => node.Metadata.ProposeHereAsync("{}"u8.ToArray()));
             Assert.Equal((MetadataError.NotLeader, leader.Address), (refused.Error, refused.Leader));
@@ -182,7 +184,7 @@ public sealed class ClusterMetadataTests
             CommandAnswer answer = await leader.Metadata.ProposeHereAsync(JsonSerializer.SerializeToUtf8Bytes(
                 Volume($"v{voter.Root[^1]}", 1), MetadataJson.Default.ClusterCommand));
             Assert.Equal(CommandStatus.Done, answer.Status);
-            await RaftTestCluster.UntilAsync(
+            await Wait.UntilAsync(
                 () => client.Metadata.State.Revision >= answer.Revision, "the client does not hear of it");
             voter.IsCutOff = false;
         }

@@ -1,6 +1,7 @@
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
@@ -11,6 +12,7 @@ namespace Ublk.Tests.Unit.Metadata;
 /// Metadata that has lost its last commands keeps working: all nodes follow, no revision names two states,
 /// and epochs rise above those that replicas have promised.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterRecoveryTests
 {
     private const string Volume = "v";
@@ -45,7 +47,7 @@ public sealed class ClusterRecoveryTests
         await voter.StartAsync();
 
         // Without the recovery, the nodes that have seen more report it.
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => voter.Metadata.State.Revision > seen.Revision, "the revision stays behind");
         await GoesOnAsync(cluster, seen, promised: 1 + ClusterRules.EpochsAtOnce);
         Assert.Equal(isRecovered, other.Metadata.State.Revision > SkipRevisions.Farthest);
@@ -99,7 +101,7 @@ public sealed class ClusterRecoveryTests
             survivor.Root, survivor.Address, TimeProvider.System);
         Assert.True(recovered.Revision > seen.Revision);
         await survivor.StartAsync(hasKeeper: false);
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => client.Metadata.State.Revision >= recovered.Revision, "the client does not follow");
         Assert.Equal([survivor.Address], client.Metadata.Voters);
 
@@ -109,7 +111,7 @@ public sealed class ClusterRecoveryTests
         Assert.False(Directory.Exists(leader.LogPath) || Directory.Exists(lost.LogPath));
         await survivor.StopAsync();
         await survivor.StartAsync();
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Nodes.Count(node => node.Metadata.IsVoter) == 3, "there are not three voters");
         await GoesOnAsync(cluster, seen, promised: 1 + ClusterRules.EpochsAtOnce);
     }

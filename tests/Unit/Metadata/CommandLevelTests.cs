@@ -67,6 +67,7 @@ public sealed class CommandLevelTests
     }
 
     [Fact]
+    [Trait("Kind", "Integration")]
     public async Task NoCommandIsProposedWhileAVoterIsUnknown()
     {
         await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(3);

@@ -1,4 +1,5 @@
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
@@ -7,6 +8,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>A voter with a full disk keeps running, but takes no part until there is free space.</summary>
+[Trait("Kind", "Integration")]
 public sealed class FullMetadataDiskTests
 {
     // More than fit into an already allocated file of the log.
@@ -38,11 +40,11 @@ public sealed class FullMetadataDiskTests
                 await ChangeAsync(other, $"before{i}");
             }
 
-            await RaftTestCluster.UntilAsync(() => !node.Metadata.IsVoter, "it votes without room");
+            await Wait.UntilAsync(() => !node.Metadata.IsVoter, "it votes without room");
             ulong revision = (await other.DoneAsync(Volume("meanwhile", 1))).Revision;
-            await RaftTestCluster.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
+            await Wait.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
             File.Delete(filler);
-            await RaftTestCluster.UntilAsync(() => node.Metadata.IsVoter, "it does not vote again");
+            await Wait.UntilAsync(() => node.Metadata.IsVoter, "it does not vote again");
             await node.DoneAsync(Volume("last", 1));
             await AssertSoundAsync(node);
             await node.StopAsync();

@@ -1,4 +1,5 @@
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -6,6 +7,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>A node that never answers holds up nobody who can reach the leader in another way.</summary>
+[Trait("Kind", "Integration")]
 public sealed class LeaderSearchTests
 {
     [Fact]
@@ -15,7 +17,7 @@ public sealed class LeaderSearchTests
         TestNode leader = await cluster.LeaderAsync();
         await leader.StopAsync();
         Array.ForEach(cluster.Running, node => node.Unanswered = leader.Address);
-        await Task.WhenAll(cluster.Running.Select(ReadAndChangeAsync)).WaitAsync(RaftTestCluster.Limit);
+        await Task.WhenAll(cluster.Running.Select(ReadAndChangeAsync)).WaitAsync(Wait.Limit);
     }
 
     [Fact]
@@ -24,7 +26,7 @@ public sealed class LeaderSearchTests
         await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(4);
         TestNode client = cluster.Nodes.First(node => !node.Metadata.IsVoter);
         client.Unanswered = (await cluster.LeaderAsync()).Address;
-        await ReadAndChangeAsync(client).WaitAsync(RaftTestCluster.Limit);
+        await ReadAndChangeAsync(client).WaitAsync(Wait.Limit);
     }
 
     [Fact]
@@ -37,19 +39,19 @@ public sealed class LeaderSearchTests
         // Only the client watches, and it asks anew every second.
         Array.ForEach(voters, voter => voter.Asked.Clear());
         TestNode? followed = null;
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => (followed = Array.Find(voters, one => one.Asked.Count(what => what == "watch") > 2))
                 is not null,
             "the client follows nobody");
         client.Unanswered = followed!.Address;
-        await client.Hung.Task.WaitAsync(RaftTestCluster.Limit);
+        await client.Hung.Task.WaitAsync(Wait.Limit);
 
         CommandAnswer answer = await followed.DoneAsync(Volume("v", 1));
         Assert.Null(client.Metadata.State.Volume("v"));
         client.Metadata.Doubt(followed.Address);
 
         // Well before the watch would end by itself.
-        _ = await client.Metadata.ChangedAsync(answer.Revision - 1).WaitAsync(TimeSpan.FromSeconds(40));
+        _ = await client.Metadata.ChangedAsync(answer.Revision - 1).WaitAsync(Wait.Limit);
     }
 
     // As a writer does before it excludes a replica.

@@ -4,6 +4,7 @@ using Ublk.Node.Cli;
 using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -11,6 +12,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>The commands for a stopped node's metadata, each run as a separate process.</summary>
+[Trait("Kind", "Integration")]
 public sealed class MetadataCommandsTests
 {
     [Fact]
@@ -19,7 +21,7 @@ public sealed class MetadataCommandsTests
         await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(3);
         ulong revision = (await cluster.First.DoneAsync(Volume("v", 1))).Revision;
         TestNode node = cluster.Nodes[2];
-        await RaftTestCluster.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
+        await Wait.UntilAsync(() => node.Metadata.State.Revision >= revision, "it is behind");
         foreach (TestNode running in cluster.Running)
         {
             await running.StopAsync();

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.Extensions.Logging.Abstractions;
 using Ublk.Node.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
@@ -42,7 +43,7 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
         }
 
         int voters = nodes < 3 ? 1 : 3;
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Nodes.All(node => node.Metadata.Voters.Count == voters), $"not {voters} voters");
         return cluster;
     }
@@ -69,7 +70,7 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
     {
         while (true)
         {
-            await RaftTestCluster.UntilAsync(
+            await Wait.UntilAsync(
                 () => Running.Any(node => node.Metadata.IsLeader), "nobody leads");
             if (Array.Find(Running, node => node.Metadata.IsLeader) is { } leader)
             {
@@ -81,7 +82,7 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
     /// <summary>Waits until all running nodes have the same state.</summary>
     public async Task<ClusterState> SettledAsync()
     {
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => Running.Select(node => node.Metadata.State.Revision).Distinct().Count() == 1,
             "the states are not the same");
         return Running[0].Metadata.State;

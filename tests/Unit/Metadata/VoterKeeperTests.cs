@@ -1,6 +1,7 @@
 using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -8,6 +9,7 @@ using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 namespace Ublk.Tests.Unit.Metadata;
 
 /// <summary>The cluster reaches the proper number of voters despite failures.</summary>
+[Trait("Kind", "Integration")]
 public sealed class VoterKeeperTests
 {
     [Fact]
@@ -52,14 +54,14 @@ public sealed class VoterKeeperTests
             _ = Task.Run(async () =>
             {
                 int voters = step == "two voters" ? 2 : 3;
-                await RaftTestCluster.UntilAsync(
+                await Wait.UntilAsync(
                     () => RaftDirectory.ReadVoters(first.LogPath).Count >= voters, step);
                 lost.TrySetResult();
             });
         }
 
         _ = await cluster.JoinAsync();
-        await lost.Task.WaitAsync(RaftTestCluster.Limit);
+        await lost.Task.WaitAsync(Wait.Limit);
         await first.StopAsync();
         second.Invited = null;
         await first.StartAsync();
@@ -79,7 +81,7 @@ public sealed class VoterKeeperTests
         ulong version = leader.Metadata.State.Node(number)!.Version;
         await leader.DoneAsync(new ChangeNode(number, version) { Standing = NodeStanding.Removed });
         await ThreeAsync(cluster, without: removed);
-        await RaftTestCluster.UntilAsync(() => !Directory.Exists(removed.LogPath), "it has its log still");
+        await Wait.UntilAsync(() => !Directory.Exists(removed.LogPath), "it has its log still");
         Assert.False(removed.Metadata.IsVoter);
         Assert.Equal("", removed.Metadata.State.Authority!.KeyPem);
         await leader.DoneAsync(Volume("v", leader == cluster.First ? 1u : 2));
@@ -95,7 +97,7 @@ public sealed class VoterKeeperTests
         await lost.StopAsync();
         await ReplaceAsync(cluster, lost.Address);
         await spare.DoneAsync(Volume("v", 1));
-        await RaftTestCluster.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
+        await Wait.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
 
         // At first no node can reach it.
         lost.IsCutOff = true;
@@ -105,7 +107,7 @@ public sealed class VoterKeeperTests
             () => lost.Metadata.DismissAsync());
         Assert.Contains("as far as it knows", stays.Message, StringComparison.Ordinal);
         lost.IsCutOff = false;
-        await RaftTestCluster.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
+        await Wait.UntilAsync(() => !Directory.Exists(lost.LogPath), "it has its log still");
         await cluster.SettledAsync();
 
         // It happens at once if a peer answers at startup.
@@ -200,7 +202,7 @@ public sealed class VoterKeeperTests
     }
 
     private static Task ThreeAsync(MetadataTestCluster cluster, TestNode? without = null) =>
-        RaftTestCluster.UntilAsync(
+        Wait.UntilAsync(
             () => cluster.Running.Count(node => node.Metadata.IsVoter && node != without) == 3 &&
                 Array.TrueForAll(cluster.Running, node => node.Metadata.Voters is { Count: 3 } voters &&
                     !voters.Contains(without?.Address ?? "", StringComparer.Ordinal)),

@@ -8,6 +8,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Monitoring;
 
 /// <summary>The status page's data for 1,000 volumes on 50 nodes.</summary>
+[Trait("Kind", "Exhaustive")]
 public sealed class LargePageTests(ITestOutputHelper output)
 {
     [Fact]

@@ -8,6 +8,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Monitoring;
 
 /// <summary>A scrape of the leader of 50 nodes, from the bytes of their reports to the text.</summary>
+[Trait("Kind", "Exhaustive")]
 public sealed class LargeScrapeTests(ITestOutputHelper output)
 {
     // A busy host changes the time, but not the memory, which grows with the work that is done.

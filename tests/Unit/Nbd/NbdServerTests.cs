@@ -16,7 +16,6 @@ namespace Ublk.Tests.Unit.Nbd;
 public sealed class NbdServerTests : IDisposable
 {
     private const int GreetingBytes = 18;
-    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
 
     private readonly TransportWorld _world = new(operations: 4096);
     private readonly TempDirectory _directory = new();
@@ -110,7 +109,7 @@ public sealed class NbdServerTests : IDisposable
         _target.IsManual = true;
         Send(client, Request(NbdReplyStyle.Simple, NbdCommand.Read, 1, 0, 512));
         _world.Loop.Until(() => _target.InFlightCount == 1);
-        Task stopped = _server!.StopAsync(s_limit);
+        Task stopped = _server!.StopAsync(Wait.Limit);
         Assert.Equal(0, ReceiveSome(quiet, new byte[1]));
         _target.Complete();
         Assert.Equal(16 + 512, Receive(client, 16 + 512).Length);

@@ -5,6 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>Findings about where a volume is, from the cluster's metadata and the nodes' replies.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterFindingTests
 {
     [Fact]

@@ -6,6 +6,7 @@ using Ublk.Node.Metadata;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata;
 using Ublk.Tests.Unit.Replication.Peers;
 using Xunit;
@@ -19,8 +20,6 @@ namespace Ublk.Tests.Unit.Operations;
 internal sealed class RealVolume : IDisposable
 {
     private const string Name = "v";
-
-    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(20);
 
     private readonly int _quorum;
 
@@ -162,7 +161,7 @@ internal sealed class RealVolume : IDisposable
         {
             last = Explain();
             left.ExceptWith(last.Select(finding => finding.Code));
-            return left.Count == 0 || TimeProvider.System.GetElapsedTime(start) > s_limit;
+            return left.Count == 0 || TimeProvider.System.GetElapsedTime(start) > Wait.Limit;
         });
         Assert.True(left.Count == 0, $"not {string.Join(", ", left)}, but {string.Join("\n", last)}");
     }

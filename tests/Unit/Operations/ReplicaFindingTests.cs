@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>Findings about replicas, produced by real replicas.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ReplicaFindingTests
 {
     [Fact]

@@ -9,6 +9,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>Findings about a volume's writer, produced by a real writer.</summary>
+[Trait("Kind", "Integration")]
 public sealed class WriterFindingTests
 {
     [Fact]

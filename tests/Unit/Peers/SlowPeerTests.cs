@@ -10,16 +10,16 @@ using Ublk.Node.Contracts;
 using Ublk.Node.Daemon;
 using Ublk.Node.Metadata;
 using Ublk.Node.Peers;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Identity;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Peers;
 
 /// <summary>What a node sends to a peer whose answers come late, or not at all.</summary>
+[Trait("Kind", "Integration")]
 public sealed class SlowPeerTests
 {
-    private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(1);
-
     [Fact]
     public async Task ARequestThatTimesOutLeavesItsConnectionToTheNext()
     {
@@ -77,7 +77,7 @@ public sealed class SlowPeerTests
         foreach ((Task asked, Request request) in open)
         {
             await request.AnswerAsync("");
-            await asked.WaitAsync(s_limit);
+            await asked.WaitAsync(Wait.Limit);
         }
     }
 
@@ -114,7 +114,7 @@ public sealed class SlowPeerTests
 
         public async Task<Request> NextAsync(string path)
         {
-            Request request = await _requests.Reader.ReadAsync().AsTask().WaitAsync(s_limit);
+            Request request = await _requests.Reader.ReadAsync().AsTask().WaitAsync(Wait.Limit);
             string method = path is PeerRoutes.Barrier or PeerRoutes.Heartbeat ? "POST" : "GET";
             Assert.StartsWith($"{method} /{path} ", request.Line, StringComparison.Ordinal);
             return request;

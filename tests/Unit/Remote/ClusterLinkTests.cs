@@ -12,6 +12,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Remote;
 
 /// <summary>Which node a command reaches, and that an order reaches only one.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterLinkTests
 {
     private const string Detach = "volume detach web";

@@ -54,7 +54,7 @@ internal sealed class SpreadBench(FakeUblkDriver driver) : IAsyncDisposable
     /// <summary>Waits until the targets hold so many requests.</summary>
     public async Task HoldAsync(int requests)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        using var limit = new CancellationTokenSource(Wait.Limit);
         for (int held = 0; held < requests;)
         {
             limit.Token.ThrowIfCancellationRequested();

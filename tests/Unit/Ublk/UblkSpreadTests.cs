@@ -189,7 +189,7 @@ public sealed class UblkSpreadTests : IDisposable
     {
         long bytes = -1;
         Assert.True(loop.Post(() => Volatile.Write(ref bytes, GC.GetAllocatedBytesForCurrentThread())));
-        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref bytes) >= 0, TimeSpan.FromMinutes(1)));
+        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref bytes) >= 0, Wait.Limit));
         return bytes;
     }
 

@@ -135,6 +135,7 @@ public sealed class BlockFileTests : IDisposable
     }
 
     [Fact]
+    [Trait("Kind", "Integration")]
     public void FullFilesystemGivesNoSpace()
     {
         Assert.SkipUnless(ProcessSetup.IsRoot, "only root may mount");

@@ -83,6 +83,7 @@ public sealed class ControlRingTests
     // A discard on a loop device completes on a kernel thread, so a command with a zero timeout is abandoned
     // while it runs.
     [Fact]
+    [Trait("Kind", "Integration")]
     public void CommandWithoutAnswerIsAbandonedAndTheNextOneRuns()
     {
         const uint Discard = 0x1200; // BLOCK_URING_CMD_DISCARD: start at 16, length at 48 of the entry.

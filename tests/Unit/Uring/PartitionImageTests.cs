@@ -4,6 +4,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Uring;
 
 /// <summary>A partition of a disk as an image.</summary>
+[Trait("Kind", "Integration")]
 public sealed class PartitionImageTests
 {
     [Fact]

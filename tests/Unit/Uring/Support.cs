@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Ublk.Testing;
 using Ublk.Uring;
 using Ublk.Uring.Abi;
 using Ublk.Uring.Native;
@@ -32,9 +33,6 @@ internal readonly record struct Told(IRingCompletion Handler, ulong Token) : IFi
 /// <summary>Small loops, turned by the test itself.</summary>
 internal static class TestLoop
 {
-    /// <summary>A timeout that only a defect reaches.</summary>
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(20);
-
     public static Loop Create(int operations = 64, TimeProvider? time = null) => new(
         new LoopOptions { MaxOperations = operations, BufferTableSlots = 16, FileTableSlots = 4 },
         time ?? TimeProvider.System);
@@ -45,7 +43,7 @@ internal static class TestLoop
         long start = TimeProvider.System.GetTimestamp();
         while (!isDone())
         {
-            Assert.True(TimeProvider.System.GetElapsedTime(start) < s_patience, "the loop got nowhere");
+            Assert.True(TimeProvider.System.GetElapsedTime(start) < Wait.Limit, "the loop got nowhere");
             loop.DrainOrWait(TimeSpan.FromMilliseconds(100));
         }
     }

@@ -13,6 +13,7 @@ namespace Ublk.Tests.Unit.Wire;
 /// The MessagePack library of another language, python3-msgpack of Debian, reads a captured stream and finds
 /// what docs/protocol-examples.txt and our own decoder say.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class ForeignDecodeTests
 {
     // The distribution's own, which the package belongs to, whatever else is on the path.
@@ -43,7 +44,7 @@ public sealed class ForeignDecodeTests
     private static async Task<JsonElement[]> Unpack(byte[] stream)
     {
         bool hasLibrary = Programs.Run(Python, out _, "-c", "import msgpack") == 0;
-        Assert.SkipUnless(hasLibrary, "python3-msgpack is missing; as root on Debian eng/test installs it");
+        Assert.SkipUnless(hasLibrary, "python3-msgpack is missing; eng/test --ci installs it");
         using Process python = Process.Start(new ProcessStartInfo(Python)
         {
             ArgumentList = { Repository.Full("tests/Unit/Wire/unpack.py") },

@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Backups.Age;
 
 /// <summary>What we encrypt, the program age decrypts, and the other way round.</summary>
+[Trait("Kind", "Integration")]
 public sealed class AgeProgramTests : IDisposable
 {
     private const int Piece = 64 << 10, Sealed = Piece + 16;
@@ -13,7 +14,7 @@ public sealed class AgeProgramTests : IDisposable
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-age-");
 
     public AgeProgramTests() => Assert.SkipUnless(
-        Programs.Run("age", out _, "--version") == 0, "age is missing; eng/test installs it");
+        Programs.Run("age", out _, "--version") == 0, "age is missing; eng/test --ci installs it");
 
     // The last one has more than 256 pieces, so their number needs a second byte.
     [Theory]

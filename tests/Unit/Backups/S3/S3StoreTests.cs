@@ -7,6 +7,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Backups.S3;
 
 /// <summary>The store against a real server, which checks signatures.</summary>
+[Trait("Kind", "Integration")]
 public sealed class S3StoreTests
 {
     public S3StoreTests() => Assert.SkipUnless(S3TestServer.IsInstalled, S3TestServer.Missing);

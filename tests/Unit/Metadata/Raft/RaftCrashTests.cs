@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Replication.Crash;
 using Xunit;
 
@@ -11,6 +12,7 @@ namespace Ublk.Tests.Unit.Metadata.Raft;
 /// back: every acknowledged command must be there. An unaltered library loses some in one of thirty
 /// rounds. More rounds: QUBLK_RAFT_CRASH_ROUNDS.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftCrashTests : IAsyncDisposable
 {
     private const int Rounds = 3;
@@ -89,7 +91,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
                 }
             }
 
-            Assert.True(clock.Elapsed < RaftTestCluster.Limit, "nobody leads");
+            Assert.True(clock.Elapsed < Wait.Limit, "nobody leads");
             await Task.Delay(TimeSpan.FromMilliseconds(20));
         }
     }
@@ -140,7 +142,7 @@ public sealed class RaftCrashTests : IAsyncDisposable
 
         public async Task UntilAsync(Func<bool> holds)
         {
-            await RaftTestCluster.UntilAsync(
+            await Wait.UntilAsync(
                 () =>
                 {
                     lock (_lock)

@@ -7,6 +7,7 @@ using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>A directory that was damaged is refused, with the file and what to do.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftDirectoryTests
 {
     // So many that pages of the log make way for the snapshot.

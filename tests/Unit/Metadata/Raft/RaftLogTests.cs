@@ -7,6 +7,7 @@ using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>What is proposed is applied everywhere in one order, and survives the loss of a leader.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftLogTests
 {
     [Theory]
@@ -45,7 +46,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         foreach (Member follower in cluster.Running.Where(member => member != leader))
         {
-            await RaftTestCluster.UntilAsync(() => follower.Log.Leader is not null, "nobody leads");
+            await Wait.UntilAsync(() => follower.Log.Leader is not null, "nobody leads");
             RaftException refused = await Assert.ThrowsAsync<RaftException>(
                 () => follower.Log.ProposeAsync("b"u8.ToArray()));
             Assert.Equal(RaftError.NotLeader, refused.Error);
@@ -131,7 +132,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         await leader.StopAsync();
         using var silent = new System.Net.Sockets.TcpListener(leader.EndPoint);
-        await RaftTestCluster.UntilAsync(() => TryListen(silent), "the port of the leader is free");
+        await Wait.UntilAsync(() => TryListen(silent), "the port of the leader is free");
         await cluster.ProposeAsync("b");
         Assert.Equal(["a", "b"], await cluster.SettledAsync(), StringComparer.Ordinal);
     }
@@ -179,7 +180,7 @@ public sealed class RaftLogTests
         Member leader = await cluster.LeaderAsync();
         await leader.StopAsync();
         Member next = await cluster.LeaderAsync();
-        await RaftTestCluster.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(member => member.Told.Contains(
                 new RaftLeadership(next.EndPoint, IsSelf: member == next))),
             "the new leader is not told");
@@ -230,7 +231,7 @@ public sealed class RaftLogTests
         RaftException failed = await Assert.ThrowsAsync<RaftException>(
             () => log.ProposeAsync(Encoding.UTF8.GetBytes(ListMachine.Poison)));
         Assert.Equal(RaftError.Faulted, failed.Error);
-        RaftException fault = await log.Faulted.WaitAsync(RaftTestCluster.Limit);
+        RaftException fault = await log.Faulted.WaitAsync(Wait.Limit);
         Assert.Contains(ListMachine.Poison, fault.Message, StringComparison.Ordinal);
         failed = await Assert.ThrowsAsync<RaftException>(() => log.ProposeAsync("b"u8.ToArray()));
         Assert.Equal(RaftError.Faulted, failed.Error);

@@ -1,10 +1,12 @@
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Xunit;
 using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>One voter becomes three, a lost one is replaced, and nothing else is allowed.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftMembershipTests
 {
     [Fact]
@@ -23,10 +25,10 @@ public sealed class RaftMembershipTests
                 await cluster.ProposeAsync($"{writer}-{Interlocked.Increment(ref written)}");
             }
         })];
-        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
+        await Wait.UntilAsync(() => Volatile.Read(ref written) > 20, "nothing is written");
         await first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint);
         int before = Volatile.Read(ref written);
-        await RaftTestCluster.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
+        await Wait.UntilAsync(() => Volatile.Read(ref written) > before + 20, "it stopped");
         await enough.CancelAsync();
         await Task.WhenAll(writers);
         string[] commands = await cluster.SettledAsync();

@@ -5,6 +5,7 @@ using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>One of three voters is left, and becomes the first of three again.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftRecoveryTests
 {
     [Theory]

@@ -5,6 +5,7 @@ using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>Old entries make way for snapshots, from which restarted and late voters go on.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftSnapshotTests
 {
     private const int Interval = 50;

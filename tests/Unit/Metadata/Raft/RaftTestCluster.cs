@@ -17,9 +17,6 @@ namespace Ublk.Tests.Unit.Metadata.Raft;
 internal sealed class RaftTestCluster(TestAuthority? authority = null, long? snapshotInterval = null)
     : IAsyncDisposable
 {
-    /// <summary>For machines that are busy with something else.</summary>
-    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(90);
-
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(10);
 
     private static int s_addresses;
@@ -72,9 +69,6 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         return (IPEndPoint)socket.LocalEndPoint!;
     }
 
-    /// <summary>Waits until something holds.</summary>
-    public static Task UntilAsync(Func<bool> holds, string what) => Wait.UntilAsync(holds, Limit, what);
-
     public Member NewMember()
     {
         int number = _members.Count + 1;
@@ -102,7 +96,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
 
     public async Task<Member> LeaderAsync()
     {
-        await UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
+        await Wait.UntilAsync(() => Running.Any(member => member.Log.IsLeader), "no leader");
         return Running.FirstOrDefault(member => member.Log.IsLeader) ?? await LeaderAsync();
     }
 
@@ -118,7 +112,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
                 byte[] answer = await leader.Log.ProposeAsync(Encoding.UTF8.GetBytes(command));
                 return Encoding.UTF8.GetString(answer);
             }
-            catch (RaftException lost) when (clock.Elapsed < Limit &&
+            catch (RaftException lost) when (clock.Elapsed < Wait.Limit &&
                 lost.Error is RaftError.NotLeader or RaftError.OutcomeUnknown)
             {
             }
@@ -136,7 +130,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
                 await change(await LeaderAsync());
                 return;
             }
-            catch (RaftException lost) when (clock.Elapsed < Limit &&
+            catch (RaftException lost) when (clock.Elapsed < Wait.Limit &&
                 lost.Error is RaftError.NotLeader or RaftError.OutcomeUnknown)
             {
             }
@@ -146,7 +140,7 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
     /// <summary>Waits until all running members have the same commands, and returns them.</summary>
     public async Task<string[]> SettledAsync()
     {
-        await UntilAsync(
+        await Wait.UntilAsync(
             () => Running.Select(member => string.Join(',', member.Machine.Commands))
                 .Distinct(StringComparer.Ordinal).Count() == 1,
             "the machines are not the same");

@@ -4,11 +4,13 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Node.Raft;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Metadata.Raft;
 
 /// <summary>What would cost an election its time.</summary>
+[Trait("Kind", "Integration")]
 public sealed class RaftTransportTests : IDisposable
 {
     private readonly IPEndPoint _voter = RaftTestCluster.FreeEndPoint();
@@ -31,7 +33,7 @@ public sealed class RaftTransportTests : IDisposable
         for (byte request = 1; request <= 3; request++)
         {
             Task<byte[]> reply = AskAsync(connection, request);
-            using Socket accepted = await _listener.AcceptSocketAsync().WaitAsync(RaftTestCluster.Limit);
+            using Socket accepted = await _listener.AcceptSocketAsync().WaitAsync(Wait.Limit);
             byte[] heard = new byte[1];
             _ = await accepted.ReceiveAsync(heard);
             _ = await accepted.SendAsync(heard);
@@ -46,7 +48,7 @@ public sealed class RaftTransportTests : IDisposable
         await using ConnectionContext connection = await transport.ConnectAsync(_voter);
         _limit = RaftLogOptions.SilentLeaderTimeout;
         _ = await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => AskAsync(connection, 1).WaitAsync(RaftTestCluster.Limit));
+            () => AskAsync(connection, 1).WaitAsync(Wait.Limit));
     }
 
     private static async Task<byte[]> AskAsync(ConnectionContext connection, byte request)

@@ -8,6 +8,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Crash;
 
 /// <summary>A replica on a full filesystem: what cannot be done changes nothing and says why.</summary>
+[Trait("Kind", "Integration")]
 public sealed class FullDiskTests : IDisposable
 {
     private const long Size = 4L << 20;

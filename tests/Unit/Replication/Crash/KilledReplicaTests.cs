@@ -10,6 +10,7 @@ namespace Ublk.Tests.Unit.Replication.Crash;
 /// A process with a replica on real files is killed with SIGKILL at every file operation, and at random
 /// moments in between. Everything that it had reported survives, and the live page is exact.
 /// </summary>
+[Trait("Kind", "Exhaustive")]
 public sealed class KilledReplicaTests : IDisposable
 {
     private const long Size = 4L << 20;

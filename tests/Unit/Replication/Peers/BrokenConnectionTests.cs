@@ -7,6 +7,7 @@ namespace Ublk.Tests.Unit.Replication.Peers;
 /// Connections that are cut, stalled and reset at random points, between network namespaces: nothing that was
 /// acknowledged is lost, nothing is applied twice.
 /// </summary>
+[Trait("Kind", "Integration")]
 public sealed class BrokenConnectionTests(ITestOutputHelper output)
 {
     [Theory]
@@ -28,7 +29,7 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
         }
 
         one.IsBad = two.IsBad = false;
-        world.Settle(seconds: 60);
+        world.Settle();
         world.UntilInSync();
         world.CheckAll();
         output.WriteLine(

@@ -7,6 +7,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Volumes over sockets that change, and are compared, while their host works.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterVolumeChangeTests
 {
     private static readonly QuorumRule s_twoOfThree = new(3, 2);

@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Volumes over sockets, whose connections last.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ClusterVolumeTests
 {
     [Theory]

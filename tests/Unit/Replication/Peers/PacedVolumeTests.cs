@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Commits and paced writes over sockets, with real images.</summary>
+[Trait("Kind", "Integration")]
 public sealed class PacedVolumeTests
 {
     private const int MostBlocks = 256;

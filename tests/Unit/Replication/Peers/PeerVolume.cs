@@ -158,12 +158,12 @@ internal sealed class PeerVolume : IDisposable
         }, Loop, pool, TimeProvider.System);
 
     /// <summary>Turns the loop until a condition holds.</summary>
-    public void Until(Func<bool> isSo, int seconds = 30)
+    public void Until(Func<bool> isSo)
     {
         long start = TimeProvider.System.GetTimestamp();
         while (!isSo())
         {
-            bool isLate = TimeProvider.System.GetElapsedTime(start) > TimeSpan.FromSeconds(seconds);
+            bool isLate = TimeProvider.System.GetElapsedTime(start) > Wait.Limit;
             Assert.False(isLate, isLate ? Volume?.Describe() : null);
             _ = Loop.DrainOrWait(TimeSpan.FromMilliseconds(20));
         }
@@ -214,7 +214,7 @@ internal sealed class PeerVolume : IDisposable
     public void Flush() => Begin(BlockOperation.Flush, 0, 0, default, _ => { });
 
     /// <summary>Waits until nothing is in flight.</summary>
-    public void Settle(int seconds = 30) => Until(() => OpenCount == 0, seconds);
+    public void Settle() => Until(() => OpenCount == 0);
 
     /// <summary>Reads everything.</summary>
     public void CheckAll()

@@ -7,6 +7,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>Cuts of real replicas, with their side files, while the host writes.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ReplicaCutTests : IDisposable
 {
     private const int Block = PeerVolume.BlockBytes;

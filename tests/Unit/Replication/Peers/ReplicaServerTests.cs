@@ -10,6 +10,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>How a node refuses peers that may not use one of its replicas.</summary>
+[Trait("Kind", "Integration")]
 public sealed class ReplicaServerTests : IDisposable
 {
     private const uint Node = 2; // The replica's number too.

@@ -5,6 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Peers;
 
 /// <summary>When each replica gets a write, over real sockets.</summary>
+[Trait("Kind", "Integration")]
 public sealed class SendingOrderTests
 {
     // The batch is never due, so only the next heartbeat or idle flush can take it along.

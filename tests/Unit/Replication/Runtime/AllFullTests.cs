@@ -6,6 +6,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
 /// <summary>The disks of all replicas of a volume are full.</summary>
+[Trait("Kind", "Integration")]
 public sealed class AllFullTests
 {
     private const int Region = 1 << 20;

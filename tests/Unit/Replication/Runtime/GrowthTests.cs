@@ -260,7 +260,7 @@ public sealed class GrowthTests
         foreach (string image in volume.Images)
         {
             byte[] garbage = new byte[4 * MiB];
-            Random.Shared.NextBytes(garbage);
+            new Random(1).NextBytes(garbage);
             using FileStream file = File.OpenWrite(image);
             file.Position = volume.SizeBytes;
             file.Write(garbage);

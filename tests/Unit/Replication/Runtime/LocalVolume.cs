@@ -17,6 +17,8 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
 {
     public const int BlockBytes = 512;
 
+    private static ulong s_incarnations;
+
     private readonly TempDirectory _directory;
     private readonly Dictionary<ulong, BlockStatus> _ended = [];
     private ulong _lastToken;
@@ -80,7 +82,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
         {
             Identity = new ReplicaIdentity(
                 new ClusterId(1), new VolumeId(2), new ReplicaId((uint)place + 1),
-                new Incarnation((UInt128)Random.Shared.NextInt64() + 1)),
+                new Incarnation(Interlocked.Increment(ref s_incarnations))),
             Content = content,
             SizeBytes = SizeBytes,
             LogicalBlockBytes = BlockBytes,

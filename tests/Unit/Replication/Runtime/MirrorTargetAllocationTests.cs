@@ -27,6 +27,7 @@ public sealed class MirrorTargetAllocationTests
     }
 
     [Theory]
+    [Trait("Kind", "Integration")]
     [InlineData(false)]
     [InlineData(true)]
     public void NeitherDoTheyOverSockets(bool hasTls)

@@ -97,7 +97,7 @@ internal sealed class Middleman
         while (!task.IsCompleted)
         {
             Assert.True(
-                TimeProvider.System.GetElapsedTime(start) < TimeSpan.FromSeconds(20), "nothing happens");
+                TimeProvider.System.GetElapsedTime(start) < Wait.Limit, "nothing happens");
             if (_scheduler.TurnAll() == 0)
             {
                 Thread.Yield(); // Memory connections are closed on the thread pool.

@@ -21,6 +21,7 @@ namespace Ublk.Tests.Unit.Wire.Security;
 /// Thousands of unauthorized connections while one session continues: some send nothing, some garbage, some
 /// the protocol without TLS, some present no certificate or one of another authority.
 /// </summary>
+[Trait("Kind", "Exhaustive")]
 public sealed class TlsHostileTests
 {
     private const int PerWave = 250, Kinds = 10, Addresses = 4;
@@ -199,7 +200,7 @@ public sealed class TlsHostileTests
                 connection, SessionBench.Usual with { AllowsUnproved = false, Peer = new NodeId(2) }, memory,
                 this);
             _run = await loop.InvokeAsync(_session.RunAsync);
-            await _opened.Task.WaitAsync(TimeSpan.FromSeconds(20));
+            await _opened.Task.WaitAsync(Wait.Limit);
         }
 
         public async Task ExchangeAsync()
@@ -215,7 +216,7 @@ public sealed class TlsHostileTests
                         new Sequence(0), new View(1)), payload);
                 _session.Flush();
             }));
-            await answered.Task.WaitAsync(TimeSpan.FromSeconds(20));
+            await answered.Task.WaitAsync(Wait.Limit);
             Exchanges++;
         }
 

@@ -122,6 +122,7 @@ public abstract class TlsSessionTests(bool isStandard) : IDisposable
     }
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void ABreakIsHeardOnBothSidesAndLosesNoMemory()
     {
         var random = new Random(12);

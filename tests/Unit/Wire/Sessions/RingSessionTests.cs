@@ -34,6 +34,7 @@ public sealed class RingSessionTests
 
     // The connection breaks under load: both sides notice, and no memory leaks.
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void ABreakIsHeardOnBothSidesAndLosesNoMemory()
     {
         var random = new Random(11);

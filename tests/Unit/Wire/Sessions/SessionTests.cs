@@ -54,6 +54,7 @@ public sealed class SessionTests
     }
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void AStreamThatEndsEarlyIsLostAndNothingHalfArrives()
     {
         byte[] stream = Stream(seed: 2, messages: 3);

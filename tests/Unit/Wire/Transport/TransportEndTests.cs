@@ -200,6 +200,7 @@ public sealed class TransportEndTests
     }
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [InlineData(11)]
     [InlineData(12)]
     [InlineData(13)]

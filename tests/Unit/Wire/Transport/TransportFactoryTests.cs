@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -105,7 +106,7 @@ public sealed class TransportFactoryTests
             Thread.SpinWait(i % 100 * 20);
             await source.CancelAsync();
             await Assert.ThrowsAnyAsync<OperationCanceledException>(
-                () => second.WaitAsync(TimeSpan.FromSeconds(20), TestContext.Current.CancellationToken));
+                () => second.WaitAsync(Wait.Limit, TestContext.Current.CancellationToken));
         }
     }
 
@@ -194,6 +195,7 @@ public sealed class TransportFactoryTests
     }
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task TenThousandConnectionsLeaveNothing(bool isUnix)
