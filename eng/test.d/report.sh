@@ -1,0 +1,79 @@
+# shellcheck shell=bash
+# What eng/test says: its progress, the outcome of each step, and the failures once more at the end, because people
+# read the end first and sometimes only the end is kept. "again" is the command that began this run.
+
+passed=0 failed=0 skipped=0 failures=''
+
+# announce WHAT SECONDS [SUBJECT]: 0 seconds if the usual time is not known.
+announce() {
+    local usual="$2 s"
+    if (($2 >= 120)); then usual="$((($2 + 30) / 60)) minutes"; fi
+    if (($2)); then echo "eng/test: $1; usually $usual${3:+ for $3}"; else echo "eng/test: $1"; fi
+}
+
+# add_failure NAME MESSAGE
+add_failure() {
+    failed=$((failed + 1))
+    failures+="FAILED $1: ${2:0:400}"$'\n'"  repeat it with: ${again:?} --filter $1"$'\n'
+}
+
+# add_skip NAME REASON: as root on Debian every prerequisite can be installed, so a skip hides a problem.
+add_skip() {
+    if ((EUID == 0)) && [[ -e /etc/debian_version ]] &&
+        [[ ! $2 =~ (kernel .* is no longer offered|this kernel has no|this checkout has no history) ]]; then
+        add_failure "$1" "it was skipped: $2"
+    else
+        skipped=$((skipped + 1))
+        echo "eng/test: left out $1: $2"
+    fi
+}
+
+# Prints each test of xunit's XML report as: RESULT CLASS.METHOD MESSAGE.
+read_results() {
+    paste --serial --delimiters=' ' "$1" | sed 's/<test /\n/g' | sed -nE '2,$ {
+        s/^[^>]* result="(\w+)"[^>]* type="[^"]*\.([^".]+)" method="(\w+)"[^>]*>/\1 \2.\3 /
+        s/^(\S+ \S+) .*<(message|reason)>([^<]*)<.*/\1 \3/
+        s/&lt;/</g; s/&gt;/>/g; s/&amp;/\&/g; s/\\"/"/g
+        p
+    }'
+}
+
+# report_step NAME EXIT_CODE SECONDS LOG RESULTS: RESULTS is the report of a suite; another step counts as one test.
+report_step() {
+    local name=$1 code=$2 log=$4 results=$5 before=("$passed" "$failed" "$skipped") result test message
+    if [[ -s $results ]]; then
+        while read -r result test message; do
+            case $result in
+                Pass) passed=$((passed + 1)) ;;
+                Skip) add_skip "$test" "$message" ;;
+                NotRun) ;; # Only eng/bench runs measurements.
+                *) add_failure "$test" "$message" ;;
+            esac
+        done < <(read_results "$results")
+    elif [[ -z $results ]] && ((code == 0)); then
+        passed=$((passed + 1))
+    elif [[ -z $results ]] && ((code == 3 || code == 77)); then
+        add_skip "$name" "$(tail -n 1 "$log")"
+        code=0
+    fi
+    if ((code != 0)); then
+        tail -n 120 "$log" | cut -c 1-300
+        echo "eng/test: all of its output: $log"
+        # A crash or a hang leaves no failed test. xunit names the tests that run for long in its output.
+        ((failed > before[1])) || add_failure "$name" "it ended with $code after $3 s: $(tail -n 3 "$log")"
+    fi
+    echo "eng/test: $name took $3 s: $((passed - before[0])) passed, $((failed - before[1])) failed," \
+        "$((skipped - before[2])) skipped"
+}
+
+report_all() {
+    if ((failed)); then
+        head -n 120 <<<"$failures"
+        echo "eng/test: this host has a load of $(cut -d ' ' -f 1-3 /proc/loadavg)," \
+            "$(df -h --output=avail "${TMPDIR:-/tmp}" | tail -n 1 | tr -d ' ') free for temporary files," \
+            "and $(awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo) MiB of free memory"
+    fi
+    echo "eng/test: ended after $((SECONDS / 60)) min $((SECONDS % 60)) s"
+    echo "$passed passed, $failed failed, $skipped skipped"
+    ((failed == 0 && passed > 0))
+}
