@@ -11,16 +11,20 @@ public sealed partial class MixedReleaseTests
     // L is the metadata leader, H the volume's host, and R a node that has only a replica.
     private static readonly string[] s_orders = ["RHL", "RLH", "HRL", "HLR", "LRH", "LHR"];
 
-    [Fact]
-    public Task AClusterIsUpgradedAndDowngraded() => RollAsync([s_orders[0]], failsOver: true);
+    [Theory]
+    [MemberData(nameof(Releases))]
+    public Task AClusterIsUpgradedAndDowngraded(string release) =>
+        RollAsync(release, [s_orders[0]], failsOver: true);
 
-    [Fact]
+    [Theory]
     [Trait("Kind", "Delivery")]
-    public Task EveryOrderOfRestartsWorksBothWays() => RollAsync(s_orders[1..], failsOver: false);
+    [MemberData(nameof(Releases))]
+    public Task EveryOrderOfRestartsWorksBothWays(string release) =>
+        RollAsync(release, s_orders[1..], failsOver: false);
 
-    private static async Task RollAsync(string[] orders, bool failsOver)
+    private static async Task RollAsync(string release, string[] orders, bool failsOver)
     {
-        string[] released = await ReleasedProgram.CommandAsync();
+        string[] released = await ReleasedProgram.CommandAsync(release);
         await using TestCluster cluster = await TestCluster.StartAsync(set: node => node.Program = released);
         await cluster.GuardAsync(async () =>
         {
@@ -75,8 +79,10 @@ public sealed partial class MixedReleaseTests
                     one.GetProperty("isSafe").GetBoolean()),
             () => $"a restart of {next.Name} does not become safe: {plan}");
         string[] old = [.. cluster.Nodes.Where(node => node.IsReleased()).Select(node => node.Name)];
+        bool holdsBack = cluster.Nodes.Any(node => node.Program[^1].Contains(ReleasedProgram.First));
         Assert.All(plan.GetProperty("abilities").EnumerateArray(), ability => Assert.Equal(
-            old, ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString()),
+            holdsBack ? old : [],
+            ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString()),
             StringComparer.Ordinal));
         Assert.True(old.Length == 0 || old.Contains(plan.GetProperty("next").GetString()), $"{plan}");
         Assert.Equal("leader", plan.GetProperty("restarts")[2].GetProperty("role").GetString());

@@ -1,5 +1,6 @@
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -9,16 +10,22 @@ public sealed partial class MixedReleaseTests
 {
     private const int Usage = 2, Busy = 6;
 
-    /// <summary>Which nodes have the release's program.</summary>
-    public static TheoryData<string> Released() =>
-        Thoroughness.IsFull ? ["gamma", "alpha gamma"] : ["gamma"];
+    public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
+
+    /// <summary>Each release, and which nodes have its program.</summary>
+    public static TheoryData<string, string> Released() =>
+    [
+        .. from release in ReleasedProgram.Names
+           from nodes in (string[])(Thoroughness.IsFull ? ["gamma", "alpha gamma"] : ["gamma"])
+           select (release, nodes),
+    ];
 
     // Each node is the volume's writer in turn, and loses it; each misses writes, and gets them from another.
     [Theory]
     [MemberData(nameof(Released))]
-    public async Task EachDoesEverythingForTheOthers(string released)
+    public async Task EachDoesEverythingForTheOthers(string release, string released)
     {
-        string[] program = await ReleasedProgram.CommandAsync();
+        string[] program = await ReleasedProgram.CommandAsync(release);
         await using TestCluster cluster = await TestCluster.StartAsync(
             set: node => node.Program = released.Contains(node.Name) ? program : node.Program);
         await cluster.GuardAsync(async () =>
@@ -48,17 +55,8 @@ public sealed partial class MixedReleaseTests
 
             await load.FinishAsync();
             await cluster.Beta.TellsAsync("db", "node-versions-differ");
-            (await cluster.Beta.AskAsync("cluster", "set", "--overcommit", "2")).Refused(
-                Busy, "nothing was changed", "runs an older program", "update it first");
-            (await cluster.Beta.AskAsync("login", "create", "guest")).Refused(Busy, "runs an older program");
-            (await cluster.Beta.AskAsync(
-                "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
-                .Refused(Busy, "runs an older program");
-            (await cluster.Beta.AskAsync("volume", "create", "new", "--from-image", cluster.Beta.Log))
-                .Refused(Busy, "runs an older program");
-            (await cluster.Beta.AskAsync("node", "maintain", "beta")).Refused(
-                Busy, "runs an older program", "qublk node cordon beta");
-            await NeverDegradesAsync(cluster);
+            await (release == ReleasedProgram.First
+                ? RefusesNewerCommandsAsync(cluster) : SharesNewerCommandsAsync(cluster));
             TestNode first = await LeaderAsync(cluster, _ => true);
             await ChangeAsync(cluster, $"led-by-{first.Name}");
             TestNode second = await LeaderAsync(cluster, node => node.IsReleased() != first.IsReleased());
@@ -68,9 +66,37 @@ public sealed partial class MixedReleaseTests
         });
     }
 
-    // Gamma has the release's program, and beta the current one.
-    private static async Task NeverDegradesAsync(TestCluster cluster)
+    // Gamma has the release's program, and beta the current one. Each reads the other's snapshot.
+    private static async Task SharesNewerCommandsAsync(TestCluster cluster)
     {
+        await cluster.Gamma.ServeAsync("pair", "--node", "beta", "--node", "gamma", "--degrade", "auto");
+        foreach ((TestNode asked, TestNode other) in
+            new[] { (cluster.Beta, cluster.Gamma), (cluster.Gamma, cluster.Beta) })
+        {
+            byte[] written = await cluster.Gamma.FillAsync("pair", 1, seed: asked.Name.Length);
+            await asked.DoAsync("snapshot", "create", "pair", "--name", asked.Name, "--node", other.Name);
+            Shelved.AreSame(written, (await asked.BytesAsync($"pair@{asked.Name}"))[..written.Length]);
+            await asked.DoAsync("login", "create", $"of-{asked.Name}");
+        }
+
+        await cluster.Gamma.DoAsync("login", "revoke", "of-beta");
+        await cluster.Beta.DoAsync("login", "revoke", "of-gamma");
+    }
+
+    // Gamma has the first release's program, and beta the current one.
+    private static async Task RefusesNewerCommandsAsync(TestCluster cluster)
+    {
+        (await cluster.Beta.AskAsync("cluster", "set", "--overcommit", "2")).Refused(
+            Busy, "nothing was changed", "runs an older program", "update it first");
+        (await cluster.Beta.AskAsync("login", "create", "guest")).Refused(Busy, "runs an older program");
+        (await cluster.Beta.AskAsync(
+            "volume", "attach", "db", "--nbd", "--tls-cert", "/c", "--tls-key", "/k", "--tls-ca", "/a"))
+            .Refused(Busy, "runs an older program");
+        (await cluster.Beta.AskAsync("volume", "create", "new", "--from-image", cluster.Beta.Log))
+            .Refused(Busy, "runs an older program");
+        (await cluster.Beta.AskAsync("node", "maintain", "beta")).Refused(
+            Busy, "runs an older program", "qublk node cordon beta");
+
         string[] create = ["volume", "create", "pair", "--size", "8M", "--replicas", "2"];
         string[] set = ["volume", "set", "pair", "--degrade"];
         (await cluster.Beta.AskAsync([.. create, "--degrade", "auto"]))

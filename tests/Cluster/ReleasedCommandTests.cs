@@ -23,8 +23,7 @@ public sealed partial class ReleasedCommandTests
 
     private readonly Dictionary<string, string> _known = new(StringComparer.Ordinal);
 
-    public static TheoryData<string> Releases() =>
-        [.. Directory.EnumerateFiles(s_home).Select(path => Path.GetFileNameWithoutExtension(path))];
+    public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
 
     [Theory]
     [MemberData(nameof(Releases))]

@@ -3,20 +3,25 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>
-/// The program as it was at a release, which eng/released builds from the history of this checkout;
-/// QUBLK_RELEASED names a binary to use instead.
-/// </summary>
+/// <summary>The program as it was at a release, which eng/released builds from git's history.</summary>
 internal static class ReleasedProgram
 {
+    /// <summary>The first release, which has command level 0.</summary>
+    public const string First = "20cedc1";
+
     private const int NoHistory = 77;
     private const int Terminated = 143;
+
+    /// <summary>All releases: those whose commands are recorded.</summary>
+    public static IEnumerable<string> Names =>
+        Directory.EnumerateFiles(Path.Combine(Checkout.Root, "tests", "Cluster", "Released"))
+            .Select(path => Path.GetFileNameWithoutExtension(path)).Order(StringComparer.Ordinal);
 
     /// <summary>Whether a node runs another program than today's.</summary>
     public static bool IsReleased(this TestNode node) => node.Program != Qublk.Command;
 
     /// <summary>
-    /// Stops a daemon of either version. The release gives an orderly stop only 2 s, which a busy host
+    /// Stops a daemon of any version. The first release gives an orderly stop only 2 s, which a busy host
     /// exceeds; it then ends as if the signal had killed it.
     /// </summary>
     public static async Task StopAsync(this TestNode node)
@@ -35,16 +40,11 @@ internal static class ReleasedProgram
     }
 
     /// <summary>The command that starts it. Skips the test if the program is unavailable.</summary>
-    public static async Task<string[]> CommandAsync()
+    public static async Task<string[]> CommandAsync(string release = First)
     {
-        if (Environment.GetEnvironmentVariable("QUBLK_RELEASED") is { Length: > 0 } binary)
-        {
-            return [binary];
-        }
-
         Outcome built = await Qublk.SlowProgramAsync(
             new Dictionary<string, string>(StringComparer.Ordinal),
-            Path.Combine(Checkout.Root, "eng", "released"), "20cedc1");
+            Path.Combine(Checkout.Root, "eng", "released"), release);
         Assert.SkipWhen(built.Code == NoHistory, built.Error.Trim());
         return ["dotnet", built.Done().Output.Trim()];
     }

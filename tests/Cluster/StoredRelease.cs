@@ -10,6 +10,9 @@ namespace Ublk.Tests.Cluster;
 /// <param name="Sum">SHA-256 of its bytes.</param>
 internal sealed record StoredContent(long SizeBytes, string Sum)
 {
+    public static StoredContent Of(byte[] bytes) =>
+        new(bytes.Length, Convert.ToHexStringLower(SHA256.HashData(bytes)));
+
     /// <summary>The content that a socket serves.</summary>
     public static async Task<StoredContent> OfAsync(string socket, string export)
     {
@@ -22,7 +25,7 @@ internal sealed record StoredContent(long SizeBytes, string Sum)
             Xunit.Assert.Equal(0u, error);
         }
 
-        return new StoredContent(bytes.Length, Convert.ToHexStringLower(SHA256.HashData(bytes)));
+        return Of(bytes);
     }
 
     /// <summary>A file's content, read by another program: the runtime would respect its locks.</summary>
@@ -44,10 +47,6 @@ internal sealed class StoredRelease(string name)
     private const int Page = 4096;
 
     private static readonly string s_home = Path.Combine(Checkout.Root, "tests", "Cluster", "Stored");
-
-    /// <summary>The names of all stored releases.</summary>
-    public static IEnumerable<string> Names => Directory.EnumerateFiles(s_home, $"*{Ending}")
-        .Select(path => Path.GetFileName(path)[..^Ending.Length]).Order(StringComparer.Ordinal);
 
     /// <summary>Unpacks into a directory, and restores holes.</summary>
     /// <param name="directory">The directory.</param>

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -15,7 +16,7 @@ public sealed class StoredReleaseTests
         "standing", "writeQuorum",
     ];
 
-    public static TheoryData<string> Releases() => [.. StoredRelease.Names];
+    public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
 
     // Its host has booted since, and gamma had missed the last writes.
     [Theory]
@@ -40,6 +41,11 @@ public sealed class StoredReleaseTests
             await TestCluster.UntilServedAsync(cluster.Gamma, "sums", cluster.Beta);
             AssertKnown(kept, await cluster.Gamma.StatusAsync());
             IReadOnlyDictionary<string, StoredContent> content = StoredRelease.ContentIn(kept);
+            if (release != ReleasedProgram.First)
+            {
+                await AssertLaterFormatsAsync(cluster, kept, content);
+            }
+
             foreach ((string volume, TestNode host) in
                 new[] { ("db", cluster.Alpha), ("sums", cluster.Beta) })
             {
@@ -77,6 +83,34 @@ public sealed class StoredReleaseTests
         }
 
         directory.Delete(recursive: true);
+    }
+
+    // What the first release did not have: snapshots, backups, drills, the audit log, and command level 8.
+    private static async Task AssertLaterFormatsAsync(
+        TestCluster cluster, string kept, IReadOnlyDictionary<string, StoredContent> content)
+    {
+        TestNode alpha = cluster.Alpha;
+        Assert.Equal(content["db@monday"], StoredContent.Of(await alpha.BytesAsync("db@monday")));
+        foreach ((string volume, string[] key) in
+            new (string, string[])[] { ("db", []), ("sums", ["--key-file", $"{kept}/key"]) })
+        {
+            string repository = $"{kept}/backups-{volume}", image = $"{kept}/{volume}.restored";
+            await alpha.DoAsync(["backup", "verify", repository, .. key]);
+            await alpha.DoAsync(["backup", "restore", repository, volume, image, .. key]);
+            Assert.Equal(content[volume], await StoredContent.OfAsync(image));
+        }
+
+        await alpha.DoAsync("backup", "run", $"{kept}/backups-db", "db");
+        await alpha.DoAsync("drill", "verify", $"{alpha.Data}/audit");
+        await alpha.DoAsync(
+            "drill", "verify", $"{alpha.Data}/drills", "--authority", $"{alpha.Data}/authority.pem");
+        Assert.Contains("verdict: PASS", (await alpha.DoAsync("drill", "report")).Output);
+        Assert.Contains("prometheus", (await alpha.DoAsync("login", "list")).Output);
+        Assert.Contains("workstation", (await alpha.DoAsync("access", "list")).Output);
+        Assert.Contains(
+            "\"weekly\": 3", (await alpha.DoAsync("snapshot", "schedule", "show", "pair", "--json")).Output);
+        Assert.Equal("auto", (await alpha.VolumeAsync("pair"))!.Value.GetProperty("degrade").GetString());
+        Assert.Equal(8, (await alpha.StatusAsync()).GetProperty("level").GetInt32());
     }
 
     // On the node that was behind.
