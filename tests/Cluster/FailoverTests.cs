@@ -10,7 +10,6 @@ namespace Ublk.Tests.Cluster;
 public sealed class FailoverTests
 {
     [Theory]
-    [Trait("Kind", "Smoke")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task AVolumeGoesOnElsewhereWhenItsHostDies(bool leads)

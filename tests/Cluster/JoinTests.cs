@@ -23,7 +23,6 @@ public sealed class JoinTests
     private static readonly TimeSpan s_expiry = TimeSpan.FromSeconds(1);
 
     [Fact]
-    [Trait("Kind", "Smoke")]
     public async Task NodesJoinAndStrangersDoNot()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4, strangers: 1);

@@ -74,7 +74,8 @@ public sealed partial class MixedReleaseTests
             new[] { (cluster.Beta, cluster.Gamma), (cluster.Gamma, cluster.Beta) })
         {
             byte[] written = await cluster.Gamma.FillAsync("pair", 1, seed: asked.Name.Length);
-            await asked.DoAsync("snapshot", "create", "pair", "--name", asked.Name, "--node", other.Name);
+            await asked.DoAsync(
+                "snapshot", "create", "pair", "--name", asked.Name, "--node", other.Name, "--local");
             Shelved.AreSame(written, (await asked.BytesAsync($"pair@{asked.Name}"))[..written.Length]);
             await asked.DoAsync("login", "create", $"of-{asked.Name}");
         }

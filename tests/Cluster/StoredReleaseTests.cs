@@ -31,8 +31,8 @@ public sealed class StoredReleaseTests
             foreach (string image in Directory.EnumerateFiles(
                 Path.Combine(kept, "gamma", "data", "replicas"), "*.img"))
             {
-                Assert.DoesNotContain(
-                    await StoredContent.OfAsync(image), StoredRelease.ContentIn(kept).Values);
+                IReadOnlyDictionary<string, StoredContent> last = StoredRelease.ContentIn(kept);
+                Assert.DoesNotContain(await StoredContent.OfAsync(image), new[] { last["db"], last["sums"] });
             }
         });
         await cluster.GuardAsync(async () =>

@@ -42,7 +42,6 @@ public sealed class VolumeTests
     }
 
     [Fact]
-    [Trait("Kind", "Smoke")]
     public async Task AVolumeMovesFromNodeToNode()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();

@@ -80,6 +80,7 @@ public sealed class ControlHistoryTests
     ];
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [MemberData(nameof(Mistakes))]
     public void AMistakeIsSeen(string mistake)
     {

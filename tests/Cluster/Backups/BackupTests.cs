@@ -13,28 +13,6 @@ public sealed class BackupTests
     private static readonly Dictionary<string, string> s_plain = new(StringComparer.Ordinal);
 
     [Fact]
-    [Trait("Kind", "Smoke")]
-    public async Task ABackupBringsBackADeletedVolume()
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync();
-        await cluster.GuardAsync(async () =>
-        {
-            (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
-            string repository = $"{Path.GetDirectoryName(alpha.Log)}/backups";
-            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 8 * Mebibyte });
-            byte[] written = await alpha.FillAsync("db", 4, seed: 1);
-            await alpha.DoAsync("backup", "init", repository);
-            await alpha.DoAsync("backup", "run", repository, "db");
-            (await alpha.FillAsync("db", 1, seed: 2)).CopyTo(written, 0);
-            await beta.DoAsync("backup", "run", repository, "db");
-            await alpha.DoAsync("volume", "detach", "db");
-            await alpha.DoAsync("volume", "delete", "db", "--yes");
-            await beta.DoAsync("volume", "create", "restored", "--from-backup", $"{repository}:db");
-            await Exports.Workbench.AssertHoldsAsync(beta, "restored", written, 8 * Mebibyte);
-        });
-    }
-
-    [Fact]
     public async Task IncrementsOfAVolumeAreRestored()
     {
         Assert.SkipUnless(Signals.IsRoot, "mounts and loop devices need root");

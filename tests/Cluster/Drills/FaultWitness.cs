@@ -44,7 +44,8 @@ internal sealed class FaultWitness : IAsyncDisposable
         long latestNs = BootClock.NowNs + ((faultSeconds + 2) * Second);
         return Wait.UntilAsync(
             () => _watching.IsFaulted || Volatile.Read(ref _absentNs) > Math.Max(
-                Volatile.Read(ref _seenNs), Volatile.Read(ref _deadlineNs) is > 0 and long ns ? ns : latestNs),
+                Volatile.Read(ref _seenNs),
+                Volatile.Read(ref _deadlineNs) is > 0 and long ns ? ns : latestNs),
             "the fault does not end by itself");
     }
 

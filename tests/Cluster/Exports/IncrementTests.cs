@@ -14,7 +14,8 @@ public sealed class IncrementTests
     [Fact]
     public async Task ExportsDiffsAndClonesHaveTheSnapshotsBytes()
     {
-        Assert.SkipUnless(File.Exists("/usr/bin/nbdcopy"), "nbdcopy is not installed; eng/test --ci installs it");
+        Assert.SkipUnless(
+            File.Exists("/usr/bin/nbdcopy"), "nbdcopy is not installed; eng/test --ci installs it");
         using var bench = new Workbench();
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>

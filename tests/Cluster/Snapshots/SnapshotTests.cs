@@ -12,7 +12,6 @@ namespace Ublk.Tests.Cluster.Snapshots;
 public sealed class SnapshotTests
 {
     [Fact]
-    [Trait("Kind", "Smoke")]
     public async Task ASnapshotIsOneMomentOfItsVolumes()
     {
         using var hook = new ScriptedHook();

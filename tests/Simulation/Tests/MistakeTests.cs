@@ -6,6 +6,7 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <summary>
 /// The simulator detects the planted mistakes that need few histories. For all: eng/sim --mistakes.
 /// </summary>
+[Trait("Kind", "Exhaustive")]
 public sealed class MistakeTests : IDisposable
 {
     private const ulong Seeds = 60;

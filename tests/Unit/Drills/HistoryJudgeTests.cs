@@ -8,6 +8,7 @@ namespace Ublk.Tests.Unit.Drills;
 public sealed class HistoryJudgeTests
 {
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void SoundHistoriesPassAndEveryPlantedErrorIsFound()
     {
         for (int seed = 0; seed < 1000; seed++)

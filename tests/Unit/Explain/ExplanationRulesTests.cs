@@ -16,6 +16,7 @@ public sealed class ExplanationRulesTests
 
     // Otherwise the rules could hold only because their cases never occur.
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void RandomFactsReachAlmostEverything()
     {
         var random = new Random(1);

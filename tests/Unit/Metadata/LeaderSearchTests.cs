@@ -1,6 +1,5 @@
 using Ublk.Node.Metadata;
 using Ublk.Testing;
-using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 

@@ -5,7 +5,6 @@ using Ublk.Node.Common;
 using Ublk.Node.Identity;
 using Ublk.Node.Metadata;
 using Ublk.Testing;
-using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 

@@ -2,7 +2,6 @@ using Ublk.Node.Common;
 using Ublk.Node.Metadata;
 using Ublk.Node.Raft;
 using Ublk.Testing;
-using Ublk.Tests.Unit.Metadata.Raft;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
 

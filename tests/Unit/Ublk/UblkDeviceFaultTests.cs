@@ -1,5 +1,6 @@
 using Ublk.Frontend.Ublk;
 using Ublk.Testing;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 using Xunit;
 using static Ublk.Tests.Unit.Ublk.QueueBench;
@@ -12,6 +13,10 @@ namespace Ublk.Tests.Unit.Ublk;
 public sealed class UblkDeviceFaultTests
 {
     private const int TimedOut = -Errno.ETIME;
+
+    // In a container, and under eng/test, this is how an older kernel refuses a namespace of processes.
+    private static UblkError RefusedStart =>
+        ProcessSetup.HasOwnPidNamespace ? UblkError.KernelTooOld : UblkError.Failed;
 
     public static TheoryData<FakeCommand, int, UblkError> CreateFailures => new()
     {
@@ -26,7 +31,7 @@ public sealed class UblkDeviceFaultTests
         { FakeCommand.SetParameters, TimedOut, UblkError.TimedOut },
         { FakeCommand.Open, -Errno.EACCES, UblkError.NoPermission },
         { FakeCommand.Open, -Errno.ENOMEM, UblkError.Failed },
-        { FakeCommand.Start, -Errno.EINVAL, UblkError.Failed },
+        { FakeCommand.Start, -Errno.EINVAL, RefusedStart },
         { FakeCommand.Start, -Errno.ENODEV, UblkError.NoSuchDevice },
         { FakeCommand.Start, TimedOut, UblkError.TimedOut },
     };
@@ -37,10 +42,10 @@ public sealed class UblkDeviceFaultTests
         { FakeCommand.GetInfo, TimedOut, UblkError.TimedOut },
         { FakeCommand.GetParameters, -Errno.EPERM, UblkError.NoPermission },
         { FakeCommand.GetParameters, TimedOut, UblkError.TimedOut },
-        { FakeCommand.StartRecovery, -Errno.EINVAL, UblkError.Failed },
+        { FakeCommand.StartRecovery, -Errno.EINVAL, RefusedStart },
         { FakeCommand.StartRecovery, TimedOut, UblkError.TimedOut },
         { FakeCommand.Open, -Errno.EACCES, UblkError.NoPermission },
-        { FakeCommand.EndRecovery, -Errno.EINVAL, UblkError.Failed },
+        { FakeCommand.EndRecovery, -Errno.EINVAL, RefusedStart },
         { FakeCommand.EndRecovery, TimedOut, UblkError.TimedOut },
     };
 

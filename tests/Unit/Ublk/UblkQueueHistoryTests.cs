@@ -18,6 +18,7 @@ public sealed class UblkQueueHistoryTests
         new(Enum.GetValues<UblkDataPath>(), Enumerable.Range(0, 4));
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [MemberData(nameof(Batches))]
     public void EveryRequestIsAnsweredOnceWithTheRightBytes(UblkDataPath path, int batch)
     {

@@ -56,8 +56,8 @@ serve --scrub-every 0
 within 20 are_in_sync
 "$qublk" local show "$dev" | grep -q '^checksums ' || fail 'show does not tell'
 expect_code 6 "$qublk" replica check --checksums "${images[0]}"
-run_fio --name=verify --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
-    --bsrange=512-64k --size=64M --io_size="$(pick 48M 512M)" --verify=xxhash --verify_fatal=1
+verify_fio --name=verify --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
+    --bsrange=512-64k --size=64M --io_size="$(pick 48M 512M)"
 make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs

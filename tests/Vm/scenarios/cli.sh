@@ -123,9 +123,9 @@ for options in '--write-copy off' '--auto-buffers off' '--direct off' '--block-s
     '--depth 1' '--queues 2' '--request-timeout 30'; do
     # shellcheck disable=SC2086
     dev=$(attach "$image" $options)
-    run_fio --name="path" --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 \
+    verify_fio --name="path" --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 \
         --rw=randwrite --bsrange=4k-128k --blockalign=4k --norandommap --serialize_overlap=1 \
-        --size=64M --io_size=16M --verify=xxhash --verify_fatal=1 --verify_backlog=32
+        --size=64M --io_size=16M --verify_backlog=32
     [[ $(field "$dev" errors) == 0 ]] || fail "$options: errors"
     detach "$dev"
 done
@@ -159,8 +159,8 @@ detach "$dev"
 
 say 'a memory disk'
 dev=$(attach --target memory --size 64M)
-run_fio --name=memory --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
-    --bs=8k --size=16M --verify=xxhash --verify_fatal=1
+verify_fio --name=memory --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
+    --bs=8k --size=16M
 detach "$dev"
 [[ -z $(pgrep -x qublk || true) ]] || fail 'a serving process is left'
 [[ -z $(ls /run/qublk/local) ]] || fail "left in /run/qublk/local: $(ls /run/qublk/local)"

@@ -139,7 +139,7 @@ load_fails 'failed with'
 within 60 test ! -e "$dev"
 grep -q 'is attached to node beta now' "$cluster/1/log" || fail "the old host does not say why"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs
-run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=32M --direct=1 --verify=crc32c --do_verify=1
+verify_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=32M --direct=1
 umount /mnt/fs2
 check_fs ext4 "$dev2"
 within 60 is_healthy

@@ -64,7 +64,6 @@ tree_sums /mnt/fs/tree >/tmp/want.sums
 must_fail has_sums /mnt/fs/tree /tmp/want.sums
 
 begin 'fio, over the blocks of an earlier run'
-verify=(--name=verify --directory=/mnt/fs --direct=1 --rw=randwrite --bsrange=4k-128k --size=8M --verify=xxhash
-    --verify_backlog=32 --verify_fatal=1)
-run_fio "${verify[@]}"
-drop_writes must_fail run_fio "${verify[@]}"
+job=(--name=verify --directory=/mnt/fs --direct=1 --rw=randwrite --bsrange=4k-128k --size=8M --verify_backlog=32)
+verify_fio "${job[@]}"
+drop_writes must_fail verify_fio "${job[@]}"

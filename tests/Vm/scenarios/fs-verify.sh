@@ -16,9 +16,9 @@ for fs in ext4 xfs btrfs; do
     mkdir -p /mnt/fs
     mount -t "$fs" "$dev" /mnt/fs
     for depth in 1 8 32 128; do
-        run_fio --name="d$depth" --directory=/mnt/fs --ioengine=libaio --direct=1 \
+        verify_fio --name="d$depth" --directory=/mnt/fs --ioengine=libaio --direct=1 \
             --iodepth="$depth" --rw=randwrite --bsrange=4k-1M --blockalign=4k --norandommap \
-            --serialize_overlap=1 --verify=xxhash --verify_backlog=64 --verify_fatal=1 \
+            --serialize_overlap=1 --verify_backlog=64 \
             --size=128M --io_size="$amount"
         rm "/mnt/fs/d$depth".*
     done

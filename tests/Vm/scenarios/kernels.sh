@@ -50,8 +50,8 @@ unaligned_memory() {
     # Only one replica, so that no other one answers in its place.
     "$qublk" replica format /mnt/4k/a.img --size 8M --cluster "$id" --volume "$id" --replica 1 >/dev/null
     mirror=$("$qublk" local mirror --background /mnt/4k/a.img | awk '{ print $1; exit }')
-    run_fio --ioengine=psync --direct=1 --rw=write --bs=256k --size=2M --mem_align=512 --verify=xxhash \
-        --verify_fatal=1 --name=single --filename="$single" --name=mirror --filename="$mirror"
+    verify_fio --ioengine=psync --direct=1 --rw=write --bs=256k --size=2M --mem_align=512 \
+        --name=single --filename="$single" --name=mirror --filename="$mirror"
     for dev in "$single" "$mirror"; do
         [[ $(field "$dev" errors) == 0 ]] || fail "$dev counted errors"
         detach "$dev"

@@ -16,8 +16,8 @@ make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 cp -r /usr/include/linux /mnt/fs/tree
-run_fio --name=file --directory=/mnt/fs --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
-    --bsrange=4k-128k --size=32M --verify=xxhash --verify_fatal=1
+verify_fio --name=file --directory=/mnt/fs --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite \
+    --bsrange=4k-128k --size=32M
 tree_sums /mnt/fs/tree >/tmp/want.sums
 
 kill -9 "$(server_of "$dev")"

@@ -132,16 +132,18 @@ hide_host_units() {
     ln -s /lib/systemd/system-generators/systemd-fstab-generator "$SYSTEMD_GENERATOR_PATH"
 }
 
-# run_fio ARG...: fio with its report on failure. Each run has a seed of its own, or the blocks of an earlier
-# run would pass for those that this one wrote.
-fio_runs=0
+# run_fio ARG...: fio with its report on failure. With randrepeat, fio 3.33 ignores the seed.
 run_fio() {
-    fio --output=/tmp/fio.log --verify_state_save=0 --randseed=$((seed * 1000 + ++fio_runs)) \
-        --allrandrepeat=1 "$@" || {
+    fio --output=/tmp/fio.log --verify_state_save=0 --randseed="$seed" --randrepeat=0 "$@" || {
         cat /tmp/fio.log >&2
         fail "fio $*"
     }
 }
+
+# verify_fio ARG...: it also reads back what it writes: the number of this run, and the offset. By fio's checksums
+# a block of an earlier run would pass.
+fio_runs=0
+verify_fio() { run_fio --verify=pattern --verify_pattern="\"run $((++fio_runs))\"%o" --verify_fatal=1 "$@"; }
 
 # load_begin DIRECTORY [PAUSE]: writes, reads and flushes a file there with direct I/O until load_end. Each write
 # has a number of its own, and is read back before it is overwritten. An error or a wrong block ends the load.

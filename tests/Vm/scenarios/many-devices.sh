@@ -20,16 +20,16 @@ jobs=()
 for d in "${shared[@]}" "$own1" "$own2"; do
     jobs+=(--name="job$(number "$d")" --filename="$d")
 done
-run_fio --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite --bsrange=512-256k \
-    --blockalign=512 --norandommap --serialize_overlap=1 --verify=xxhash --verify_backlog=32 \
-    --verify_fatal=1 --size=128M --io_size="$amount" "${jobs[@]}"
+verify_fio --ioengine=libaio --direct=1 --iodepth=16 --rw=randwrite --bsrange=512-256k \
+    --blockalign=512 --norandommap --serialize_overlap=1 --verify_backlog=32 \
+    --size=128M --io_size="$amount" "${jobs[@]}"
 say 'five devices verified'
 
 # One of three on a shared ring goes; the others go on.
 detach "${shared[1]}"
 [[ ! -e ${shared[1]} ]] || fail "${shared[1]} is still there"
-run_fio --name=rest --filename="${shared[0]}" --ioengine=libaio --direct=1 --iodepth=16 \
-    --rw=randwrite --bs=4k --size=8M --verify=xxhash --verify_fatal=1
+verify_fio --name=rest --filename="${shared[0]}" --ioengine=libaio --direct=1 --iodepth=16 \
+    --rw=randwrite --bs=4k --size=8M
 for d in "${shared[0]}" "${shared[2]}" "$own1" "$own2"; do
     [[ $(field "$d" errors) == 0 ]] || fail "$d counted errors"
     detach "$d"

@@ -30,7 +30,7 @@ both_at_once() {
     amount=$(pick 8M 1G)
     local common=(--direct=1 --iodepth=16 --rw=randwrite --bsrange=4k-128k --blockalign=4k
         --norandommap --serialize_overlap=1 --verify=xxhash --verify_backlog=64 --verify_fatal=1
-        --size="${half}M" --io_size="$amount" --verify_state_save=0 --randseed="$seed")
+        --size="${half}M" --io_size="$amount" --verify_state_save=0 --randrepeat=0 --randseed="$seed")
     fio --output=/tmp/fio.device --name=device --filename="$dev" --ioengine=libaio "${common[@]}" &
     job=$!
     run_fio --name=nbd --ioengine=nbd --uri="$uri" --offset="${half}M" "${common[@]}"

@@ -67,7 +67,7 @@ dev2=$(device 2)
 mount "$dev2" /mnt/fs2
 [[ $(cat /mnt/fs2/kept) == alone ]] || fail 'what one replica had alone is lost'
 load_check /mnt/fs2
-run_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=16M --direct=1 --verify=crc32c --do_verify=1
+verify_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=16M --direct=1
 umount /mnt/fs2
 cluster_start 1
 load_fails 'failed with'

@@ -61,6 +61,7 @@ public sealed class DamagedFilesTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void OneRecordAnywhere()
     {
         var random = new Random(6);

@@ -24,6 +24,7 @@ public sealed class PowerLossTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void WhatWasToldIsThereAndNothingElse()
     {
         for (int seed = 1; seed <= s_seeds; seed++)
@@ -45,6 +46,7 @@ public sealed class PowerLossTests : IDisposable
 
     // A disk that says it has synced and has not, and the same files under the same judge.
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [InlineData(FileStep.Metadata, 10)]
     [InlineData(FileStep.Image, 10)]
     [InlineData(FileStep.Checksums, 3)] // Only those of cold grains count.

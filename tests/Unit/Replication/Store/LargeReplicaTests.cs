@@ -61,6 +61,7 @@ public sealed class LargeReplicaTests : IDisposable
     }
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void ARestartReadsOnlyTheChainOfAUsedRing()
     {
         int records = Format(ImageContent.Replacement).RingRecords;

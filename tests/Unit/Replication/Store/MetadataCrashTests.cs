@@ -12,6 +12,7 @@ public sealed class MetadataCrashTests
     private const long Size = 24L << 20;
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [InlineData(Tear.Dropped)]
     [InlineData(Tear.Kept)]
     [InlineData(Tear.Torn)]
@@ -33,6 +34,7 @@ public sealed class MetadataCrashTests
     }
 
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public void AgainAndAgainByChance()
     {
         for (int seed = 0; seed < Thoroughness.Of(10, 40); seed++)

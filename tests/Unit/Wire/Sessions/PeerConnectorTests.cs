@@ -141,7 +141,7 @@ public sealed class PeerConnectorTests : IConnectionFactory
             TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
             ITimer timer = base.CreateTimer(callback, state, dueTime, period);
-            _ = dueTime != s_options.AttemptLimit && pauses.TryWrite(dueTime);
+            _ = dueTime > TimeSpan.Zero && dueTime != s_options.AttemptLimit && pauses.TryWrite(dueTime);
             return timer;
         }
     }

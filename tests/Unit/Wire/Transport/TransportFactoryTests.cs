@@ -92,6 +92,7 @@ public sealed class TransportFactoryTests
 
     // The kernel may miss the cancellation of a connect that has just begun to wait.
     [Fact]
+    [Trait("Kind", "Exhaustive")]
     public async Task ConnectIsGivenUpWheneverThatIs()
     {
         using var directory = new TempDirectory();

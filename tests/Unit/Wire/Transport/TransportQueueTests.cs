@@ -16,6 +16,7 @@ public sealed class TransportQueueTests
     private const int MaxWaitingBytes = 100_000; // Below what a unix socket holds.
 
     [Theory]
+    [Trait("Kind", "Exhaustive")]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
