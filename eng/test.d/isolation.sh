@@ -11,7 +11,8 @@ namespaces=(unshare --pid --fork --kill-child --mount-proc bash -c
     'mkdir -p /run/netns && mount -t tmpfs netns /run/netns && mount -t tmpfs shm /dev/shm && "$@"; exit' -)
 
 begin_isolation() {
-    mkdir -m 711 "$scratch" 2>/dev/null || true
+    # Like /tmp, because some tests act as another user.
+    mkdir -m 1777 "$scratch" 2>/dev/null || true
     [[ -d $scratch && -O $scratch && ! -L $scratch ]] ||
         prereq_fail "$scratch is not a directory of this user; set TMPDIR to another place"
     exec {lock}<"$scratch"

@@ -33,14 +33,14 @@ build() {
 
 # prepare TIER PROJECT...
 prepare() {
-    local tier=$1 project release analyzers=false usual=60 how=without
+    local tier=$1 project analyzers=false usual=60 how=without
     need_dotnet 10
     export -f compile
     if [[ $tier != quick ]]; then
         announce 'installing the programs that the tests need, where they are missing' 0
         need_test_tools
     fi
-    if [[ $tier == ci || $tier == full ]]; then analyzers=true usual=150 how=with; fi
+    if [[ -z ${filter:-} && ($tier == ci || $tier == full) ]]; then analyzers=true usual=150 how=with; fi
     for project in "${@:2}"; do
         announce "compiling $project $how the analyzers" "$usual" 'a first build'
         build bash -c 'compile "$@"' - build "$project" "-p:RunAnalyzers=$analyzers"
@@ -49,10 +49,9 @@ prepare() {
         build eng/build --guest
         # Now, or a test would compile them while the daemons of others keep their leases. Exit code 77 skips.
         announce 'building the releases that are not in the cache' 60
-        for release in tests/Cluster/Released/*.txt; do
-            # shellcheck disable=SC2016 # for the inner shell
-            build bash -c 'eng/released "$0" || (($? == 77))' "$(basename "$release" .txt)"
-        done
+        # shellcheck disable=SC2016 # for the inner shell
+        build bash -c 'for file; do eng/released "$(basename "$file" .txt)" || (($? == 77)) || exit; done' - \
+            tests/Cluster/Released/*.txt
         export QUBLK_BINARY=$PWD/artifacts/qublk/qublk
     fi
 }

@@ -6,7 +6,6 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>Volumes fail over without an operator, and only if necessary.</summary>
-[Collection(nameof(Alone))]
 public sealed class FailoverTests
 {
     [Theory]

@@ -12,7 +12,6 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>Which nodes may join a cluster, and which are refused.</summary>
-[Collection(nameof(Alone))]
 public sealed class JoinTests
 {
     private const int Usage = 2;

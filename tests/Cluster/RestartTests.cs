@@ -3,15 +3,10 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster;
 
-/// <summary>Measurements do not run in parallel with other tests.</summary>
-[CollectionDefinition(nameof(Alone), DisableParallelization = true)]
-public sealed class Alone;
-
 /// <summary>
 /// Daemons that die and come back, without an operator. If QUBLK_MEASURE is set, nothing else runs on the
 /// host, and a volume under scattered writes may stall for at most a second: 'eng/bench restart'.
 /// </summary>
-[Collection(nameof(Alone))]
 public sealed class RestartTests
 {
     private const int LongestStallMs = 1000;
