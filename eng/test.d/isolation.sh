@@ -20,7 +20,10 @@ begin_isolation() {
         echo 'eng/test: waiting for another eng/test of this user, because two would disturb each other'
         flock "$lock"
     fi
-    "${namespaces[@]}" true 2>/dev/null || namespaces=()
+    if ! "${namespaces[@]}" true 2>/dev/null; then
+        namespaces=()
+        ((EUID != 0)) || echo 'eng/test: this host refuses namespaces, so a killed run may leave mounts behind'
+    fi
     trap end_step EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM HUP
@@ -30,8 +33,10 @@ begin_isolation() {
 end_step() {
     local device file
     if [[ -n $group ]]; then
-        kill -KILL -- "-$group" 2>/dev/null || true
+        # TERM first, so that scripts can end what they have started outside of the group.
+        kill "$group" 2>/dev/null || true
         wait "$group" 2>/dev/null || true
+        kill -KILL -- "-$group" 2>/dev/null || true
         group=
     fi
     # The path of a file whose mount is gone has lost its beginning.

@@ -22,8 +22,15 @@ need_test_tools() {
 
 # build COMMAND...: no test runs if it fails. The compiler's servers end with it.
 build() {
-    local began=$SECONDS log=${logs:?}/build.log
-    if ! isolated 1h "$@" >"$log"; then
+    local began=$SECONDS log=${logs:?}/build.log mark=$logs/building code=0
+    # A compiler that was killed may have left half a file, which would count as up to date.
+    if [[ -e $mark ]]; then
+        find src tests -type f -regex '.*/\(obj\|bin\)/Release/.*' -cnewer "$mark" -delete
+    fi
+    touch "$mark"
+    isolated 1h "$@" >"$log" || code=$?
+    rm "$mark"
+    if ((code != 0)); then
         cat "$log"
         echo 'eng/test: the build failed, so no test has run' >&2
         exit 1

@@ -59,8 +59,11 @@ report_step() {
     if ((code != 0)); then
         tail -n 120 "$log" | cut -c 1-300
         echo "eng/test: all of its output: $log"
-        # A crash or a hang leaves no failed test. xunit names the tests that run for long in its output.
-        ((failed > before[1])) || add_failure "$name" "it ended with $code after $3 s: $(tail -n 3 "$log")"
+        # A crash or a hang leaves no failed test. Fresh seeds and the fuzzer print a command of their own.
+        ((failed > before[1])) ||
+            add_failure "$name" "it ended with $code after $3 s: $(grep -m 1 'replay it' "$log" || tail -n 3 "$log")"
+    elif [[ -z ${filter:-} && "${before[*]}" == "$passed $failed $skipped" ]]; then
+        add_failure "$name" 'it ran no test'
     fi
     echo "eng/test: $name took $3 s: $((passed - before[0])) passed, $((failed - before[1])) failed," \
         "$((skipped - before[2])) skipped"

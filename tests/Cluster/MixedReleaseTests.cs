@@ -77,6 +77,7 @@ public sealed partial class MixedReleaseTests
             await asked.DoAsync(
                 "snapshot", "create", "pair", "--name", asked.Name, "--node", other.Name, "--local");
             Shelved.AreSame(written, (await asked.BytesAsync($"pair@{asked.Name}"))[..written.Length]);
+            await other.DoAsync("snapshot", "delete", $"pair@{asked.Name}", "--yes");
             await asked.DoAsync("login", "create", $"of-{asked.Name}");
         }
 

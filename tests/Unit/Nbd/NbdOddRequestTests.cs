@@ -157,8 +157,13 @@ public sealed class NbdOddRequestTests : IBlockCompletion
         client.Send(NbdCommand.Write, 1, 5, 1, 0, [1]);
         client.Send(NbdCommand.Write, 2, 6, 1, 0, [2]);
         peers.Run(peers.Volume.StopAsync(isLeft: true));
-        Assert.Empty(client.Receive());
-        Assert.True(client.Run.IsCompletedSuccessfully && world.IsWhole);
+        peers.Until(() =>
+        {
+            Assert.Empty(client.Receive());
+            return client.Run.IsCompleted;
+        });
+        Assert.True(client.Run.IsCompletedSuccessfully, $"{client.Run.Exception}");
+        Assert.True(world.IsWhole, "payload memory has not come back");
     }
 
     private static NbdWorld World(int sizeBytes = Mebibyte, int block = 512, int maxZeroes = Mebibyte)

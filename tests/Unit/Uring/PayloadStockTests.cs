@@ -22,6 +22,7 @@ public sealed class PayloadStockTests : IDisposable
     [Fact]
     public void FullPoolsShareNoMemoryAndLeaveOnlyTheReserve()
     {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may lock the reserve in memory");
         using Loop loop = TestLoop.Create();
         using PayloadPool first = Pool(loop), second = Pool(loop);
         for (int round = 0; round < 2; round++)

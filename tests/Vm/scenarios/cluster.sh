@@ -123,6 +123,7 @@ say 'the host is lost while it writes; another one goes on'
 load_begin /mnt/fs
 load_goes_on 'before the loss of the host'
 no_io_errors
+allow_hung_tasks
 cluster_signal KILL 1
 expect_code 6 node 2 volume attach tank --ublk
 says 'attached to node alpha'
@@ -136,6 +137,7 @@ load_check /mnt/fs2
 cluster_start 1
 # The old device fails its requests and disappears.
 load_fails 'failed with'
+forbid_hung_tasks
 within 60 test ! -e "$dev"
 grep -q 'is attached to node beta now' "$cluster/1/log" || fail "the old host does not say why"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs

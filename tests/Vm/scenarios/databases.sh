@@ -156,26 +156,28 @@ for ((round = 1; round <= rounds; round++)); do
         within 90 is_healthy 1
     done
 
-    # An emulated daemon takes longer to start than others wait for it.
+    # Only for this step: an emulated daemon takes longer to start than others wait for it, and starves them.
     node 1 volume set db --failover auto
     host=$(cat /tmp/host)
+    allow_hung_tasks
     host_dies "$host"
     killed=$(date +%s%3N)
     within 90 is_elsewhere "$host"
     next=$(cat /tmp/host)
     say "the host was lost; databases on ${cluster_names[$next]} after $(($(date +%s%3N) - killed)) ms"
+    node "$next" volume set db --failover manual
     databases_begin
     databases_go_on 'after the loss of their host'
     cluster_start "$host"
     within 90 is_healthy "$next"
     within 60 has_one_device
+    forbid_hung_tasks
 
     databases_end
     node "$next" volume move db alpha
     within 60 is_host 1
     databases_begin
     databases_go_on 'after a move'
-    node 1 volume set db --failover manual
 done
 
 databases_end

@@ -24,8 +24,11 @@ drop_writes() {
     use_table "$honest"
 }
 
-# must_fail COMMAND...
-must_fail() { if ("$@") >/dev/null 2>&1; then fail "it has not seen the dropped writes: $*"; fi; }
+# must_fail TEXT COMMAND...: it fails with that in its message.
+must_fail() {
+    expect_code 1 "${@:2}"
+    says "$1"
+}
 
 begin() {
     say "$1"
@@ -53,7 +56,7 @@ within 120 has_acknowledged $(($(grep -c '^Written' /tmp/load) + 100))
 kill "$load"
 wait "$load" || true
 dd if=/tmp/earlier of=/mnt/fs/load bs=1M oflag=direct conv=notrunc status=none
-must_fail load_check /mnt/fs
+must_fail 'was acknowledged' load_check /mnt/fs
 
 begin 'files that are still in the page cache'
 mkdir /mnt/fs/tree
@@ -61,9 +64,9 @@ head -c 1M /dev/urandom >/mnt/fs/tree/file
 sync
 drop_writes dd if=/dev/urandom of=/mnt/fs/tree/file bs=4k count=1 conv=notrunc,fsync status=none
 tree_sums /mnt/fs/tree >/tmp/want.sums
-must_fail has_sums /mnt/fs/tree /tmp/want.sums
+must_fail differ has_sums /mnt/fs/tree /tmp/want.sums
 
 begin 'fio, over the blocks of an earlier run'
 job=(--name=verify --directory=/mnt/fs --direct=1 --rw=randwrite --bsrange=4k-128k --size=8M --verify_backlog=32)
 verify_fio "${job[@]}"
-drop_writes must_fail verify_fio "${job[@]}"
+drop_writes must_fail 'bad pattern' verify_fio "${job[@]}"

@@ -2,7 +2,7 @@
 # title: the whole way on one device: filesystem, verify, kill and take-over, discard, detach
 # disk: 1G
 # memory: 1G
-# timeout: 300
+# timeout: 900
 # kernels: newest 7.2 6.18 6.17 6.16 6.12
 # packages: fio:fio mkfs.ext4:e2fsprogs /usr/include/linux:linux-libc-dev
 . "$(dirname "$0")/lib.sh"

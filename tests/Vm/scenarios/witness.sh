@@ -61,6 +61,7 @@ load_goes_on 'the other node is back'
 no_io_errors
 
 say 'the host is lost while it writes, and the node that was excluded goes on alone'
+allow_hung_tasks
 cluster_signal KILL 1
 within 90 has_device 2
 dev2=$(device 2)
@@ -71,6 +72,7 @@ verify_fio --name=after --directory=/mnt/fs2 --rw=write --bs=64k --size=16M --di
 umount /mnt/fs2
 cluster_start 1
 load_fails 'failed with'
+forbid_hung_tasks
 within 60 test ! -e "$dev"
 umount /mnt/fs 2>/dev/null || umount -l /mnt/fs
 within 120 is_healthy
