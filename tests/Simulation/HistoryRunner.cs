@@ -27,6 +27,7 @@ internal sealed class HistoryRunner
     private long _snapshots;
     private long _excluding;
     private long _imagesRefused;
+    private long _ringsCutOff;
     private long _lossesTold;
     private ulong _fingerprint;
     private int _failed;
@@ -95,6 +96,7 @@ internal sealed class HistoryRunner
             _snapshots += history.Snapshots;
             _excluding += history.Exclusions > 0 ? 1 : 0;
             _imagesRefused += history.ImagesRefused;
+            _ringsCutOff += history.RingsCutOff;
             _lossesTold += history.LossesTold;
             if (why is not null)
             {
@@ -134,6 +136,7 @@ internal sealed class HistoryRunner
                 HistoryKind.SecondLoss => " --second-loss",
                 HistoryKind.Snapshots => " --snapshots",
                 HistoryKind.Witness => " --witness",
+                HistoryKind.Growth => " --growth",
                 _ => "",
             };
             Console.Error.WriteLine($"replay it: eng/sim{kind} --first {failure.Seed} --seeds 1");
@@ -143,6 +146,7 @@ internal sealed class HistoryRunner
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
             $"{_excluding} with an exclusion, {_snapshots} snapshots, {_imagesRefused} lost images, " +
+            $"{_ringsCutOff} crashes during a move to a longer ring, " +
             $"{_lossesTold} losses of unflushed writes, {_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");
         return _failure is null ? 0 : 1;

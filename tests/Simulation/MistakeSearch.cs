@@ -87,6 +87,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
 
     private static HistoryKind KindOf(Mistake mistake) => mistake switch
     {
+        >= Mistake.RingMovedWhileWritten => HistoryKind.Growth,
         >= Mistake.TooFewSurvivors => HistoryKind.Witness,
         >= Mistake.CutWithoutPause => HistoryKind.Snapshots,
         _ => HistoryKind.Mixed,

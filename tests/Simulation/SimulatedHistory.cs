@@ -14,6 +14,8 @@ internal enum HistoryKind
     Snapshots,
     /// <summary>A short one with a witness: replicas are excluded, and return.</summary>
     Witness,
+    /// <summary>A short mixed one, in which the volume grows often and gets a longer ring each time.</summary>
+    Growth,
 }
 
 /// <summary>A history that has kept all guarantees.</summary>
@@ -24,9 +26,10 @@ internal enum HistoryKind
 /// <param name="Batches">How many batches were begun for spare replicas.</param>
 /// <param name="ImagesRefused">How many images were lost, and refused when they were opened.</param>
 /// <param name="LossesTold">How often the host was told that a power cut may have taken its writes.</param>
+/// <param name="RingsCutOff">How often a kill or a power cut came during the move to a longer ring.</param>
 internal readonly record struct SimulatedHistory(
     ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions, int Batches, int ImagesRefused,
-    int LossesTold)
+    int LossesTold, int RingsCutOff)
 {
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="pools">Memory; may be used by one history at a time.</param>

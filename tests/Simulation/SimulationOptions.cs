@@ -210,6 +210,7 @@ internal sealed partial record SimulationOptions
     {
         HistoryKind.SecondLoss => Draw(seed).ForSecondLoss(),
         HistoryKind.Witness => Draw(seed).WithWitness(),
+        HistoryKind.Growth => Draw(seed).ForGrowth(),
         HistoryKind.Snapshots =>
             Draw(seed).WithOnly(Enum.GetValues<FaultKind>()[..(int)FaultKind.Rot]) with { Kind = kind },
         _ => Draw(seed),

@@ -123,7 +123,7 @@ internal static class ReplicaCommands
         Option<long> size = AttachOptions.SizeOption("--size",
             "Size of the volume (default: the size of the image)");
         Option<long> maxSize = AttachOptions.SizeOption("--max-size",
-            "Size that the volume may grow to (default: four times its size)");
+            "Size to which the volume can grow without a new metadata file (default: four times its size)");
         Option<string> format = AttachOptions.FormatOption();
         Option<UInt128> cluster = Id("--cluster"), volume = Id("--volume");
         var replica = new Option<uint>("--replica")

@@ -129,9 +129,7 @@ internal sealed class NodeReplicas
         (LoopSeat seat, ServedReplica served) = FindServed(request.Name) ??
             throw new CommandException(ExitCode.NotFound, $"{request.Name} is not on this node");
         await _changes.RunAsync(() => Task.Run(() => _room.RequireFor(metadata.State, request)));
-        string volume =
-            metadata.State.Volumes.FirstOrDefault(one => one.Id == request.Name.Volume)?.Name ?? "NAME";
-        Task made = await seat.Home.Loop.InvokeAsync(() => served.MakeRoom(volume, request.SizeBytes));
+        Task made = await seat.Home.Loop.InvokeAsync(() => served.MakeRoom(request.SizeBytes));
         await made;
     }
 
@@ -216,10 +214,7 @@ internal sealed class NodeReplicas
         {
             Identity = identity,
             Content = request.IsFirst ? ImageContent.New : ImageContent.Replacement,
-            SizeBytes = request.SizeBytes,
-            // A guest's disk begins as a cloud image of a few GiB, and soon grows tenfold. This takes 20 MiB.
-            MaxSizeBytes = request.SizeBytes is >= 1L << 30 and < 64L << 30 ? 256L << 30 : 0,
-            LogicalBlockBytes = request.BlockBytes,
+            SizeBytes = request.SizeBytes,            LogicalBlockBytes = request.BlockBytes,
             Options = request.HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
         });
     }

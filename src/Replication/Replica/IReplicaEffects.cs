@@ -73,6 +73,12 @@ public interface IReplicaEffects
     /// <param name="sizeBytes">New size of the volume.</param>
     void GrowImage(ulong io, long sizeBytes);
 
+    /// <summary>
+    /// Write the state to the longer ring that the growth has announced, and durably put its file in place of
+    /// the old one; ends with <see cref="ReplicaMachine.OnRingMoved"/>. The state does not change meanwhile.
+    /// </summary>
+    void MoveRing() => throw new NotSupportedException("no longer ring was announced");
+
     /// <summary>Rents memory for a reply's payload; false if none is free.</summary>
     /// <param name="lengthBytes">Length, up to <see cref="MessageLimits.MaxPayloadBytes"/>.</param>
     bool TryRent(int lengthBytes, out IoBuffer buffer);

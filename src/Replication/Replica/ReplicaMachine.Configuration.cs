@@ -11,10 +11,12 @@ public sealed partial class ReplicaMachine
     private ReplicaConfiguration? _configuration;
     private int _configurationSession = -1;
     private long _configurationSize;
+    private bool _isRingMoving;
 
     /// <summary>The image has been extended, or could not be.</summary>
     /// <param name="result">0, or −errno.</param>
-    public void OnImageGrown(int result, LivePage<MappedLiveMemory> live, long now)
+    /// <param name="hasLongerRing">Whether the new size needs a longer ring, which is prepared now.</param>
+    public void OnImageGrown(int result, LivePage<MappedLiveMemory> live, long now, bool hasLongerRing = false)
     {
         _context.Now = now;
         if (result < 0)
@@ -26,10 +28,49 @@ public sealed partial class ReplicaMachine
         {
             _context.Live = live;
             live.Grow(MetadataState.RegionsOf(_configurationSize));
-            RecordConfiguration();
+            if (hasLongerRing)
+            {
+                _context.Log.Pause();
+            }
+            else
+            {
+                RecordConfiguration();
+            }
         }
 
         Settle();
+    }
+
+    /// <summary>The longer ring has taken the place of the old one, or the attempt has failed.</summary>
+    /// <param name="end">Where its log ends; null after a failure, which ends the replica.</param>
+    public void OnRingMoved(RingLayout layout, LogPosition? end, long now)
+    {
+        _context.Now = now;
+        if (end is { } position)
+        {
+            _isRingMoving = false;
+            _context.Live.LastRecord = position.LastRecord;
+            _context.Log.Continue(layout, position);
+            RecordConfiguration();
+        }
+        else
+        {
+            ((IMetadataLogEffects)this).MetadataFailed(-Errno.EIO);
+        }
+
+        Settle();
+    }
+
+    private void MoveRingWhenPaused()
+    {
+        if (_context.Log.IsPaused && !_isRingMoving)
+        {
+            _isRingMoving = true;
+
+            // The new ring counts from 1. A higher number in the live page would say that it has lost records.
+            _context.Live.LastRecord = 0;
+            _effects.MoveRing();
+        }
     }
 
     // A volume never shrinks. The image is extended before the new size is recorded.
@@ -70,13 +111,9 @@ public sealed partial class ReplicaMachine
         {
             RecordConfiguration();
         }
-        else if (RingSpace.IsEnough(_context.Superblock.RingRecords, _configurationSize))
-        {
-            _effects.GrowImage(ReplicaContext.Name(ReplicaIo.Configuration), _configurationSize);
-        }
         else
         {
-            AnswerConfiguration(AnswerStatus.NoSpace); // The ring is too short for so large a volume.
+            _effects.GrowImage(ReplicaContext.Name(ReplicaIo.Configuration), _configurationSize);
         }
 
         return null;

@@ -355,6 +355,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         }
 
         _reads.Step();
+        MoveRingWhenPaused();
         _context.Log.Issue();
     }
 

@@ -24,6 +24,7 @@ internal sealed class FileWatch : IDisposable
     private readonly WatchedFile[] _files;
     private readonly ReplicaLiveFile _live;
     private readonly long _mappedBytes;
+    private readonly Lock _looking = new();
     private Action? _onLoss;
     private volatile string? _loss;
     private volatile bool _wasShort;
@@ -76,12 +77,24 @@ internal sealed class FileWatch : IDisposable
     /// <summary>Looks at the paths now, and returns <see cref="Loss"/>. Blocks.</summary>
     public string? LookAtPaths()
     {
+        using Lock.Scope held = _looking.EnterScope();
         foreach (WatchedFile file in _files)
         {
             _loss ??= file.LossOf(_state.SizeBytes);
         }
 
         return _loss;
+    }
+
+    /// <summary>Renames a <see cref="LongerRing"/>, which is no loss; returns the former file. Blocks.</summary>
+    /// <exception cref="IOException">A file was lost before, or the disk has failed.</exception>
+    public FileHandle SwitchTo(Superblock longer)
+    {
+        using Lock.Scope held = _looking.EnterScope();
+        FileHandle former = LookAtPaths() is { } loss ? throw new IOException(loss) : _image.MoveToLongerRing();
+        string path = ReplicaFormat.MetadataPath(_image.Path);
+        _files[Array.FindIndex(_files, file => file.Path == path)] = new(path, _ => longer.FileBytes);
+        return former;
     }
 
     /// <summary>Whether the image has its length, or else notes the loss. Does not block.</summary>
@@ -158,6 +171,7 @@ internal sealed class FileWatch : IDisposable
 
     private void Look()
     {
+        using Lock.Scope held = _looking.EnterScope();
         FileFacts? facts = FileFacts.Of(_image.File);
         var now = (facts?.Sectors ?? 0, _live.Page.Applied.Sequence, _state.Durable.Sequence);
         _looksToSearch = Math.Max(0, _looksToSearch - 1);

@@ -90,7 +90,7 @@ public sealed partial class MirrorTarget
 
         return _growth is not null || Primary.IsReconfiguring
             ? new VolumeGrowthException(VolumeGrowthError.Busy, "the volume is growing already")
-            : ShortageOf() ?? ShortRingOf(sizeBytes);
+            : ShortageOf();
     }
 
     private VolumeGrowthException? ShortageOf()
@@ -107,20 +107,6 @@ public sealed partial class MirrorTarget
         return Group.HasWriteQuorum(there) ? null : new VolumeGrowthException(VolumeGrowthError.TooFew,
             $"{there.Count} of {_replicas.Length} replicas are available, but {_found.Rule.WriteQuorum} " +
             "must record the new size");
-    }
-
-    private VolumeGrowthException? ShortRingOf(long sizeBytes)
-    {
-        foreach (LocalReplica replica in _replicas)
-        {
-            if (replica.IsOpen &&
-                ReplicaGrowth.ShortRingOf(replica.Driver!.Files, sizeBytes) is { } refusal)
-            {
-                return refusal;
-            }
-        }
-
-        return null;
     }
 
     // A replica with a larger size or newer configuration than the volume is not used until the others have

@@ -24,10 +24,10 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     private readonly Dictionary<int, IReplicaSession> _sessions = [];
     private readonly PayloadHolder _payloads;
     private readonly MemoryMapping _record = MemoryMapping.Allocate(MetadataRecord.Bytes);
-    private readonly BlockFile<RecordEnding> _metadata;
     private readonly ReplicaImage _image;
     private readonly ReplicaImage? _checksums;
     private readonly MemoryMapping? _checksumMemory;
+    private BlockFile<RecordEnding> _metadata;
     private int _metadataInFlight;
     private int _elsewhere;
     private int _hostReads;
@@ -49,8 +49,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _turn = turn;
         _home = home;
         _payloads = new PayloadHolder(memory);
-        _metadata = new BlockFile<RecordEnding>(
-            files.Metadata, loop, maxOperations: 1, isInTable: false);
+        _metadata = OpenMetadata();
         try
         {
             _image = new ReplicaImage(files.Image, loop, this);
@@ -275,14 +274,6 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
 
     void IReplicaEffects.FoundIntact(long offsetBytes) => _home.OnIntact(offsetBytes);
 
-    void IReplicaEffects.GrowImage(ulong io, long sizeBytes)
-    {
-        long before = Machine.State.SizeBytes;
-        WorkElsewhere(
-            () => ReplicaGrowth.Extend(_files, before, sizeBytes),
-            result => OnImageExtended(result, sizeBytes));
-    }
-
     bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer)
     {
         bool isRented = _memory.TryRentRead(lengthBytes, out buffer);
@@ -356,18 +347,8 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _turn.End();
     }
 
-    private void OnImageExtended(int result, long sizeBytes)
-    {
-        if (!IsStopped)
-        {
-            if (result == 0)
-            {
-                result = ReplicaGrowth.ExtendLive(_files.Live, sizeBytes);
-            }
-
-            Machine.OnImageGrown(result, _files.Live.Page, _loop.NowNs);
-        }
-    }
+    private BlockFile<RecordEnding> OpenMetadata() =>
+        new(_files.Metadata, _loop, maxOperations: 1, isInTable: false);
 
     private void TellIfQuiet()
     {

@@ -1,5 +1,6 @@
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Runtime;
@@ -27,7 +28,8 @@ public sealed class ReplicaFiles : IDisposable
         _livePath = livePath;
         Opened = opened;
         Boot = boot;
-        Unwritten = new UnwrittenRing(metadata, opened);
+        Unwritten = new UnwrittenRing(metadata, opened.Layout, opened.Position);
+        Superblock = opened.Superblock;
     }
 
     /// <summary>Path of the image.</summary>
@@ -48,14 +50,17 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>The replica's identity.</summary>
     public ReplicaIdentity Identity => Opened.Superblock.Identity;
 
-    internal BlockImage Metadata { get; }
+    /// <summary>The superblock of the metadata file that is in use now.</summary>
+    internal Superblock Superblock { get; private set; }
+
+    internal BlockImage Metadata { get; private set; }
 
     /// <summary>The checksums, through the page cache; null if the replica keeps none.</summary>
     internal BlockImage? Checksums { get; }
 
     internal ReplicaLiveFile Live { get; }
 
-    internal UnwrittenRing Unwritten { get; }
+    internal UnwrittenRing Unwritten { get; private set; }
 
     internal FileWatch Watch { get; }
 
@@ -133,6 +138,28 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     public void DistrustLive() => File.Delete(_livePath);
 
+    /// <summary>Continues with a prepared <see cref="LongerRing"/>, while the log is paused. Blocks.</summary>
+    /// <returns>Null if it has failed; either file may have the name then, and both hold the state.</returns>
+    internal MovedRing? MoveTo(Superblock longer)
+    {
+        FileHandle? former = null;
+        try
+        {
+            LogPosition position = LongerRing.Write(Path, longer, Opened.State);
+            former = Watch.SwitchTo(longer);
+            LongerRing.SyncName(Path);
+            Metadata = BlockImage.Open(ReplicaFormat.MetadataPath(Path), readOnly: false, DirectMode.Auto);
+            Unwritten.Dispose();
+            (Superblock, Unwritten) = (longer, new UnwrittenRing(Metadata, longer.Layout, position));
+            return new MovedRing(position, former);
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            former?.Dispose();
+            return null;
+        }
+    }
+
     /// <summary>Unmaps the live page and all memory; the other files are closed by their owners.</summary>
     internal void CloseLive()
     {
@@ -203,3 +230,7 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 }
+
+/// <summary>Where a log continues in its longer ring.</summary>
+/// <param name="Former">The file that it has left. The last close frees its room, which may block.</param>
+internal sealed record MovedRing(LogPosition Position, FileHandle Former);

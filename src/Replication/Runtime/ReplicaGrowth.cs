@@ -35,6 +35,13 @@ internal static class ReplicaGrowth
         long former = 0, formerChecksums = 0;
         try
         {
+            string metadata = ReplicaFormat.MetadataPath(files.Path);
+            if (LongerRing.For(files.Superblock, sizeBytes) is { FileBytes: var bytes } &&
+                bytes > new DriveInfo(metadata).AvailableFreeSpace)
+            {
+                return new ReplicaRoom(0, 0, $"no space for a new {metadata} of {ByteSize.Rounded(bytes)}");
+            }
+
             long length = image.RefreshSize();
             if (length < sizeBytes && image.IsBlockDevice)
             {
@@ -64,22 +71,11 @@ internal static class ReplicaGrowth
             return new ReplicaRoom(former, formerChecksums,
                 result < 0 ? $"no space for {page}: {Errno.Describe(result)}" : null);
         }
-        catch (Exception failure) when (failure is BlockImageException or SystemCallException)
+        catch (IOException failure)
         {
             return new ReplicaRoom(former, formerChecksums, failure.Message);
         }
     }
-
-    /// <summary>
-    /// An error if the metadata file of a mirror's replica is too short for the new size; otherwise null.
-    /// </summary>
-    public static VolumeGrowthException? ShortRingOf(ReplicaFiles files, long sizeBytes) =>
-        RingSpace.IsEnough(files.Opened.Superblock.RingRecords, sizeBytes) ? null
-            : new VolumeGrowthException(VolumeGrowthError.NoSpace,
-                $"{ReplicaFormat.MetadataPath(files.Path)} is too short for a volume of " +
-                $"{ByteSize.Exact(sizeBytes)}; recreate each replica, one at a time, with " +
-                $"qublk replica format {ShellWord.Quote(files.Path)} --replacement --overwrite --max-size " +
-                $"{sizeBytes}");
 
     /// <summary>Undoes <see cref="MakeRoom"/> after a cancelled growth. Blocks.</summary>
     /// <returns>0, or −errno: then files stay longer than the volume, which harms nothing.</returns>

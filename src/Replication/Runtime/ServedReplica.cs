@@ -87,19 +87,13 @@ public sealed class ServedReplica : IReplicaOwner
     /// Extends the files before the volume grows. Data and state do not change, and files longer than the
     /// volume are harmless.
     /// </summary>
-    /// <param name="volume">The volume's name, for messages.</param>
     /// <param name="sizeBytes">The new size of the volume.</param>
     /// <returns>Ends when there is room, or fails with <see cref="VolumeGrowthException"/>.</returns>
-    public Task MakeRoom(string volume, long sizeBytes)
+    public Task MakeRoom(long sizeBytes)
     {
         if (Replica.Driver is not { IsStopped: false } driver)
         {
             throw new VolumeGrowthException(VolumeGrowthError.TooFew, $"{Image} is not open: {Problem}");
-        }
-
-        if (ClusterGrowthLimit.RefusalOf(driver.Files.Opened.Superblock, volume, sizeBytes) is { } refusal)
-        {
-            throw refusal;
         }
 
         var made = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

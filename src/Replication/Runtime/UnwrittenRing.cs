@@ -19,11 +19,10 @@ internal sealed class UnwrittenRing : IDisposable
     private long _start;
 
     /// <summary>Asks the filesystem where that part is. Blocks.</summary>
-    public UnwrittenRing(BlockImage metadata, OpenedReplica replica)
+    public UnwrittenRing(BlockImage metadata, RingLayout layout, LogPosition position)
     {
         // Only in the first round are the slots after the last record known to be unused.
-        RingLayout layout = replica.Layout;
-        ulong next = replica.Position.LastRecord + 1;
+        ulong next = position.LastRecord + 1;
         if (layout.IsLong && next < (ulong)layout.Records)
         {
             _start = metadata.NextHole(RingLayout.OffsetOfSlot((int)next));

@@ -12,7 +12,7 @@ namespace Ublk.Replication.Store;
 /// <remarks>
 /// Without threads, clocks and files. No allocation per append once the queue has grown to its working size.
 /// </remarks>
-public sealed class MetadataLog
+public sealed partial class MetadataLog
 {
     /// <summary>Token for an append that needs no completion callback.</summary>
     public const ulong NoToken = 0;
@@ -20,11 +20,11 @@ public sealed class MetadataLog
     // One is reserved for regions with an empty claim.
     private const int MaxClaims = StoreFormat.MaxMissingClaims - 1;
 
-    private readonly RingLayout _layout;
     private readonly IMetadataLogEffects _effects;
     private readonly IoBuffer _record;
     private readonly AppendQueue _queue = new();
-    private readonly CheckpointWriter _checkpoint;
+    private RingLayout _layout;
+    private CheckpointWriter _checkpoint;
     private ulong _lastRecord;
     private uint _lastCrc;
     private ulong _checkpointBegin;
@@ -34,7 +34,7 @@ public sealed class MetadataLog
     private ClaimCount _writtenClaims;
     private long _durableClaims;
     private int _batchBytes;
-    private bool _isFirst = true;
+    private bool _isFirst;
     private bool _mustCheckpoint;
 
     // The write in flight.
@@ -59,16 +59,10 @@ public sealed class MetadataLog
         ArgumentOutOfRangeException.ThrowIfNotEqual(
             record.LengthBytes, MetadataRecord.Bytes, nameof(record));
         State = state;
-        _layout = layout;
         _record = record;
         _effects = effects;
-        _checkpoint = new CheckpointWriter(state);
-        _lastRecord = position.LastRecord;
-        _lastCrc = position.LastCrc;
-        _checkpointBegin = position.CheckpointBegin;
-        _lastVaultRecord = position.LastVaultRecord;
         _queuedSizeBytes = state.SizeBytes;
-        _mustCheckpoint = position.LastRecord == 0;
+        Continue(layout, position);
     }
 
     private enum Flight : byte
@@ -194,7 +188,7 @@ public sealed class MetadataLog
     public void Issue()
     {
         ThrowUnless(_batchBytes == 0);
-        if (_flight == Flight.None && !HasFailed && (!IsIdle || _mustCheckpoint))
+        if (_flight == Flight.None && !HasFailed && !IsPaused && (!IsIdle || _mustCheckpoint))
         {
             Compose();
         }

@@ -35,7 +35,7 @@ public sealed record ReplicaFormatOptions
     public required long SizeBytes { get; init; }
 
     /// <summary>
-    /// Size that the volume may grow to; decides the length of the ring. 0: four times its size.
+    /// Size that the first ring is made for; a larger volume gets a longer one. 0: four times its size.
     /// </summary>
     public long MaxSizeBytes { get; init; }
 
@@ -58,7 +58,6 @@ public sealed record ReplicaFormatOptions
 /// </summary>
 public static class ReplicaFormat
 {
-    private const int ZeroBytes = 1 << 20;
     private const int AutoGrowth = 4;
 
     /// <summary>Path of the metadata file of an image.</summary>
@@ -79,21 +78,14 @@ public static class ReplicaFormat
         RefuseExisting(image, options.Overwrite);
         bool isImageMade = PrepareImage(image, options);
         using FileStream file = Reserved(image, isImageMade, superblock, options, out bool isAllocated);
-        Erase(file, superblock, isAllocated);
+        MetadataFile.Erase(file, superblock, isAllocated);
         bool hasChecksums = options.Options.HasFlag(StoreOptions.Checksums);
         if (hasChecksums)
         {
             ChecksumFile.Install(image);
         }
 
-        WriteLog(file, superblock, options);
-        byte[] block = new byte[Superblock.Bytes];
-        for (int copy = Superblock.Copies - 1; copy >= 0; copy--)
-        {
-            superblock.Encode(block, copy);
-            Write(file, block, Superblock.OffsetOf(copy, superblock.FileBytes));
-            file.Flush(flushToDisk: true);
-        }
+        _ = MetadataFile.Write(file, superblock, FirstStateOf(options));
 
         // The live page of an earlier replica of this image is obsolete.
         File.Delete(LivePath(image));
@@ -114,6 +106,7 @@ public static class ReplicaFormat
     /// <exception cref="IOException">Something could not be removed.</exception>
     public static void Remove(string image)
     {
+        File.Delete(LongerRing.PathOf(image));
         File.Delete(MetadataPath(image));
         string live = LivePath(image);
         if (new FileInfo(live).LinkTarget is { } page)
@@ -236,7 +229,7 @@ public static class ReplicaFormat
         try
         {
             file = Opened(path);
-            isAllocated = TryReserve(path, lengthBytes);
+            isAllocated = MetadataFile.TryReserve(path, lengthBytes);
             if (options.Options.HasFlag(StoreOptions.Checksums))
             {
                 ChecksumFile.Prepare(image, superblock, isKnown: isImageMade);
@@ -278,41 +271,7 @@ public static class ReplicaFormat
         }
     }
 
-    // Returns false if the filesystem allocates space only when it is written.
-    private static bool TryReserve(string path, long lengthBytes)
-    {
-        using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-        int result = file.Reserve(0, lengthBytes);
-        StoreFiles.ThrowIfNoSpace(path, lengthBytes, result);
-        return result >= 0;
-    }
-
-    // No valid replica exists from here until the format ends. Both ends of the file are used at once, and
-    // are written. Between them, allocated space that already reads as zeros is left as it is.
-    private static void Erase(FileStream file, Superblock superblock, bool isAllocated)
-    {
-        using FileHandle holes = FileHandle.Open(file.Name, FileAccess.Read);
-        byte[] zeros = new byte[ZeroBytes];
-        for (long at = 0; at < superblock.FileBytes; at += ZeroBytes)
-        {
-            bool isBetween = at >= RingLayout.OffsetOfSlot(RingLayout.ShortRecords) &&
-                at + ZeroBytes <= superblock.FileBytes - StoreFormat.TrailerBytes;
-            if (isAllocated && isBetween && holes.IsHole(at, ZeroBytes))
-            {
-                continue;
-            }
-
-            Write(file, zeros.AsSpan(0, (int)Math.Min(ZeroBytes, superblock.FileBytes - at)), at);
-            if (at == 0)
-            {
-                file.Flush(flushToDisk: true);
-            }
-        }
-
-        file.Flush(flushToDisk: true);
-    }
-
-    private static void WriteLog(FileStream file, Superblock superblock, ReplicaFormatOptions options)
+    private static MetadataState FirstStateOf(ReplicaFormatOptions options)
     {
         var state = new MetadataState(options.SizeBytes);
         uint regions = (uint)state.Versions.Regions;
@@ -329,18 +288,7 @@ public static class ReplicaFormat
             Fold(state, new MissingAddEntry(0, regions, default));
         }
 
-        using MemoryMapping memory = MemoryMapping.Allocate(MetadataRecord.Bytes);
-        var layout = new RingLayout(superblock.Identity.Incarnation, superblock.RingRecords);
-        var effects = new DirectEffects(file);
-        var log = new MetadataLog(
-            state, layout, LogPosition.Empty, memory.Slice(0, MetadataRecord.Bytes), effects);
-        log.Issue();
-        while (effects.TryFinish())
-        {
-            log.WriteCompleted(0);
-        }
-
-        file.Flush(flushToDisk: true);
+        return state;
     }
 
     private static void Fold<T>(MetadataState state, in T entry) where T : IMetadataEntry
@@ -350,41 +298,5 @@ public static class ReplicaFormat
         ReadOnlySpan<byte> left = bytes;
         _ = MetadataEntry.TryTake(ref left, out MetadataEntryType type, out ReadOnlySpan<byte> whole);
         _ = state.Fold(type, whole);
-    }
-
-    private static void Write(FileStream file, ReadOnlySpan<byte> bytes, long offset) =>
-        RandomAccess.Write(file.SafeFileHandle, bytes, offset);
-
-    /// <summary>
-    /// Writes at once, without a sync. The flush at the end orders these writes before any superblock.
-    /// </summary>
-    private sealed class DirectEffects(FileStream file) : IMetadataLogEffects
-    {
-        private bool _isWritten;
-
-        public void WriteDurably(long offsetBytes, in IoBuffer record)
-        {
-            Write(file, record.Span, offsetBytes);
-            _isWritten = true;
-        }
-
-        public void RecordDurable(ulong number)
-        {
-        }
-
-        public void Completed(ulong token)
-        {
-        }
-
-        public void MetadataFailed(int result)
-        {
-        }
-
-        public bool TryFinish()
-        {
-            bool wasWritten = _isWritten;
-            _isWritten = false;
-            return wasWritten;
-        }
     }
 }

@@ -41,7 +41,7 @@ public sealed record OpenedReplica
     public required IReadOnlyList<StoreFinding> Findings { get; init; }
 
     /// <summary>The ring's layout.</summary>
-    public RingLayout Layout => new(Superblock.Identity.Incarnation, Superblock.RingRecords);
+    public RingLayout Layout => Superblock.Layout;
 
     /// <summary>The page in a live file, if it can be trusted.</summary>
     internal LivePage<MappedLiveMemory>? Trusted(ReplicaLiveFile? live) =>
@@ -72,6 +72,8 @@ public static class ReplicaStore
                 $"cannot sync {ReplicaFormat.MetadataPath(image)}: {Errno.Describe(synced)}");
         }
 
+        LongerRing.SyncName(image);
+        LongerRing.Abandon(image);
         var findings = new List<StoreFinding>();
         Superblock superblock = StoreFiles.ReadSuperblock(image, file, findings);
         RefuseOther(image, superblock.Identity, expected);
@@ -163,7 +165,7 @@ public static class ReplicaStore
         int regions = MetadataState.RegionsOf(superblock.SizeBytes);
         LivePageTrust trust = live?.Page.TrustOf(incarnation, boot, regions) ?? LivePageTrust.Absent;
         ulong liveRecord = trust == LivePageTrust.Trusted ? live!.Page.LastRecord : 0;
-        var layout = new RingLayout(incarnation, superblock.RingRecords);
+        RingLayout layout = superblock.Layout;
         using LongRingReader? pieces = layout.IsLong
             ? new LongRingReader(ReplicaFormat.MetadataPath(image), file, layout) : null;
         IMetadataReader reader = pieces is null ? new FileMetadataReader(file) : pieces;

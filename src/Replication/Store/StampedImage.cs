@@ -6,9 +6,9 @@ namespace Ublk.Replication.Store;
 /// <summary>An image and the stamp in its metadata file, through descriptors of its own.</summary>
 internal sealed class StampedImage : IStampedImage, IDisposable
 {
-    private readonly FileHandle _metadata;
     private readonly FileAccess _access;
     private readonly MemoryMapping _block = MemoryMapping.Allocate(ImageStamp.Bytes);
+    private FileHandle _metadata;
 
     /// <param name="incarnation">The replica that it must belong to.</param>
     /// <param name="access">With <see cref="FileAccess.Read"/>, no stamp is stored.</param>
@@ -37,7 +37,7 @@ internal sealed class StampedImage : IStampedImage, IDisposable
     /// <summary>The image, for reading.</summary>
     public FileHandle File { get; }
 
-    public ImageStamp Found { get; }
+    public ImageStamp Found { get; private set; }
 
     public long? SizeBytes => FileFacts.Of(File) is { IsRegular: true } facts ? facts.SizeBytes : null;
 
@@ -51,6 +51,28 @@ internal sealed class StampedImage : IStampedImage, IDisposable
             stamp.Encode(_block.Bytes);
             _ = _metadata.WriteAt(_block.Bytes, ImageStamp.OffsetBytes);
             _ = isDurable ? _metadata.Sync() : 0;
+        }
+    }
+
+    /// <summary>Takes the stamp to a <see cref="LongerRing"/>, and renames that; returns the former file.</summary>
+    public FileHandle MoveToLongerRing()
+    {
+        ImageStamp stamp = Load() ?? Found;
+        FileHandle former = _metadata;
+        _metadata = Open(LongerRing.PathOf(Path), _access);
+        try
+        {
+            FileIdentity identity = FileFacts.Of(_metadata)?.Identity ?? default;
+            Store(stamp with { Metadata = identity }, isDurable: true);
+            LongerRing.Rename(Path);
+            Found = Found with { Metadata = identity };
+            return former;
+        }
+        catch
+        {
+            _metadata.Dispose();
+            _metadata = former;
+            throw;
         }
     }
 

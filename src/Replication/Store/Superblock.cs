@@ -112,6 +112,9 @@ public sealed record Superblock
     public long VaultOffsetBytes =>
         StoreFormat.RingOffsetBytes + (long)RingRecords * MetadataRecord.Bytes;
 
+    /// <summary>Where its records lie.</summary>
+    public RingLayout Layout => new(Identity.Incarnation, RingRecords);
+
     /// <summary>Length of the metadata file.</summary>
     public long FileBytes => VaultOffsetBytes + StoreFormat.TrailerBytes;
 

@@ -359,6 +359,10 @@ internal enum Mistake
     ExclusionNotRecorded,
     /// <summary>An exclusion is proposed before the survivors are flushed. Breaks E6.</summary>
     SurvivorsNotFlushed,
+    /// <summary>The log goes on writing to its old ring after the longer one has got the state.</summary>
+    RingMovedWhileWritten,
+    /// <summary>The live page keeps the record number of the old ring.</summary>
+    OldRecordNumberKept,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

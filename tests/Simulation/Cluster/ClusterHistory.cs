@@ -89,7 +89,8 @@ internal sealed partial class ClusterHistory
             history.Run();
             return new SimulatedHistory(
                 pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count,
-                history.Exclusions, history._world.Batches, history.ImagesRefused, history.LossesTold);
+                history.Exclusions, history._world.Batches, history.ImagesRefused, history.LossesTold,
+                history._hosts.Sum(host => host.Ring.MovesCutOff));
         }
         catch (Exception failure)
         {

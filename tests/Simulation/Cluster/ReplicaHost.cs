@@ -137,6 +137,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         int regions = MetadataState.RegionsOf(_superblock.SizeBytes);
         LivePageTrust trust = page.TrustOf(incarnation, boot, regions);
         ulong liveRecord = trust == LivePageTrust.Trusted ? page.LastRecord : 0;
+        _metadata.SyncName();
         var found = MetadataRecovery.Run(_metadata, _metadata.Layout, _superblock.SizeBytes, liveRecord);
         Damage = found.State is null ? found.Text : null;
         if (found.State is not { } state)
@@ -154,7 +155,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         (LiveProgress claim, bool mustBeVoided) = ReplicaStore.ClaimOf(state, trust, page.Progress());
         var opened = new OpenedReplica
         {
-            Superblock = _superblock,
+            Superblock = _superblock with { RingRecords = _metadata.Layout.Records },
             State = state,
             Position = found.Position,
             Trust = trust,
@@ -304,6 +305,10 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         Image.Grow(io, sizeBytes);
     }
 
+    void IReplicaEffects.MoveRing() => _metadata.Move(
+        Machine!.State, _record.Slice(0, MetadataRecord.Bytes), _world.Options.OutageNs / 3,
+        end => Machine?.OnRingMoved(_metadata.Layout, end, Now));
+
     bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer) =>
         _world.TryRentAnswer(lengthBytes, out buffer);
 
@@ -352,7 +357,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             Watch.Ended(io, result);
             if (ReplicaContext.KindOf(io) == ReplicaIo.Configuration)
             {
-                Machine?.OnImageGrown(result, _live.Open(), Now);
+                Machine?.OnImageGrown(result, _live.Open(), Now, _world.Options.Kind == HistoryKind.Growth);
             }
             else
             {

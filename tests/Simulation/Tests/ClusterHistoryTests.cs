@@ -62,6 +62,14 @@ public sealed class ClusterHistoryTests : IDisposable
         Assert.NotEqual(0, SimulatedHistory.Run(HistoryKind.Witness, (ulong)seed, _pools).Exclusions));
 
     [Fact]
+    public void HistoriesWithGrowthCrashDuringTheMoveToALongerRing()
+    {
+        int hits = Enumerable.Range(1, 100).Count(
+            seed => SimulatedHistory.Run(HistoryKind.Growth, (ulong)seed, _pools).RingsCutOff > 0);
+        Assert.InRange(hits, 20, 100);
+    }
+
+    [Fact]
     public void HistoriesWithABatchDelayHaveBatches()
     {
         int hits = Enumerable.Range(0, 30).Count(number =>

@@ -53,6 +53,15 @@ public sealed class MistakeTests : IDisposable
         Assert.NotEqual(0ul, search.Find(Enum.Parse<Mistake>(mistake), Seeds).Seed);
     }
 
+    [Theory]
+    [InlineData(nameof(Mistake.RingMovedWhileWritten))]
+    [InlineData(nameof(Mistake.OldRecordNumberKept))]
+    public void AMistakeOfGrowthIsSeen(string mistake)
+    {
+        using var search = new MistakeSearch(HistoryKind.Growth);
+        Assert.NotEqual(0ul, search.Find(Enum.Parse<Mistake>(mistake), Seeds).Seed);
+    }
+
     // Only seeds above a million lose images.
     [Fact]
     public void AnImageThatIsNotCheckedIsSeen() =>

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -9,16 +10,17 @@ namespace Ublk.Tests.Simulation.World;
 /// The metadata file of a replica: one durable write at a time. A write that is in flight when the process
 /// is killed or the power is lost arrives, or not, or in some of its sectors of 512 bytes.
 /// </summary>
-internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
+internal sealed partial class SimulatedMetadata : IMetadataReader, INodeWatcher
 {
     private const int SectorBytes = 512;
 
     private readonly SimulatedNode _node;
     private readonly SimulationClock _clock;
     private readonly SimulationRandom _random;
-    private readonly ImagePages _pages;
-    private readonly Known?[] _known;
+    private readonly WorldPools _pools;
     private readonly byte[] _underWay = new byte[MetadataRecord.Bytes];
+    private ImagePages _pages;
+    private Known?[] _known;
     private long _underWayAt;
     private int _writeNumber;
 
@@ -30,10 +32,8 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
         _node = node;
         _clock = clock;
         _random = random;
-        long length = layout.OffsetOfVaultSlot(0) + StoreFormat.TrailerBytes;
-        _pages = pools.RentImage(length);
-        _known = new Known?[length / PagePool.PageBytes];
-        Layout = layout;
+        _pools = pools;
+        Begin(layout);
         node.Watch(this);
     }
 
@@ -114,9 +114,24 @@ internal sealed class SimulatedMetadata : IMetadataReader, INodeWatcher
         _pages.Reset(layout.OffsetOfVaultSlot(0) + StoreFormat.TrailerBytes);
     }
 
-    public void OnProcessKilled() => Tear();
+    public void OnProcessKilled()
+    {
+        Tear();
+        CutMoveOff();
+    }
 
-    public void OnPowerLost() => Tear();
+    public void OnPowerLost()
+    {
+        OnProcessKilled();
+        ForgetRename();
+    }
+
+    [MemberNotNull(nameof(_pages), nameof(_known))]
+    private void Begin(RingLayout layout)
+    {
+        long length = layout.OffsetOfVaultSlot(0) + StoreFormat.TrailerBytes;
+        (_pages, _known, Layout) = (_pools.RentImage(length), new Known?[length / PagePool.PageBytes], layout);
+    }
 
     private void End(int number, int process, IoBuffer source)
     {

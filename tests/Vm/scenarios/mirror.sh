@@ -101,8 +101,6 @@ if [[ $("$qublk" local show "$dev" --json) == *UpdateSize* ]]; then
     expect_code 2 "$qublk" local resize "$dev" 128M --shrink
     expect_code 2 "$qublk" local resize "$dev" 268435457
     says 'whole number of blocks'
-    expect_code 1 "$qublk" local resize "$dev" 900G
-    says '--max-size'
     [[ $(size_of) == $((256 << 20)) ]] || fail "the device has $(size_of) bytes"
 
     say 'growth under load'

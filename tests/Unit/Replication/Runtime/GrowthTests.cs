@@ -134,9 +134,6 @@ public sealed class GrowthTests
         Assert.Contains("cannot shrink", smaller.Message, StringComparison.Ordinal);
         Assert.Equal(VolumeGrowthError.WrongSize, volume.Refused(24 * MiB + 100).Error);
         Assert.Equal(VolumeGrowthError.WrongSize, volume.Refused(1L << 50).Error);
-        VolumeGrowthException ring = volume.Refused(1L << 40);
-        Assert.Equal(VolumeGrowthError.NoSpace, ring.Error);
-        Assert.Contains("--max-size", ring.Message, StringComparison.Ordinal);
         volume.Close(0);
         volume.Close(1);
         VolumeGrowthException few = volume.Refused(24 * MiB);

@@ -139,19 +139,6 @@ public sealed class LargeReplicaTests : IDisposable
     }
 
     [Fact]
-    public void AClusterIsToldHowFarItCanGrow()
-    {
-        Superblock made = Format();
-        string message = ClusterGrowthLimit.RefusalOf(made, "db", 10L << 40)!.Message;
-        Assert.Contains("10 TiB", message, StringComparison.Ordinal);
-        Assert.Contains("replace-replica", message, StringComparison.Ordinal);
-        long advised = long.Parse(
-            message.Split("resize db ")[1].Split('G')[0], CultureInfo.InvariantCulture);
-        Assert.Null(ClusterGrowthLimit.RefusalOf(made, "db", advised << 30));
-        Assert.NotNull(ClusterGrowthLimit.RefusalOf(made, "db", (advised + 1) << 30));
-    }
-
-    [Fact]
     public void LongRunsOfMissingRegionsCountLikeSingleOnes()
     {
         var random = new Random(1);

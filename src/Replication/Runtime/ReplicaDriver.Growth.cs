@@ -1,0 +1,48 @@
+using Ublk.Replication.Replica;
+using Ublk.Replication.Store;
+using Ublk.Uring.Native;
+
+namespace Ublk.Replication.Runtime;
+
+/// <content>Longer files for a volume that grows.</content>
+internal sealed partial class ReplicaDriver
+{
+    private Superblock? _longer;
+
+    void IReplicaEffects.GrowImage(ulong io, long sizeBytes)
+    {
+        long before = Machine.State.SizeBytes;
+        Superblock? longer = _longer = LongerRing.For(_files.Superblock, sizeBytes);
+        WorkElsewhere(
+            () => ReplicaGrowth.Extend(_files, before, sizeBytes) is var result && (result < 0 || longer is null)
+                ? result : LongerRing.Prepare(_files.Path, longer),
+            result => OnImageExtended(result, sizeBytes));
+    }
+
+    void IReplicaEffects.MoveRing() => WorkElsewhere(() => _files.MoveTo(_longer!), OnRingMoved);
+
+    private void OnImageExtended(int result, long sizeBytes)
+    {
+        if (!IsStopped)
+        {
+            result = result < 0 ? result : ReplicaGrowth.ExtendLive(_files.Live, sizeBytes);
+            Machine.OnImageGrown(result, _files.Live.Page, _loop.NowNs, hasLongerRing: _longer is not null);
+        }
+    }
+
+    private void OnRingMoved(MovedRing? moved)
+    {
+        if (moved is not null)
+        {
+            _metadata.Dispose();
+            _metadata = OpenMetadata();
+            _ = Task.Run(moved.Former.Dispose);
+        }
+
+        NoteError(moved is null ? -Errno.EIO : 0);
+        if (!IsStopped)
+        {
+            Machine.OnRingMoved(_longer!.Layout, moved?.Position, _loop.NowNs);
+        }
+    }
+}
