@@ -187,7 +187,7 @@ groups:
           code: scrub-overdue
         annotations:
           summary: Volume {{ $labels.volume }} has had no clean scrub for 35 days, or never had one.
-          description: The cluster does not schedule scrubs. Run the command from a timer.
+          description: To schedule scrubs, run 'qublk volume set {{ $labels.volume }} --scrub monthly'.
           command: qublk volume scrub {{ $labels.volume }}
 
       - alert: QublkDrillOverdue

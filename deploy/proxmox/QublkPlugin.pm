@@ -240,7 +240,7 @@ sub alloc_image {
     my @replicas = $scfg->{'qublk-replicas'} ? ('--replicas', $scfg->{'qublk-replicas'}) : ();
     # Guests see sectors of 512 bytes.
     qublk('volume', 'create', volume_name($storeid, $name), '--size', int($kibibytes * 1024),
-        '--block-size', 512, @replicas);
+        '--block-size', 512, '--allow-degraded', @replicas);
     return $name;
 }
 
@@ -270,12 +270,7 @@ sub volume_resize {
     refuse_snapshot($snapname);
     die "qublk: QEMU cannot grow an NBD disk that it uses; shut the guest down first\n"
         if $running && frontend_of($scfg) eq 'nbd';
-    my ($code, $volume) = attempt('volume', 'resize', volume_name($storeid, $volname), $bytes);
-    die "qublk: the disk $storeid:$volname can grow to $1 GiB at most, because its metadata was sized when it "
-        . "was created; nothing was changed. To go beyond that, move it to a storage of another type (Disk "
-        . "Action, Move Storage), resize it there, and move it back\n"
-        if $code && $volume =~ /(?:it allows|it was created for) (\d+) GiB/;
-    die "qublk: $volume\n" if $code;
+    my $volume = qublk('volume', 'resize', volume_name($storeid, $volname), $bytes);
     return if !($volume->{attachment} // {})->{deviceSizeBytes};
     die "qublk: the disk has grown, but this kernel cannot grow its device (Linux 6.16 can); shut the "
         . "guest down, then run: qm disk rescan\n" if $running;
@@ -286,7 +281,7 @@ sub volume_resize {
 
 sub volume_has_feature {
     my ($class, $scfg, $feature, $storeid, $volname, $snapname) = @_;
-    return !$snapname && ($feature eq 'copy' || $feature eq 'sparseinit') ? 1 : undef;
+    return !$snapname && (any { $_ eq $feature } qw(copy sparseinit rename)) ? 1 : undef;
 }
 
 sub volume_snapshot { refuse_snapshot(1); }
@@ -294,7 +289,17 @@ sub volume_snapshot_rollback { refuse_snapshot(1); }
 sub volume_snapshot_delete { refuse_snapshot(1); }
 sub create_base { die "qublk: disks cannot be the base of linked clones; make full clones\n"; }
 sub clone_image { return create_base(); }
-sub rename_volume { die "qublk: disks cannot be renamed, or given to another guest\n"; }
+
+# Proxmox VE gives a disk to another guest in this way.
+sub rename_volume {
+    my ($class, $scfg, $storeid, $volname, $vmid, $renamed) = @_;
+    $renamed ||= $class->find_free_diskname($storeid, $scfg, $vmid);
+    $class->parse_volname($renamed);
+    my $name = volume_name($storeid, $volname);
+    qublk('volume', 'detach', $name);    # Refused while it is in use.
+    qublk('volume', 'rename', $name, volume_name($storeid, $renamed));
+    return "$storeid:$renamed";
+}
 
 # --- Disks follow their guests ---
 

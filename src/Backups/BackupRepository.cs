@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Text;
 using Ublk.Backups.Age;
 using Ublk.Common;
@@ -106,6 +107,24 @@ internal sealed partial class BackupRepository : IDisposable
             $"{newest.Count} volumes have had the name {volume}, in this cluster or another; give a full " +
             "name. Their newest backups are " +
             string.Join(" and ", newest.Select(one => $"{one.Value} (volume ID {one.Key})")));
+    }
+
+    /// <summary>The newest backup under each name that a volume has had, if its first lines say so.</summary>
+    public async Task<IReadOnlyList<string>> NewestOfAsync(
+        VolumeId volume, IEnumerable<string> backups, CancellationToken ended)
+    {
+        ConcurrentBag<string> found = [];
+        await Parallel.ForEachAsync(
+            backups.GroupBy(BackupNames.VolumeOf, StringComparer.Ordinal).Select(named => named.Last()),
+            ended,
+            async (name, token) =>
+            {
+                if (await ClaimedVolumeAsync(name, token) == volume)
+                {
+                    found.Add(name);
+                }
+            });
+        return [.. found.OrderByDescending(BackupNames.TimeOf)];
     }
 
     /// <summary>Reads a manifest, or says what is wrong with it. Both are null if it is gone.</summary>
@@ -269,21 +288,26 @@ internal sealed partial class BackupRepository : IDisposable
             ChunkName.TryParse(rest.Slice(3, ChunkName.Digits), out name);
     }
 
+    // A manifest that cannot be read stands for no volume.
+    private async Task<VolumeId?> ClaimedVolumeAsync(string backup, CancellationToken ended)
+    {
+        try
+        {
+            return Manifest.VolumeIn(await Store.GetAsync(Backups + backup, Manifest.HeadBytes, ended));
+        }
+        catch (IOException failure) when (failure is not IHasExitCode)
+        {
+            return null;
+        }
+    }
+
     // The newest backup of each volume that these are of; empty if their first lines name only one.
     private async Task<Dictionary<VolumeId, string>> OriginsAsync(string[] backups, CancellationToken ended)
     {
         List<(string Name, VolumeId? Volume)> claims = [];
         foreach (string name in backups)
         {
-            try
-            {
-                claims.Add((name, Manifest.VolumeIn(
-                    await Store.GetAsync(Backups + name, Manifest.HeadBytes, ended))));
-            }
-            catch (IOException failure) when (failure is not IHasExitCode)
-            {
-                // A manifest that cannot be read stands for no volume.
-            }
+            claims.Add((name, await ClaimedVolumeAsync(name, ended)));
         }
 
         // Those lines may have rotted, so a second volume is believed only from a whole manifest.

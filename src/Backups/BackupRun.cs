@@ -1,5 +1,7 @@
+using System.Runtime.CompilerServices;
 using Ublk.Common;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire.Ids;
 
 namespace Ublk.Backups;
 
@@ -119,12 +121,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         IFrozenImage image, BackupSource source, IReadOnlyList<ByteRange> data, ChunkIndex stock,
         CancellationToken ended)
     {
-        // Later backups come last: they serve only if a clock was wrong.
-        IEnumerable<string> candidates = (await repository.BackupsAsync(ended))
-            .Where(name => BackupNames.VolumeOf(name) == source.Volume)
-            .Reverse().OrderBy(name => BackupNames.TimeOf(name) > source.TakenAt).Take(MostParents);
         string? whyFull = null;
-        foreach (string name in candidates)
+        await foreach (string name in ParentsAsync(image.Mark.Volume, source, ended))
         {
             (Manifest? parent, string? problem) = await repository.TryReadAsync(name, ended);
             if (parent is not null && parent.SizeBytes <= image.SizeBytes &&
@@ -139,6 +137,26 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         }
 
         return (BackupPlan.Full(data), null, whyFull ?? "it is the first backup of this volume here");
+    }
+
+    private async IAsyncEnumerable<string> ParentsAsync(
+        VolumeId volume, BackupSource source, [EnumeratorCancellation] CancellationToken ended)
+    {
+        ILookup<bool, string> named = (await repository.BackupsAsync(ended))
+            .ToLookup(name => BackupNames.VolumeOf(name) == source.Volume);
+
+        // Later backups come last: they serve only if a clock was wrong.
+        foreach (string name in named[true].Reverse()
+            .OrderBy(name => BackupNames.TimeOf(name) > source.TakenAt).Take(MostParents))
+        {
+            yield return name;
+        }
+
+        // The volume may have been renamed since its last backup.
+        foreach (string name in await repository.NewestOfAsync(volume, named[false], ended))
+        {
+            yield return name;
+        }
     }
 
     private async Task StoreAsync(

@@ -190,7 +190,7 @@ internal static class AdminTables
             {
                 volume.Name, Sizes.Format(volume.SizeBytes), volume.Health,
                 $"{volume.Replicas.Count(one => one.IsWell() && one.IsExcluded != true)} of " +
-                $"{volume.Replicas.Count}",
+                $"{Math.Max(volume.Replicas.Count, volume.GoalReplicas())}",
                 Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
                 volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
                 volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
@@ -205,6 +205,12 @@ internal static class AdminTables
             one => one is { WantedQuorum: not null, Standing: VolumeStanding.Ready }))
         {
             output.Say($"volume {volume.Name} {Exclusion(volume)}");
+        }
+
+        foreach (VolumeView volume in volumes.Where(one => one.IsScrubOverdue == true))
+        {
+            output.Say($"the scheduled scrub of volume {volume.Name} is overdue; see " +
+                $"'qublk volume explain {volume.Name}'");
         }
     }
 
@@ -234,6 +240,16 @@ internal static class AdminTables
             {
                 output.Row(label, text);
             }
+        }
+
+        if (volume.WantedReplicas is { } wanted)
+        {
+            output.Row("replicas", $"the cluster keeps {wanted}");
+        }
+
+        if (volume.Labels is not null)
+        {
+            output.Row("labels", VolumeLabelCommands.Describe(volume));
         }
 
         output.Row("configuration", $"{volume.Configuration}{(volume.IsChanging ? ", changing" : "")}");
@@ -269,7 +285,9 @@ internal static class AdminTables
     public static string Summary(VolumeView volume) =>
         $"{volume.Name} has {Sizes.Format(volume.SizeBytes)} on " +
         $"{string.Join(", ", volume.Replicas.Select(replica => replica.Node))}; writes wait for " +
-        Phrase.Count(volume.WriteQuorum, "replica");
+        Phrase.Count(volume.WriteQuorum, "replica") +
+        (volume.IsOffGoal()
+            ? $"; the cluster will bring it to {Phrase.Count(volume.GoalReplicas(), "replica")}" : "");
 
     /// <summary>Whether a volume can be used where it is attached.</summary>
     public static bool IsServed(AttachmentView attachment) => attachment.Stage == PrimaryStage.Serving;
@@ -340,7 +358,8 @@ internal static class AdminTables
         : Role(node) == None ? "witness" : $"witness, {Role(node)}";
 
     private static string Device(AttachmentView attachment) =>
-        string.Join(", ", new[] { attachment.Device, attachment.Nbd }.OfType<string>().DefaultIfEmpty(None));
+        string.Join(", ", new[] { attachment.Device, attachment.Nbd }.OfType<string>().DefaultIfEmpty(None)) +
+        (attachment.Requested?.IsReadOnly == true ? ", read-only" : "");
 
     private static string Note(ReplicaView replica) =>
         Or(string.Join("; ", new[] { replica.Problem, replica.Damage }.OfType<string>()));

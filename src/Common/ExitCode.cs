@@ -52,6 +52,9 @@ internal interface IHasExitCode
 internal sealed class CommandException(ExitCode code, string message) : Exception(message), IHasExitCode
 {
     public ExitCode Code { get; } = code;
+
+    /// <summary>One of <see cref="Reasons"/>; null if the exit code says all that is known.</summary>
+    public string? Reason { get; init; }
 }
 
 /// <summary>The one place where exceptions become exit codes.</summary>

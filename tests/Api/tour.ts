@@ -148,7 +148,12 @@ async function snapshots() {
   await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
   await schedules(copy);
-  await ok(() => api.DELETE("/v1/volumes/{name}", copy));
+  const { revision } = await ok(() => api.GET("/v1/watch"));
+  await ok(() => api.PATCH("/v1/volumes/{name}/labels", { ...copy, body: { labels: { tier: "gold" } } }));
+  await ok(() => api.POST("/v1/volumes/{name}/rename", { ...copy, body: { name: "old" } }));
+  await ok(() => api.GET("/v1/watch", { params: { query: { after: revision } } }),
+    (now) => now.volumes.some((volume) => volume.name === "old"));
+  await ok(() => api.DELETE("/v1/volumes/{name}", of("old")));
 }
 
 async function schedules(volume: typeof db) {

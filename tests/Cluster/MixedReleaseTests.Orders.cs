@@ -79,14 +79,12 @@ public sealed partial class MixedReleaseTests
                     one.GetProperty("isSafe").GetBoolean()),
             () => $"a restart of {next.Name} does not become safe: {plan}");
         string[] old = [.. cluster.Nodes.Where(node => node.IsReleased()).Select(node => node.Name)];
-
-        // The plan cannot tell which of two builds with the same version and level is the older one.
-        bool holdsBack = cluster.Nodes.Any(node => node.Program[^1].Contains(ReleasedProgram.First));
+        int level = cluster.Nodes.Any(node => node.Program[^1].Contains(ReleasedProgram.First)) ? 0 : 8;
         Assert.All(plan.GetProperty("abilities").EnumerateArray(), ability => Assert.Equal(
-            holdsBack ? old : [],
+            ability.GetProperty("level").GetInt32() > level ? old : [],
             ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString()),
             StringComparer.Ordinal));
-        Assert.True(!holdsBack || old.Contains(plan.GetProperty("next").GetString()), $"{plan}");
+        Assert.True(old.Length == 0 || old.Contains(plan.GetProperty("next").GetString()), $"{plan}");
         Assert.Equal("leader", plan.GetProperty("restarts")[2].GetProperty("role").GetString());
     }
 

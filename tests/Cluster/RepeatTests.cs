@@ -22,6 +22,7 @@ public sealed class RepeatTests
             await ChangeVolumesAsync(cluster.Alpha, cluster.Beta);
             await ChangeNodesAsync(cluster.Alpha, cluster.Beta);
             await ShareAsync(cluster.Alpha, cluster.Beta);
+            await ChangePoliciesAsync(cluster.Alpha, cluster.Beta);
             await ChangeTheRestAsync(cluster.Alpha, cluster.Beta);
             await LoseANodeAsync(cluster);
         });
@@ -116,6 +117,18 @@ public sealed class RepeatTests
         await RepeatAsync(one, other, "volume share web beta --wait");
         await RepeatAsync(one, other, "volume unshare web alpha");
         (await one.TypeAsync("volume detach web")).Done();
+    }
+
+    private async Task ChangePoliciesAsync(TestNode one, TestNode other)
+    {
+        foreach (string line in (string[])
+        [
+            "volume rename web shop --if-exists", "volume label shop tier=gold", "volume protect shop",
+            "volume unprotect shop", "volume set shop --limit-iops 100", "volume rename shop web --if-exists",
+        ])
+        {
+            await RepeatAsync(one, other, line);
+        }
     }
 
     private async Task ChangeTheRestAsync(TestNode one, TestNode other)

@@ -179,6 +179,19 @@ internal sealed class TestNode(string name, string address, string directory, st
         return document.RootElement.Clone();
     }
 
+    /// <summary>Sends a request that the admin API must refuse, and returns its status and reason.</summary>
+    public async Task<(int Status, string? Reason)> RefusalOfAsync(
+        string method, string path, string? json = null)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Parse(method), path)
+        {
+            Content = json is null ? null : new StringContent(json, null, "application/json"),
+        };
+        using HttpResponseMessage response = await _admin.SendAsync(request);
+        using var problem = JsonDocument.Parse(await response.Content.ReadAsStringAsync());
+        return ((int)response.StatusCode, problem.RootElement.Member("reason")?.GetString());
+    }
+
     /// <summary>The status; null if the daemon does not answer.</summary>
     public async Task<JsonElement?> TryStatusAsync()
     {

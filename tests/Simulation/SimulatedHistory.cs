@@ -14,7 +14,9 @@ internal enum HistoryKind
     Snapshots,
     /// <summary>A short one with a witness: replicas are excluded, and return.</summary>
     Witness,
-    /// <summary>A short mixed one, in which the volume grows often and gets a longer ring each time.</summary>
+    /// <summary>
+    /// A short mixed one, in which the volume grows often and gets a longer ring each time.
+    /// </summary>
     Growth,
 }
 

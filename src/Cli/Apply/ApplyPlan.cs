@@ -1,4 +1,3 @@
-using Ublk.Cli.Volume;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Apply;
@@ -15,6 +14,9 @@ internal enum StepKind
     Wait,
     Create,
     Set,
+    Label,
+    /// <summary>Changes the wanted number of replicas, of a volume that has one.</summary>
+    SetReplicas,
     ReplaceReplica,
     AddReplica,
     RemoveReplica,

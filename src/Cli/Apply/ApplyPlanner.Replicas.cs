@@ -1,4 +1,5 @@
 using Ublk.Cli.Volume;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Key = Ublk.Cli.Apply.VolumeKeys;
@@ -10,6 +11,27 @@ namespace Ublk.Cli.Apply;
 internal sealed partial class ApplyPlanner
 {
     private string ReplicasKey => _wanted.Nodes is null ? Key.Replicas : Key.Nodes;
+
+    private int DataNodes => _cluster.Nodes.Count(node => !node.IsWitness);
+
+    // The cluster keeps this volume's number of replicas, so only that number changes. Returns its replicas.
+    private List<ReplicaView> PlanGoal(VolumeView found)
+    {
+        int before = found.GoalReplicas(), after = _wanted.Replicas ?? before;
+        CheckQuorum(found, before, after);
+        Refuse(Key.Replicas, after > Math.Max(before, DataNodes) ? TooFewNodes(after) : null);
+        if (after != before || _wanted.WriteQuorum is { } quorum && quorum != found.GoalQuorum())
+        {
+            Add(StepKind.SetReplicas, $"have the cluster keep {Phrase.Count(after, "replica")}" +
+                (_wanted.WriteQuorum is { } wanted ? $"; writes then wait for {wanted}" : ""));
+        }
+
+        return [.. found.Replicas.Where(replica => replica.IsWanted())];
+    }
+
+    private string TooFewNodes(int replicas) =>
+        $"{replicas} replicas need as many nodes, and the cluster has {DataNodes}; ask for fewer, or " +
+        "add nodes";
 
     // Returns the replicas that stay.
     private List<ReplicaView> PlanReplicas(VolumeView found, long sizeBytes)
@@ -91,10 +113,9 @@ internal sealed partial class ApplyPlanner
         if (_wanted.Nodes is null && count > 0 &&
             _room.Choose(taken, count, sizeBytes, _wanted.RequiresDomains, out nodes) is { } problem)
         {
-            int all = taken.Length + count, there = _cluster.Nodes.Count(node => !node.IsWitness);
-            Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas, all <= there ? problem
-                : $"{all} replicas need as many nodes, and the cluster has {there}; ask for " +
-                "fewer, or add nodes");
+            int all = taken.Length + count;
+            Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas,
+                all <= DataNodes ? problem : TooFewNodes(all));
         }
 
         foreach (string node in nodes)

@@ -75,6 +75,9 @@ internal sealed partial class ApplyPlanner
             return;
         }
 
+        Refuse(Key.State, _found.IsProtected == true
+            ? $"it is protected from deletion; to lift that: qublk volume unprotect {_found.Name}" : null);
+
         // No volume is deleted on the guess that its attachment is a job's.
         AttachmentView? users = _found.Attachment is { Requested: null } unsure ? unsure : UsersAttachment;
         if (users is { } attachment && !_wanted.IsDetached)
@@ -107,10 +110,13 @@ internal sealed partial class ApplyPlanner
 
         VolumeRequest request = _wanted.ToRequest();
         int count = _wanted.Nodes?.Count ?? _wanted.Replicas ??
-            Math.Clamp(_room.ActiveNodes, 1, ClusterRules.UsualReplicas);
+            Math.Clamp(_wanted.AllowsDegraded ? DataNodes : _room.ActiveNodes, 1, ClusterRules.UsualReplicas);
         Refuse(Key.Size, ClusterRules.ProblemOfSize(size, request.BlockBytes));
         Refuse(Key.Quorum, ClusterRules.ProblemOfQuorum(count, _wanted.WriteQuorum ?? 1));
-        _ = NewNodes([], count, size);
+        var goal = ReplicaGoal.Of(count, _wanted.WriteQuorum ?? 0);
+        _ = NewNodes([], !_wanted.AllowsDegraded || count > DataNodes ? count : GoalRules.LeastOf(
+            goal, _wanted.Settings.Degrade ??
+                DegradeRules.UsualFor(_cluster.Nodes.Any(node => node.IsWitness), count)), size);
         Add(StepKind.Create, $"create it with {ByteSize.Exact(size)} and " + (_wanted.Nodes is { } nodes
             ? $"replicas on {string.Join(", ", nodes)}" : $"{count} replica{(count == 1 ? "" : "s")}"));
     }
@@ -135,6 +141,13 @@ internal sealed partial class ApplyPlanner
             Add(StepKind.Set, $"change {string.Join(", ", settings)}");
         }
 
+        string[] labels =
+            [.. _wanted.LabelDifferencesOf(found).Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")];
+        if (labels.Length > 0)
+        {
+            Add(StepKind.Label, $"change {string.Join(", ", labels)}");
+        }
+
         long size = _wanted.SizeBytes ?? found.SizeBytes;
         Refuse(Key.Size, size >= found.SizeBytes ? ClusterRules.ProblemOfSize(size, found.BlockBytes)
             : $"it has {ByteSize.Exact(found.SizeBytes)} and cannot shrink; write " +
@@ -155,7 +168,9 @@ internal sealed partial class ApplyPlanner
             return;
         }
 
-        PlanGrowth(found, size, PlanReplicas(found, size));
+        PlanGrowth(
+            found, size, found.WantedReplicas is not null && _wanted.Nodes is null ? PlanGoal(found)
+                : PlanReplicas(found, size));
     }
 
     private void PlanGrowth(VolumeView found, long size, IEnumerable<ReplicaView> staying)
@@ -183,6 +198,7 @@ internal sealed partial class ApplyPlanner
                 .. _cluster.Jobs.Where(job =>
                     job.Stage == JobStage.Running &&
                         !job.Title.StartsWith(JobRecord.CatchUpTitle, StringComparison.Ordinal) &&
+                        !job.Title.StartsWith(JobRecord.ScrubTitle, StringComparison.Ordinal) &&
                         !job.Title.StartsWith("scrub ", StringComparison.Ordinal)),
             ];
             string own = $" of volume {_wanted.Name} ";

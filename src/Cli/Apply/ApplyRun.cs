@@ -139,6 +139,11 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 VolumeApi.SetVolume.For(name),
                 VolumeSetting.All.Aggregate(wanted.Settings, (left, one) => one.UnlessIn(step.Found!, left)),
                 ended),
+            StepKind.Label =>
+                cluster.CallAsync(VolumeApi.LabelVolume.For(name), new() { Labels = wanted.Labels }, ended),
+            StepKind.SetReplicas => cluster.CallAsync(
+                VolumeApi.SetVolume.For(name),
+                new() { Replicas = wanted.Replicas, WriteQuorum = wanted.WriteQuorum }, ended),
             StepKind.ReplaceReplica =>
                 FinishAsync(() => cluster.CallAsync(
                     VolumeApi.ReplaceReplica.For(name, step.Leaving), Leaving(step), ended)),

@@ -43,6 +43,7 @@ internal static class Frontends
     /// <param name="nodeAddress">HOST:PORT of the node that it is attached to.</param>
     public static bool AreAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress) =>
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
+        now.Requested?.IsReadOnly == wanted.IsReadOnly &&
         (now.Nbd is null || wanted.Nbd is null ? now.Nbd == wanted.Nbd
             : wanted.Nbd.Length == 0 ? IsUsual(volume, AddressOf(now.Nbd))
             : IsAt(Parsed(AddressOf(now.Nbd)), Parsed(wanted.Nbd), Parsed(nodeAddress).Host));
@@ -53,7 +54,7 @@ internal static class Frontends
         request.Ublk ? "a block device" : null,
         request.Nbd is null ? null : (request.TlsCert is null ? "NBD" : "NBD with TLS") +
             (request.Nbd.Length == 0 ? "" : $" at {request.Nbd}"),
-    }.OfType<string>());
+    }.OfType<string>()) + (request.IsReadOnly == true ? ", read-only" : "");
 
     // The reverse of NbdAddress.UriOf.
     private static string AddressOf(string uri) =>

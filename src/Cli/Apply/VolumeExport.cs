@@ -46,12 +46,11 @@ internal static class VolumeExport
     // It gives the number of replicas, not their nodes, which a rebuild or a balance may change.
     private static JsonObject Of(VolumeView volume)
     {
-        int replicas = volume.Replicas.Count(replica => replica.IsWanted());
         var json = new JsonObject
         {
             [Key.Name] = volume.Name,
             [Key.Size] = SizeText(volume.SizeBytes),
-            [Key.Replicas] = replicas,
+            [Key.Replicas] = volume.GoalReplicas(),
             [Key.Quorum] = volume.GoalQuorum(),
             [Key.Checksums] = volume.HasChecksums,
             [Key.BlockSize] = volume.BlockBytes,
@@ -59,6 +58,12 @@ internal static class VolumeExport
         foreach (VolumeSetting setting in VolumeSetting.All.Where(one => one.IsExported(volume)))
         {
             json[setting.Key] = setting.WordOf(volume);
+        }
+
+        if (volume.Labels is { } labels)
+        {
+            json[Key.Labels] = new JsonObject(
+                labels.Select(label => KeyValuePair.Create(label.Key, (JsonNode?)label.Value)));
         }
 
         if (volume.Attachment is { } now && !now.IsOfJob(isChanging: false))
@@ -70,6 +75,11 @@ internal static class VolumeExport
                 attachment[Key.Ublk] = request.Ublk;
                 attachment[Key.Nbd] = request.Nbd is { Length: > 0 } address
                     ? JsonValue.Create(address) : JsonValue.Create(request.Nbd is not null);
+            }
+
+            if (request.IsReadOnly == true)
+            {
+                attachment[Key.ReadOnly] = true;
             }
 
             if (request.TlsCert is not null)

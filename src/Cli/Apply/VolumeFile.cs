@@ -18,11 +18,12 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     private static readonly string[] s_volumeKeys =
     [
         Key.Name, Key.State, Key.Size, Key.Replicas, Key.Nodes, Key.Quorum, Key.Checksums, Key.BlockSize,
-        .. VolumeSetting.All.Select(setting => setting.Key), Key.FailureDomain, Key.Attachment,
+        .. VolumeSetting.All.Select(setting => setting.Key), Key.FailureDomain, Key.AllowDegraded, Key.Labels,
+        Key.Attachment,
     ];
 
     private static readonly string[] s_attachmentKeys =
-        [Key.Node, Key.Ublk, Key.Nbd, Key.TlsCert, Key.TlsKey, Key.TlsCa];
+        [Key.Node, Key.Ublk, Key.Nbd, Key.ReadOnly, Key.TlsCert, Key.TlsKey, Key.TlsCa];
 
     private enum VolumeState
     {
@@ -109,6 +110,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
                 text => Sizes.TryParse(text, out long bytes) && bytes is SmallBlockBytes or LargeBlockBytes
                     ? (int)bytes : null),
             Settings = VolumeSetting.Given(fields),
+            AllowsDegraded = fields.Truth(Key.AllowDegraded) ?? false,
+            Labels = LabelsOf(fields, problems),
             RequiresDomains = fields.Word<DomainSpread>(Key.FailureDomain) == DomainSpread.Require,
             Attachment = attachment is FileValue.Mapping mapping
                 ? AttachmentOf(new FileFields(mapping, s_attachmentKeys, problems)) : null,
@@ -122,8 +125,32 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         return volume.Name.Length == 0 ? null : volume;
     }
 
+    // A label without a value is to be absent.
+    private static Dictionary<string, string> LabelsOf(FileFields fields, List<FileProblem> problems)
+    {
+        var labels = new Dictionary<string, string>(StringComparer.Ordinal);
+        fields.Refuse(Key.Labels, fields[Key.Labels] is null or FileValue.Mapping ? null
+            : "write keys such as 'tier: gold' below it");
+        foreach (FileEntry entry in (fields[Key.Labels] as FileValue.Mapping)?.Entries ?? [])
+        {
+            string? value = entry.Value is FileValue.Scalar scalar ? scalar.Text?.Trim() ?? "" : null;
+            string? problem = PolicyRules.ProblemOfLabel(entry.Key) ??
+                (value is null ? "write a single value" : null) ??
+                (value == "" ? null : PolicyRules.ProblemOfLabel(value)) ??
+                (labels.TryAdd(entry.Key, value!) ? null : "it is given twice; remove one");
+            if (problem is not null)
+            {
+                problems.Add(new FileProblem(entry.Line, $"label {entry.Key}: {problem}"));
+            }
+        }
+
+        return labels;
+    }
+
     private static void Check(VolumeSpec volume, FileFields fields)
     {
+        fields.Refuse(Key.AllowDegraded, volume is { AllowsDegraded: true, Nodes: not null }
+            ? $"the cluster then chooses the nodes; remove it, or '{Key.Nodes}'" : null);
         fields.Refuse(
             Key.Name, volume.Name == DrillVolume.Name ? "drills use this name; choose another" : null);
         if (volume.SizeBytes is { } size)
@@ -153,6 +180,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             Node = fields.Name(Key.Node),
             Ublk = ublk ?? false,
             Nbd = FileFields.TruthOf(nbd) switch { true => "", false => null, null => nbd },
+            IsReadOnly = fields.Truth(Key.ReadOnly) == true ? true : null,
             TlsCert = fields.Text(Key.TlsCert),
             TlsKey = fields.Text(Key.TlsKey),
             TlsCa = fields.Text(Key.TlsCa),
@@ -170,6 +198,11 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             fields.Refuse(Key.Nbd, !isAddress ? problem
                 : address!.SocketPath is null || Path.IsPathRooted(text) ? null
                 : $"'{text}' is not valid; write true, HOST:PORT or the absolute path of a socket");
+        }
+
+        if (!request.HasFrontends() && fields[Key.ReadOnly] is not null)
+        {
+            fields.Refuse(Key.ReadOnly, $"it belongs to a frontend; set {Key.Ublk} or {Key.Nbd} to true");
         }
 
         if (!request.HasFrontends() && (ublk, nbd) is not (null, null))

@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using System.Globalization;
 using Ublk.Cli.Volume;
 using Ublk.ControlPlane.Contracts;
@@ -18,10 +19,13 @@ internal static class VolumeKeys
     public const string Checksums = "checksums";
     public const string BlockSize = "block-size";
     public const string FailureDomain = "failure-domain";
+    public const string AllowDegraded = "allow-degraded";
+    public const string Labels = "labels";
     public const string Attachment = "attachment";
     public const string Node = "node";
     public const string Ublk = "ublk";
     public const string Nbd = "nbd";
+    public const string ReadOnly = "read-only";
     public const string TlsCert = "tls-cert";
     public const string TlsKey = "tls-key";
     public const string TlsCa = "tls-ca";
@@ -60,6 +64,13 @@ internal sealed record VolumeSpec
     /// <summary>Whether each new replica needs a failure domain of its own.</summary>
     public bool RequiresDomains { get; init; }
 
+    /// <summary>Whether it may be created with fewer replicas.</summary>
+    public bool AllowsDegraded { get; init; }
+
+    /// <summary>The labels that count; one with an empty value is to be absent.</summary>
+    public IReadOnlyDictionary<string, string> Labels { get; init; } =
+        ReadOnlyDictionary<string, string>.Empty;
+
     /// <summary>Where it is attached. A request without frontends leaves them as they are.</summary>
     public AttachRequest? Attachment { get; init; }
 
@@ -85,6 +96,9 @@ internal sealed record VolumeSpec
             HasChecksums = HasChecksums ?? false,
             RequiresDomains = RequiresDomains,
             Nodes = Nodes ?? [],
+            AllowsDegraded = AllowsDegraded ? true : null,
+            Labels = Labels.Where(label => label.Value.Length > 0)
+                .ToDictionary(StringComparer.Ordinal) is { Count: > 0 } labels ? labels : null,
         };
         return VolumeSetting.All.Aggregate(
             request with { BlockBytes = BlockBytes ?? request.BlockBytes },
@@ -99,14 +113,18 @@ internal sealed record VolumeSpec
         [
             (VolumeKeys.Size, ByteSize.Exact(volume.SizeBytes),
                 SizeBytes is { } size ? ByteSize.Exact(size) : null),
-            (VolumeKeys.Replicas, Text(nodes.Length), Text(Replicas)),
+            (VolumeKeys.Replicas, Text(volume.GoalReplicas()), Text(Replicas)),
             (VolumeKeys.Nodes, Text(nodes), Text(Nodes)),
             (VolumeKeys.Quorum, Text(volume.GoalQuorum()), Text(WriteQuorum)),
             (VolumeKeys.Checksums, Text(volume.HasChecksums), Text(HasChecksums)),
             (VolumeKeys.BlockSize, Text(volume.BlockBytes), Text(BlockBytes)),
             .. VolumeSetting.All.Select(one => (one.Key, one.WordOf(volume), one.WordOf(Settings))),
-        ]);
+        ]).Concat(LabelDifferencesOf(volume));
     }
+
+    public IEnumerable<Difference> LabelDifferencesOf(VolumeView volume) => Difference.Among(
+        [.. Labels.Select(label =>
+            ($"label {label.Key}", volume.Labels?.GetValueOrDefault(label.Key), (string?)label.Value))]);
 
     private static string? Text(int? number) => number?.ToString(CultureInfo.InvariantCulture);
 

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.Replication.Primary;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -107,6 +108,11 @@ internal sealed class BenchRun(
                 _notes.Add($"the volume is {volume.Health}; see 'qublk volume explain {Name}'");
             }
 
+            if (PolicyCauses.Describe(volume.LimitIops ?? 0, volume.LimitBytesPerSecond ?? 0) is { } limit)
+            {
+                _notes.Add($"the volume is limited to {limit}");
+            }
+
             await MeasureVolumeAsync(attachment, ended);
             return attachment;
         }
@@ -143,7 +149,9 @@ internal sealed class BenchRun(
 
         // The survey counts only once nobody else can write. The earlier one spares the users of a volume
         // with data from being kept out even for a moment.
-        string? refusal = WriteRules.Refusal(plan, survey.Replicas) ??
+        string? refusal =
+            (attachment.Requested?.IsReadOnly == true ? "the volume is attached read-only" : null) ??
+            WriteRules.Refusal(plan, survey.Replicas) ??
             await access.ClaimAsync(cluster, ended) ??
             WriteRules.Refusal(
                 plan, (await cluster.CallAsync(VolumeApi.SurveyVolume.For(Name), ended)).Replicas);

@@ -7,20 +7,22 @@ using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Volume;
 
-/// <summary>Commands that manage volumes and their attachments.</summary>
+/// <summary>Commands that manage volumes.</summary>
 internal sealed class VolumeCommands(CompletionNames names)
 {
-    // How long a volume may be detached in the middle of a move.
-    private static readonly TimeSpan s_moveGap = TimeSpan.FromSeconds(3);
-
     /// <summary>The command group.</summary>
     public Command Build()
     {
         var sharing = new VolumeSharingCommands(names);
+        var attach = new VolumeAttachCommands(names);
+        var labels = new VolumeLabelCommands(names);
         var volume = new Command("volume", "Replicated volumes: create, attach, move, grow, show, delete")
         {
             Create(), List(), Show(), Explain(), Delete(),
-            Attach(), Detach(), Move(), sharing.Share(), sharing.Unshare(), Resize(), Set(),
+            attach.Attach(), attach.Detach(), attach.Move(), sharing.Share(), sharing.Unshare(), Resize(),
+            Set(), Rename(), labels.Label(),
+            Protect("protect", "Refuse the deletion of a volume", isProtected: true),
+            Protect("unprotect", "Allow the deletion of a volume again", isProtected: false),
         };
         foreach (Command verb in new VolumeReplicaCommands(names).Build())
         {
@@ -100,14 +102,21 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "Describe the volumes in the YAML that 'qublk apply FILE' reads; with --json, in " +
                 "JSON",
         };
-        return new Command("list", "List all volumes") { export }.Runs(async session =>
+        var selector = new Option<string[]>("--selector", "-l")
         {
-            IReadOnlyList<VolumeView> volumes =
-                await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+            Description = "Only volumes with these labels; several are separated by commas",
+            HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
+        };
+        return new Command("list", "List all volumes") { export, selector }.Runs(async session =>
+        {
+            Func<VolumeView, bool> isSelected = VolumeLabelCommands.SelectorOf(session.Value(selector) ?? []);
+            IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+            IReadOnlyList<VolumeView> volumes = [.. all.Where(isSelected)];
             if (!session.Value(export))
             {
                 return session.Answer(
-                    volumes, AdminJson.Default.IReadOnlyListVolumeView, AdminTables.Volumes);
+                    volumes, AdminJson.Default.IReadOnlyListVolumeView, volumes.Count == 0 && all.Count > 0
+                        ? (_, output) => output.Say("no volume has these labels") : AdminTables.Volumes);
             }
 
             session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson));
@@ -154,151 +163,10 @@ internal sealed class VolumeCommands(CompletionNames names)
                 $"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
             bool isChanged = await session.RemoveAsync(
                 () => session.Cluster.CallAsync(VolumeApi.DeleteVolume.For(volume), session.Ended),
-                async () => (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended))
-                    .Any(one => one.Name == volume));
+                () => ExistsAsync(session, volume));
             return session.Answer(
                 isChanged, volume, isChanged ? $"{volume} is deleted" : $"there is no volume {volume}");
         });
-    }
-
-    private Command Attach()
-    {
-        Argument<string> name = names.Volume();
-        Option<string?> node = names.NodeOption("Node to attach the volume to (default: this node)");
-        var ublk = new Option<bool>("--ublk")
-        {
-            Description = "Attach as a block device (the default unless --nbd is given)",
-        };
-        var nbd = new Option<string?>("--nbd")
-        {
-            Description = "Serve NBD clients on a unix socket or TCP port of that node (0.0.0.0:PORT or " +
-                "[::]:PORT for all its addresses). Without a value, use the default socket (then put this " +
-                "option after NAME)",
-            HelpName = "SOCKET|HOST:PORT",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        var takeOver = new Option<bool>("--takeover")
-        {
-            Description = "Take the volume over from a failed node; if that node is still running, it is " +
-                "cut off, and users of the volume there get errors",
-        };
-        var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
-        {
-            name, node, ublk, nbd, takeOver, AdminVerb.Yes,
-        };
-        var tls = new TlsFileOptions();
-        tls.AddTo(command, nbd);
-        return command.Changes(async session =>
-        {
-            string volume = RequestRules.Volume(session.Value(name));
-            bool hasNbd = session.Parse.GetResult(nbd) is not null;
-            ExportTlsFiles? files = tls.Read(session.Parse);
-            AttachRequest request = RequestRules.Checked(new AttachRequest
-            {
-                Node = session.Value(node),
-                Ublk = session.Value(ublk) || !hasNbd,
-                Nbd = hasNbd ? session.Value(nbd) ?? "" : null,
-                TlsCert = files?.Certificate,
-                TlsKey = files?.Key,
-                TlsCa = files?.Authority,
-                TakesOver = session.Value(takeOver),
-            });
-            if (request.TakesOver)
-            {
-                session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
-            }
-
-            VolumeView? before = await session.BeforeAsync(volume);
-            VolumeView view =
-                await session.Cluster.CallAsync(VolumeApi.AttachVolume.For(volume), request, session.Ended);
-            if (files is null && NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
-                address!.WarningWithoutTls() is { } warning)
-            {
-                session.Output.Remark($"qublk: {warning}");
-            }
-
-            return await AttachedAsync(session, before, view);
-        });
-    }
-
-    private Command Detach()
-    {
-        Argument<string> name = names.Volume();
-        var force = new Option<bool>("--force")
-        {
-            Description = "Detach even if the volume is in use (its users get errors) or its " +
-                "node is unreachable",
-        };
-        return new Command("detach", "Detach a volume from its node") { name, force, AdminVerb.Yes }.Changes(
-            async session =>
-            {
-                string volume = RequestRules.Volume(session.Value(name));
-                bool isForced = session.Value(force);
-                if (isForced)
-                {
-                    session.Confirm(
-                        $"volume {volume} will be detached by force; its users get errors", "volume", volume);
-                }
-
-                return await ChangeAsync(
-                    session, volume,
-                    () => session.Cluster.CallAsync(
-                        VolumeApi.DetachVolume.For(volume), new DetachRequest(isForced), session.Ended),
-                    view => view.Attachment is null, _ => $"{volume} is detached");
-            });
-    }
-
-    private Command Move()
-    {
-        Argument<string> name = names.Volume();
-        var node = new Argument<string>("NODE") { Description = "Node to move the volume to" };
-        node.CompletionSources.Add(_ => names.Nodes);
-        return new Command("move",
-            "Detach a volume and attach it to another node with the same options")
-        {
-            name, node,
-        }.Changes(async session =>
-        {
-            string volume = session.Value(name);
-            VolumeView? before = await session.BeforeAsync(volume);
-            return await AttachedAsync(
-                session, before, await MoveAsync(session, volume, session.Value(node)));
-        });
-    }
-
-    private static async Task<VolumeView> MoveAsync(AdminSession session, string volume, string node)
-    {
-        try
-        {
-            return await session.Cluster.CallAsync(
-                VolumeApi.MoveVolume.For(volume), new MoveRequest(node), session.Ended);
-        }
-        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
-        {
-            // A concurrent run may be making the same move.
-            using var wait = new CommandWait(session);
-            VolumeView? now = await wait.BrieflyAsync(
-                () => Idempotency.FindAsync(
-                    () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended)),
-                view => view is { Attachment: null }, s_moveGap);
-            if (now?.Attachment?.Node != node)
-            {
-                throw;
-            }
-
-            return now;
-        }
-    }
-
-    // If much data must be copied first, the node continues in the background, and this command polls.
-    private static async Task<int> AttachedAsync(AdminSession session, VolumeView? before, VolumeView after)
-    {
-        using var wait = new CommandWait(session);
-        bool isChanged = before?.Attachment is not { } old || !old.HasFrontends() ||
-            old.Node != after.Attachment?.Node;
-        return session.Answer(
-            isChanged, await session.SettleAsync(wait, after, isAttached: true),
-            AdminJson.Default.VolumeView, (view, output) => output.Say(AdminTables.Attached(view)));
     }
 
     private Command Resize()
@@ -328,6 +196,11 @@ internal sealed class VolumeCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         var quorum = new Option<int?>("--quorum") { Description = "Replicas that a write waits for" };
+        var replicas = new Option<int?>("--replicas")
+        {
+            Description = "Number of replicas; the cluster adds or removes replicas until it holds",
+            HelpName = "N",
+        };
         var command = new Command("set",
             "Change a volume's settings; omitted settings stay. " +
             Phrase.And(VolumeSetting.All.Where(one => one.NeedsAttach).Select(one => one.OptionName)) +
@@ -335,36 +208,77 @@ internal sealed class VolumeCommands(CompletionNames names)
         {
             name,
         };
-        foreach (Option option in VolumeSetting.All.Select(setting => setting.NewOption()).Append(quorum))
+        Option[] options = [.. VolumeSetting.All.Select(setting => setting.NewOption()), quorum, replicas];
+        foreach (Option option in options)
         {
             command.Options.Add(option);
         }
 
         return command.Changes(session => SetAsync(
             session, session.Value(name),
-            VolumeSetting.Given(session.Parse) with { WriteQuorum = session.Value(quorum) }));
+            VolumeSetting.Given(session.Parse) with
+            {
+                WriteQuorum = session.Value(quorum), Replicas = session.Value(replicas),
+            }));
     }
 
     private static Task<int> SetAsync(AdminSession session, string volume, VolumeSettings settings) =>
         settings == new VolumeSettings() ? throw new CommandException(ExitCode.Usage,
             "no setting given; use " +
-            Phrase.Or([.. VolumeSetting.All.Select(one => one.OptionName), "--quorum"]))
+            Phrase.Or([.. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum"]))
         : ChangeAsync(
             session, volume,
             () => session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended),
-            view => (SettingsOf(view), view.GoalQuorum()),
+            view => (SettingsOf(view), view.GoalQuorum(), view.WantedReplicas),
             view => $"{AdminTables.Summary(view)}; it has {SettingsOf(view)}{LatchOf(view)}");
 
+    private Command Rename()
+    {
+        Argument<string> name = names.Volume();
+        var renamed = new Argument<string>("NEW") { Description = "Its new name" };
+        return new Command(
+            "rename", "Give a detached volume another name; its snapshots and schedules follow")
+        {
+            name, renamed, Idempotency.IfExists,
+        }.Changes(async session =>
+        {
+            (string from, string to) = (session.Value(name), session.Value(renamed));
+            bool isThere = await session.RemoveAsync(
+                () => session.Cluster.CallAsync(VolumeApi.RenameVolume.For(from), new(to), session.Ended),
+                () => ExistsAsync(session, from));
+            return session.Answer(
+                isThere && from != to, to, isThere ? $"{from} is named {to}" : $"there is no volume {from}");
+        });
+    }
+
+    private static async Task<bool> ExistsAsync(AdminSession session, string volume) =>
+        (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended)).Any(one => one.Name == volume);
+
+    private Command Protect(string verb, string description, bool isProtected)
+    {
+        Argument<string> name = names.Volume();
+        return new Command(verb, description) { name }.Changes(session => ChangeAsync(
+            session, session.Value(name),
+            () => session.Cluster.CallAsync(
+                VolumeApi.SetVolume.For(session.Value(name)), new() { IsProtected = isProtected },
+                session.Ended),
+            view => view.IsProtected == true,
+            view => $"{view.Name} {(view.IsProtected == true ? "cannot" : "can")} be deleted"));
+    }
+
     private static string SettingsOf(VolumeView volume) =>
-        string.Join(' ', VolumeSetting.All.Select(one => $"{one.OptionName} {one.WordOf(volume)}"));
+        string.Join(' ', VolumeSetting.All.Where(one => one.IsNamed(volume))
+            .Select(one => $"{one.OptionName} {one.WordOf(volume)}"));
 
     private static string LatchOf(VolumeView volume) => volume.IsLatched != true ? ""
         : "; it excludes no replica until it has been attached with all of them in sync" + string.Concat(
             volume.Replicas.Where(one => one.IsWanted() && !one.IsWell())
                 .Select(one => $"; the replica on node {one.Node} is away or not in sync"));
 
-    // Sends a request that names a goal. It has changed the volume if the given part differs afterwards.
-    private static async Task<int> ChangeAsync<T>(
+    /// <summary>
+    /// Sends a request that names a goal. It has changed the volume if the given part differs.
+    /// </summary>
+    public static async Task<int> ChangeAsync<T>(
         AdminSession session, string volume, Func<Task<VolumeView>> request, Func<VolumeView, T> part,
         Func<VolumeView, string> text) where T : IEquatable<T>
     {

@@ -43,6 +43,17 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         Description = "Keep a checksum of every 4 KiB of each replica, and verify reads",
     };
 
+    private readonly Option<bool> _allowsDegraded = new("--allow-degraded")
+    {
+        Description = "If too few nodes can take a replica, begin with enough for the write quorum; the " +
+            "cluster adds the others when it can",
+    };
+
+    private readonly Option<string[]> _labels = new("--label")
+    {
+        Description = "A label; repeat for each", HelpName = "KEY=VALUE",
+    };
+
     private readonly Option<string> _domains = FailureDomain();
 
     private readonly Option<string[]> _nodes = new("--node")
@@ -67,7 +78,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         Option[] all =
         [
             _size, _replicas, _quorum, _blockSize, _checksums,
-            .. VolumeSetting.All.Select(setting => setting.NewOption()), _domains, _nodes,
+            .. VolumeSetting.All.Select(setting => setting.NewOption()), _domains, _nodes, _allowsDegraded,
+            _labels,
         ];
         foreach (Option option in all)
         {
@@ -85,6 +97,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         BlockBytes = Given(session, _blockSize),
         HasChecksums = Given(session, _checksums),
         Settings = VolumeSetting.Given(session.Parse),
+        AllowsDegraded = session.Value(_allowsDegraded),
+        Labels = VolumeLabelCommands.Read(session.Value(_labels) ?? []),
         RequiresDomains = session.Value(_domains) == Require,
         Nodes = session.Value(_nodes) is { Length: > 0 } nodes ? nodes : null,
     };

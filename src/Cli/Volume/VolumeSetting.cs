@@ -11,7 +11,7 @@ namespace Ublk.Cli.Volume;
 /// 'show', 'apply' and its export.
 /// </summary>
 /// <param name="key">Its key in a volume file, and its option after "--".</param>
-internal abstract class VolumeSetting(string key)
+internal abstract partial class VolumeSetting(string key)
 {
     public static IReadOnlyList<VolumeSetting> All { get; } =
     [
@@ -70,6 +70,7 @@ internal abstract class VolumeSetting(string key)
             IsExported = view => view.Degrade == DegradePolicy.Auto || (view.Degrade is not null &&
                 view.Replicas.Count(replica => replica.IsWanted()) == DegradeRules.Pair),
         },
+        .. Policies(),
     ];
 
     public string Key => key;
@@ -85,6 +86,9 @@ internal abstract class VolumeSetting(string key)
         get => field ?? (view => (key, WordOf(view)));
         private init;
     }
+
+    /// <summary>Whether 'volume set' names it in its answer.</summary>
+    public Func<VolumeView, bool> IsNamed { get; private init; } = _ => true;
 
     public Func<VolumeView, bool> IsExported { get; private init; } = _ => true;
 

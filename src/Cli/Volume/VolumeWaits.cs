@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.Runtime;
 
 namespace Ublk.Cli.Volume;
 
@@ -11,15 +10,19 @@ internal static class VolumeWaits
     // Creating or deleting takes a moment, unless a node has failed during it.
     private static readonly TimeSpan s_standingLimit = TimeSpan.FromSeconds(60);
 
-    /// <summary>Whether a replica is in sync or, in a detached volume, known to lack nothing.</summary>
-    public static bool IsWell(this ReplicaView replica) =>
-        replica is { Stage: ReplicaStage.InSync } or { Stage: ReplicaStage.Open, Problem: null };
+    /// <summary>
+    /// The number of replicas that the operator has chosen, whether it has them yet or not.
+    /// </summary>
+    public static int GoalReplicas(this VolumeView volume) =>
+        volume.WantedReplicas ?? volume.Replicas.Count(replica => replica.IsWanted());
 
-    /// <summary>Whether a replica votes, or will again when it is back.</summary>
-    public static bool IsWanted(this ReplicaView replica) => replica.Decides || replica.IsExcluded == true;
+    /// <summary>Whether the cluster has yet to add or remove replicas.</summary>
+    public static bool IsOffGoal(this VolumeView volume) =>
+        volume.GoalReplicas() != volume.Replicas.Count(replica => replica.IsWanted());
 
     /// <summary>The write quorum that the operator has chosen; an exclusion does not change it.</summary>
-    public static int GoalQuorum(this VolumeView volume) => volume.WantedQuorum ?? volume.WriteQuorum;
+    public static int GoalQuorum(this VolumeView volume) =>
+        (volume.IsOffGoal() ? volume.WantedReplicasQuorum : volume.WantedQuorum) ?? volume.WriteQuorum;
 
     /// <summary>Says that a volume is attached but not served; null otherwise.</summary>
     public static string? Unserved(VolumeView volume) =>
@@ -29,6 +32,8 @@ internal static class VolumeWaits
     public static string? Unsettled(VolumeView volume) => Unserved(volume) ??
         (volume.Replicas.FirstOrDefault(replica => !replica.IsWell()) is { } late
             ? $"replica {late.Id} of volume {volume.Name} on node {late.Node} is not in sync yet"
+            : volume.IsOffGoal()
+                ? $"volume {volume.Name} does not have its {volume.GoalReplicas()} replicas yet"
             : volume.IsChanging ? $"the change of volume {volume.Name} is not in force yet"
             : volume is { Attachment: not null, WantedQuorum: not null }
                 ? $"the excluded replicas of volume {volume.Name} do not vote again yet" : null);

@@ -31,7 +31,7 @@ internal sealed record TokenView(string Id, DateTimeOffset ExpiresAt, int UsesLe
 internal sealed record ReplicaMoveView(string Volume, uint Replica, string From, string To, long SizeBytes);
 
 /// <summary>A request to create a volume.</summary>
-internal sealed record VolumeRequest
+internal sealed record VolumeRequest : PolicySettings
 {
     /// <summary>Its name: 1 to 63 lowercase letters, digits, "-" and ".", beginning with a letter.</summary>
     public required string Name { get; init; }
@@ -79,6 +79,15 @@ internal sealed record VolumeRequest
     /// used before endFill.
     /// </summary>
     public string? Filling { get; init; }
+
+    /// <summary>
+    /// Whether it may begin with fewer replicas, if they make its write quorum; the cluster adds the others
+    /// when it can. Not with named nodes.
+    /// </summary>
+    public bool? AllowsDegraded { get; init; }
+
+    /// <summary>Its labels, at most 64.</summary>
+    public IReadOnlyDictionary<string, string>? Labels { get; init; }
 }
 
 /// <summary>A request to attach a volume.</summary>
@@ -106,11 +115,21 @@ internal sealed record AttachRequest
 
     /// <summary>Whether to take the volume over if it is still attached to a failed node.</summary>
     public bool TakesOver { get; init; }
+
+    /// <summary>The node to take it from; the takeover is refused if a third node has the volume.</summary>
+    public string? Holder { get; init; }
+
+    /// <summary>Whether the device and the export refuse writes.</summary>
+    public bool? IsReadOnly { get; init; }
 }
 
 /// <summary>A request to detach a volume.</summary>
 /// <param name="IsForced">Detach even if the device is in use or the attached node is unreachable.</param>
-internal sealed record DetachRequest(bool IsForced = false);
+internal sealed record DetachRequest(bool IsForced = false)
+{
+    /// <summary>The node to detach it from; the request is refused if another node has the volume.</summary>
+    public string? Holder { get; init; }
+}
 
 /// <summary>A request to move a volume's attachment to another node.</summary>
 /// <param name="Node">Name of the node.</param>
@@ -132,7 +151,7 @@ internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0)
 }
 
 /// <summary>Settings of a volume; null leaves a setting unchanged.</summary>
-internal sealed record VolumeSettings
+internal sealed record VolumeSettings : PolicySettings
 {
     /// <summary>When a write is acknowledged.</summary>
     public Acknowledgement? Acknowledges { get; init; }
@@ -148,4 +167,9 @@ internal sealed record VolumeSettings
 
     /// <summary>The write quorum W.</summary>
     public int? WriteQuorum { get; init; }
+
+    /// <summary>
+    /// The number of replicas. The cluster adds or removes replicas afterwards, until it holds.
+    /// </summary>
+    public int? Replicas { get; init; }
 }

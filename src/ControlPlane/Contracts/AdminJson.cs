@@ -28,6 +28,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
         typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
+        typeof(WordConverter<LocalPolicy>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -40,6 +41,9 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(ResizeRequest))]
 [JsonSerializable(typeof(ReplicaRequest))]
 [JsonSerializable(typeof(VolumeSettings))]
+[JsonSerializable(typeof(RenameRequest))]
+[JsonSerializable(typeof(LabelChange))]
+[JsonSerializable(typeof(WatchView))]
 [JsonSerializable(typeof(NodeChange))]
 [JsonSerializable(typeof(AddressChange))]
 [JsonSerializable(typeof(CleanRequest))]

@@ -45,6 +45,13 @@ internal sealed record ReplicaView
 
     /// <summary>Corruption found on its disk; null if there is none.</summary>
     public string? Damage { get; init; }
+
+    /// <summary>Whether it is in sync or, in a detached volume, known to lack nothing.</summary>
+    public bool IsWell() =>
+        this is { Stage: ReplicaStage.InSync } or { Stage: ReplicaStage.Open, Problem: null };
+
+    /// <summary>Whether it votes, or will again when it is back.</summary>
+    public bool IsWanted() => Decides || IsExcluded == true;
 }
 
 /// <summary>Where a volume is attached.</summary>
@@ -87,7 +94,7 @@ internal sealed record AttachmentView
 }
 
 /// <summary>A volume as the cluster sees it.</summary>
-internal sealed record VolumeView
+internal sealed record VolumeView : PolicySettings
 {
     /// <summary>Its name.</summary>
     public required string Name { get; init; }
@@ -177,6 +184,21 @@ internal sealed record VolumeView
 
     /// <summary>The last trial restore, good or not; null for none.</summary>
     public BackupOutcome? LastTrialRestore { get; init; }
+
+    /// <summary>The number of replicas that the cluster keeps; null for as many as it has.</summary>
+    public int? WantedReplicas { get; init; }
+
+    /// <summary>The write quorum with that many replicas; null without such a number.</summary>
+    public int? WantedReplicasQuorum { get; init; }
+
+    /// <summary>Its labels; null for none.</summary>
+    public IReadOnlyDictionary<string, string>? Labels { get; init; }
+
+    /// <summary>When the next scheduled scrub is due; null without a schedule.</summary>
+    public DateTimeOffset? ScrubDueAt { get; init; }
+
+    /// <summary>True if that scrub is overdue; else absent.</summary>
+    public bool? IsScrubOverdue { get; init; }
 }
 
 /// <summary>The stage of a job.</summary>
@@ -254,4 +276,11 @@ internal sealed record Problem
 
     /// <summary>The matching exit code of the command line.</summary>
     public required int ExitCode { get; init; }
+
+    /// <summary>
+    /// The kind of problem, for programs: no-space, too-few-nodes, exists, attached, other-holder, protected,
+    /// labels-differ or old-program; else by the status invalid, unauthenticated, forbidden, not-found,
+    /// conflict, bad-data, unsupported, unavailable, timed-out or failed. Older daemons omit it.
+    /// </summary>
+    public string? Reason { get; init; }
 }

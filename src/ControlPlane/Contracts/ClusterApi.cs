@@ -25,6 +25,19 @@ internal static class ClusterApi
             EndsAtStop = true,
         };
 
+    /// <summary>
+    /// Get the metadata's versions once its revision is above the given one, or after some seconds
+    /// </summary>
+    /// <value>The versions</value>
+    public static Endpoint<Nothing, WatchView> Watch { get; } =
+        new($"GET /v1/watch")
+        {
+            After = "The revision that the caller knows; if omitted, the reply is immediate",
+            IsTraced = false,
+            EndsAtStop = true,
+            IsOneLine = true,
+        };
+
     /// <summary>Stream events until the client disconnects</summary>
     /// <value>
     /// Each "data" is an EventView, each "id" its number; an event of kind "problem", with a Problem, is the

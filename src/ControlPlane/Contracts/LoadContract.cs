@@ -31,7 +31,7 @@ internal sealed record RequestCounters(string Kind, long Failed, long Bytes, Lat
 /// <summary>Requests that are not answered yet.</summary>
 /// <param name="Reason">
 /// replicas: they are under way; pacing: they yield to commits; quorum: too few replicas answer; recovery:
-/// the writer is not serving yet.
+/// the writer is not serving yet; limit: the volume has reached a limit.
 /// </param>
 /// <param name="Count">How many.</param>
 internal sealed record WaitingRequests(string Reason, int Count);

@@ -40,48 +40,6 @@ internal sealed record PeerReplicaRequest
 /// <param name="SizeBytes">The new size of the volume.</param>
 internal sealed record PeerSpaceRequest(ReplicaName Name, long SizeBytes);
 
-/// <summary>A request to attach a volume to a node.</summary>
-internal sealed record PeerAttachRequest
-{
-    /// <summary>Its name.</summary>
-    public required string Volume { get; init; }
-
-    /// <summary>Whether to create a ublk device.</summary>
-    public bool IsDevice { get; init; }
-
-    /// <summary>The NBD address; empty for the default socket; null for no NBD.</summary>
-    public string? Nbd { get; init; }
-
-    /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
-    public SecureNbd? SecureNbd { get; init; }
-
-    /// <summary>Whether to take it over from another node, or from an earlier run of this daemon.</summary>
-    public bool TakesOver { get; init; }
-
-    /// <summary>Whether the node that has the volume keeps it, and the two share it.</summary>
-    public bool IsShare { get; init; }
-
-    /// <summary>Builds a request with the frontends of an earlier attachment.</summary>
-    /// <param name="volume">Its name.</param>
-    /// <param name="before">Its attachment.</param>
-    public static PeerAttachRequest As(string volume, AttachmentRecord before) => new()
-    {
-        Volume = volume, IsDevice = before.IsDevice, Nbd = before.Nbd, SecureNbd = before.SecureNbd,
-    };
-}
-
-/// <summary>A request to detach a volume from a node.</summary>
-/// <param name="Volume">Its name.</param>
-/// <param name="IsForced">Detach even if the device is in use; its users get I/O errors.</param>
-internal sealed record PeerDetachRequest(string Volume, bool IsForced)
-{
-    /// <summary>Whether to spare an attachment with a frontend: the order may arrive late.</summary>
-    public bool IsOnlyTemporary { get; init; }
-
-    /// <summary>Whether the volume is shared, and the other node keeps it.</summary>
-    public bool IsUnshare { get; init; }
-}
-
 /// <summary>A request to scrub a volume that is attached to the node.</summary>
 /// <param name="Volume">Its name.</param>
 internal sealed record PeerScrubRequest(string Volume);
@@ -233,6 +191,9 @@ internal sealed record AttachmentReport
 
     /// <summary>Whether reads wait for a lease although it is served.</summary>
     public bool LacksLease { get; init; }
+
+    /// <summary>Whether its limits have held a request back in the last seconds.</summary>
+    public bool IsLimited { get; init; }
 }
 
 /// <summary>A volume that a node lost without detaching it: its device may still exist.</summary>

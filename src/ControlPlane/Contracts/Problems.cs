@@ -22,7 +22,7 @@ internal static class Problems
         // Nothing was done; the same request may be made again.
         MetadataException unavailable => Of(
             StatusCodes.Status503ServiceUnavailable, unavailable.Message, ExitCodes.Of(unavailable)!.Value),
-        _ when ExitCodes.Of(exception) is { } code => Of(StatusOf(code), exception.Message, code),
+        _ when ExitCodes.Of(exception) is { } code => Of(code, Reasons.Of(exception), exception.Message),
         _ => null,
     };
 
@@ -36,6 +36,28 @@ internal static class Problems
         Status = status,
         Detail = detail,
         ExitCode = (int)code,
+        Reason = ReasonOf(status),
+    };
+
+    private static Problem Of(ExitCode code, string? reason, string detail)
+    {
+        int status = reason == Reasons.NoSpace ? StatusCodes.Status507InsufficientStorage
+            : reason == Reasons.TooFewNodes ? StatusCodes.Status409Conflict : StatusOf(code);
+        return Of(status, detail, code) with { Reason = reason ?? ReasonOf(status) };
+    }
+
+    private static string ReasonOf(int status) => status switch
+    {
+        StatusCodes.Status401Unauthorized => "unauthenticated",
+        StatusCodes.Status403Forbidden => "forbidden",
+        StatusCodes.Status404NotFound => "not-found",
+        StatusCodes.Status409Conflict => "conflict",
+        StatusCodes.Status422UnprocessableEntity => "bad-data",
+        StatusCodes.Status501NotImplemented => "unsupported",
+        StatusCodes.Status503ServiceUnavailable => "unavailable",
+        StatusCodes.Status504GatewayTimeout => "timed-out",
+        < StatusCodes.Status500InternalServerError => "invalid",
+        _ => "failed",
     };
 
     private static int StatusOf(ExitCode code) => code switch

@@ -153,7 +153,13 @@ internal static class RequestRules
                 "or none");
         }
 
+        if (request is { AllowsDegraded: true, Nodes.Count: > 0 })
+        {
+            throw Wrong("the cluster chooses the nodes of a volume that may begin degraded; name no nodes");
+        }
+
         Quorum(request.WriteQuorum, replicas);
+        Policies(request, new VolumePolicies { Labels = request.Labels });
         return request with { Replicas = replicas };
     }
 
@@ -164,6 +170,12 @@ internal static class RequestRules
             Node(node);
         }
 
+        if (request.Holder is not null && !request.TakesOver)
+        {
+            throw Wrong("holder: it is a condition of a takeover; ask for that too, or leave it out");
+        }
+
+        _ = Checked(new DetachRequest { Holder = request.Holder });
         if (!request.Ublk && request.Nbd is null)
         {
             throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), or both");
@@ -190,6 +202,9 @@ internal static class RequestRules
         return address!.SocketPath is null || Path.IsPathRooted(nbd) ? request
             : throw Wrong($"nbd: '{nbd}' is neither HOST:PORT nor an absolute path");
     }
+
+    public static DetachRequest Checked(DetachRequest request) =>
+        request with { Holder = request.Holder is { } holder ? Node(holder) : null };
 
     public static MoveRequest Checked(MoveRequest request)
     {
@@ -239,7 +254,22 @@ internal static class RequestRules
                 $"{QuorumRule.MaxReplicas}, and at most the number of replicas");
         }
 
+        if (settings.Replicas is { } replicas &&
+            ClusterRules.ProblemOfQuorum(replicas, settings.WriteQuorum ?? 1) is { } problem)
+        {
+            throw Wrong(problem);
+        }
+
+        Policies(settings, VolumePolicies.None);
         return settings;
+    }
+
+    private static void Policies(PolicySettings settings, VolumePolicies others)
+    {
+        if (PolicyRules.ProblemOf(settings.ApplyTo(others, nowMs: 0)) is { } problem)
+        {
+            throw Wrong(problem);
+        }
     }
 
     // 0 lets the cluster choose, both for W and for the number of replicas.

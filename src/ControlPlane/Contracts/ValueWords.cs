@@ -34,6 +34,7 @@ internal static class ValueWords
             : plain == typeof(DateTimeOffset) ? "a time such as 2026-01-31T12:00:00Z"
             : plain == typeof(double) ? "a number"
             : plain == typeof(IReadOnlyList<string>) ? "a list of strings"
+            : plain == typeof(IReadOnlyDictionary<string, string>) ? "an object whose values are strings"
             : plain is { IsEnum: true } ? string.Join(" or ", WordsOf(plain).Select(word => $"'{word}'"))
             : "valid";
     }

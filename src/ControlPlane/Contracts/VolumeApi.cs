@@ -25,6 +25,16 @@ internal static class VolumeApi
     public static Endpoint<VolumeSettings, VolumeView> SetVolume { get; } =
         new($"PATCH /v1/volumes/{VolumeName}", RequestRules.Checked);
 
+    /// <summary>Set or remove labels of a volume, if others have the expected values</summary>
+    /// <value>The volume</value>
+    public static Endpoint<LabelChange, VolumeView> LabelVolume { get; } =
+        new($"PATCH /v1/volumes/{VolumeName}/labels", LabelChange.Checked);
+
+    /// <summary>Give a detached volume another name</summary>
+    /// <value>The volume</value>
+    public static Endpoint<RenameRequest, VolumeView> RenameVolume { get; } =
+        new($"POST /v1/volumes/{VolumeName}/rename", RenameRequest.Checked);
+
     /// <summary>Delete a detached volume with all of its data and snapshots</summary>
     /// <value>The volume is deleted</value>
     public static Endpoint<Nothing, Nothing> DeleteVolume { get; } = new($"DELETE /v1/volumes/{VolumeName}");
@@ -63,7 +73,7 @@ internal static class VolumeApi
     /// <summary>Detach a volume</summary>
     /// <value>The volume</value>
     public static Endpoint<DetachRequest, VolumeView> DetachVolume { get; } =
-        new($"POST /v1/volumes/{VolumeName}/detach") { Role = AccessRole.Operate };
+        new($"POST /v1/volumes/{VolumeName}/detach", RequestRules.Checked) { Role = AccessRole.Operate };
 
     /// <summary>Detach a volume and attach it to another node, with the same frontends</summary>
     /// <value>The volume</value>

@@ -39,6 +39,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <inheritdoc cref="NodeWatch.SilenceOf"/>
     public NodeSilence SilenceOf(uint node, long nowMs) => _watch.SilenceOf(node, nowMs);
 
+    /// <inheritdoc cref="NodeWatch.IsLost"/>
+    public bool IsLost(uint node, long nowMs) => _watch.IsSteady && _watch.IsLost(node, nowMs);
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);
 
@@ -191,6 +194,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             TakesOver = true,
             IsDevice = attachment.IsDevice,
+            IsReadOnly = attachment.IsReadOnly,
             Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
             SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
                 ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),

@@ -70,6 +70,15 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>Whether a node has been silent for long enough to rebuild its replicas elsewhere.</summary>
+    public bool IsLost(uint node)
+    {
+        lock (_lock)
+        {
+            return _controller.IsLost(node, NowMs);
+        }
+    }
+
     /// <summary>Plans the next actions.</summary>
     /// <param name="voters">The metadata voters.</param>
     /// <param name="leader">The node that leads them; null for none.</param>

@@ -99,6 +99,7 @@ internal static class OperatorCommand
         string tls = former?.SecureNbd is not { } files ? ""
             : $" --tls-cert {Quote(files.Certificate)} --tls-key {Quote(files.Key)}" +
                 $" --tls-ca {Quote(files.Authority)}";
-        return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls} --takeover");
+        string access = former is { IsReadOnly: true } ? " --read-only" : "";
+        return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls}{access} --takeover");
     }
 }

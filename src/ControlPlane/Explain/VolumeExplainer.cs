@@ -22,6 +22,7 @@ internal static class VolumeExplainer
         .. ClusterCauses.All,
         .. MaintenanceCauses.All,
         .. PlacementCauses.All,
+        .. PolicyCauses.All,
         .. BackupCauses.All,
     ];
 

@@ -28,6 +28,9 @@ internal sealed record WriterFacts
 
     /// <summary>Whether reads wait for a lease although it serves.</summary>
     public bool LacksLease { get; init; }
+
+    /// <summary>Whether the volume's limits have held a request back in the last seconds.</summary>
+    public bool IsLimited { get; init; }
 }
 
 /// <summary>The reports on a replica from its node and from the writer.</summary>

@@ -7,7 +7,7 @@ internal static class VolumeHealth
 {
     public const string Healthy = "healthy";
 
-    /// <summary>Served, but a replica is excluded or not in sync, or data may be corrupt.</summary>
+    /// <summary>Served, but a replica is missing, excluded or not in sync, or data may be corrupt.</summary>
     public const string Degraded = "degraded";
 
     /// <summary>Attached, and writes are held or fail now.</summary>
@@ -38,6 +38,7 @@ internal static class VolumeHealth
     private static string OfServed(VolumeSituation situation) =>
         !situation.CanServe || situation.Writer is { LacksLease: true } ? Suspended
         : situation.Deciding.Any(replica => !replica.IsInSync || replica.IsDamaged) ||
-            situation.Excluded.Any() || situation.Writer is { Scrub.BlocksNotRepaired: > 0 } ? Degraded
+            situation.Excluded.Any() || situation.Surplus < 0 ||
+            situation.Writer is { Scrub.BlocksNotRepaired: > 0 } ? Degraded
         : Healthy;
 }

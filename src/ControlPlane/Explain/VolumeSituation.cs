@@ -85,6 +85,9 @@ internal sealed class VolumeSituation
     public ReplicaStanding? Lone =>
         Excluded.Any() && Deciding.Where(one => !one.IsExcluded).ToArray() is [{ } only] ? only : null;
 
+    /// <summary>The replicas beyond the wanted number; negative if some are missing.</summary>
+    public int Surplus => Facts.Record.WholeGroup.Replicas.Count - Facts.Record.Policies.Goal?.Replicas ?? 0;
+
     /// <summary>The metadata voters.</summary>
     public IReadOnlyList<NodeView> Voters => field ??= [.. Facts.Nodes.Where(node => node.IsVoter)];
 

@@ -25,5 +25,10 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.BackupsLevel, "filling", "volume create --from, --from-image, --from-backup"),
         new(ClusterRules.WitnessLevel, "witness", "node join --witness"),
         new(ClusterRules.WitnessLevel, "degrade", "volume create and set --degrade auto"),
+        new(ClusterRules.PoliciesLevel, "policies",
+            "volume set --replicas, --local, --scrub and the limits; labels, protection, --allow-degraded"),
+        new(ClusterRules.PoliciesLevel, "rename", "volume rename"),
+        new(ClusterRules.PoliciesLevel, "read-only",
+            "volume attach --read-only, and --takeover with --holder"),
     ];
 }

@@ -67,13 +67,7 @@ internal static class Balance
         return null;
     }
 
-    private static bool IsPossible(ClusterState state, VolumeRecord volume, ReplicaRecord replica, uint to)
-    {
-        uint[] others = [.. volume.Replicas.Where(one => one != replica).Select(one => one.Node)];
-        return to != replica.Node && !others.Contains(to) &&
-            Domains(state, others.Append(to)) >= Domains(state, others.Append(replica.Node));
-    }
-
-    private static int Domains(ClusterState state, IEnumerable<uint> nodes) =>
-        nodes.Select(node => Placement.DomainOf(state, node)).Distinct(StringComparer.Ordinal).Count();
+    private static bool IsPossible(ClusterState state, VolumeRecord volume, ReplicaRecord replica, uint to) =>
+        volume.Replicas.All(one => one.Node != to) && Placement.KeepsDomains(state, volume, replica, to) &&
+        !volume.IsFollowedBy(replica);
 }

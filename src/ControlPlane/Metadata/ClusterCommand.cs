@@ -45,6 +45,8 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(EndFilling), "end-filling")]
 [JsonDerivedType(typeof(ExcludeReplicas), "exclude-replicas")]
 [JsonDerivedType(typeof(UnlatchVolume), "unlatch-volume")]
+[JsonDerivedType(typeof(SetPolicies), "set-policies")]
+[JsonDerivedType(typeof(RenameVolume), "rename-volume")]
 internal abstract record ClusterCommand
 {
     /// <summary>
@@ -144,6 +146,9 @@ internal sealed record CreateVolume(
     /// See <see cref="VolumeRecord.Filling"/>. Requires <see cref="ClusterRules.BackupsLevel"/>.
     /// </summary>
     public string? Filling { get; init; }
+
+    /// <summary>Null for none.</summary>
+    public VolumePolicies? Policies { get; init; }
 }
 
 /// <summary>A replica to create.</summary>
@@ -194,6 +199,10 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
 
     /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
+
+    /// <summary>Whether its frontends refuse writes.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsReadOnly { get; init; }
 
     /// <summary>
     /// The reason for an automatic failover (<see cref="FailoverRules"/>); null if an operator asked.
@@ -328,6 +337,9 @@ internal sealed record CommandAnswer
 
     /// <summary>The error message; null on success.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>One of <see cref="Common.Reasons"/>; null if the status says all.</summary>
+    public string? Reason { get; init; }
 
     /// <summary>Revision of the state after it.</summary>
     public ulong Revision { get; init; }

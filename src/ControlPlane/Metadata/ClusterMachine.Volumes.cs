@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Metadata;
@@ -11,7 +12,7 @@ internal static partial class ClusterMachine
         if ((ClusterRules.ProblemOfName(create.Name) ??
             ClusterRules.ProblemOfSize(create.SizeBytes, create.BlockBytes) ??
             ClusterRules.ProblemOfQuorum(replicas, create.WriteQuorum) ??
-            ScheduleRules.ProblemOfFilling(create.Filling) ??
+            ScheduleRules.ProblemOfFilling(create.Filling) ?? PolicyRules.ProblemOf(create.Policies) ??
             (ClusterRules.IsId(create.Id) ? null : "invalid volume identifier")) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);
@@ -54,6 +55,7 @@ internal static partial class ClusterMachine
             Failover = create.Failover,
             Degrade = create.Degrade,
             Filling = create.Filling,
+            StoredPolicies = create.Policies?.ToStore(),
             Standing = VolumeStanding.Creating,
             Replicas = made,
             LastReplica = (uint)made.Count,
@@ -66,10 +68,7 @@ internal static partial class ClusterMachine
             InForce = 1,
             Version = state.Revision + 1,
         };
-        return Change.To(state with
-        {
-            Volumes = [.. state.Volumes.Append(volume).OrderBy(other => other.Name, StringComparer.Ordinal)],
-        });
+        return Change.To(WithVolume(state, volume));
     }
 
     private static Change Apply(ClusterState state, ChangeVolume change)
@@ -80,12 +79,20 @@ internal static partial class ClusterMachine
         }
 
         VolumeStanding standing = change.Standing ?? volume.Standing;
-        bool isUsed = standing == VolumeStanding.Deleting && volume.Attachment is not null;
-        if (standing < volume.Standing || isUsed)
+        if (standing == VolumeStanding.Deleting && volume.Policies.IsProtected &&
+            volume is { Standing: VolumeStanding.Ready, Filling: null })
         {
-            return Change.Not(CommandStatus.Refused, isUsed
-                ? $"volume {volume.Name} is attached; detach it first: qublk volume detach {volume.Name}"
-                : $"volume {volume.Name} is being deleted already");
+            return Change.Not(CommandStatus.Refused, PolicyRules.Protected(volume.Name), Reasons.Protected);
+        }
+
+        if (standing == VolumeStanding.Deleting && volume.Attachment is not null)
+        {
+            return StillAttached(volume);
+        }
+
+        if (standing < volume.Standing)
+        {
+            return Change.Not(CommandStatus.Refused, $"volume {volume.Name} is being deleted already");
         }
 
         return To(state, volume with
@@ -161,7 +168,7 @@ internal static partial class ClusterMachine
         if (isAnother && now is not null && !attach.TakesOver)
         {
             return Change.Not(CommandStatus.Refused,
-                $"volume {volume.Name} is attached to node {state.Node(now.Node)?.Name}");
+                $"volume {volume.Name} is attached to node {state.Node(now.Node)?.Name}", Reasons.Attached);
         }
 
         if (attach.Reason is not null &&
@@ -181,7 +188,7 @@ internal static partial class ClusterMachine
             Attachment = new AttachmentRecord
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
-                Nbd = attach.Nbd, SecureNbd = attach.SecureNbd,
+                Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
                 SharedUpTo = isSameNode ? now!.SharedUpTo
                     : volume.IsStandby(attach.Node) ? volume.Epoch : null,

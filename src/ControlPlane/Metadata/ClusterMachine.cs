@@ -55,6 +55,8 @@ internal static partial class ClusterMachine
                 ScheduleBackups set => Apply(state, set),
                 RecordBackup record => Apply(state, record),
                 EndFilling end => Apply(state, end),
+                SetPolicies set => Apply(state, set),
+                RenameVolume rename => Apply(state, rename),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is not { } changed ? state : changed with
@@ -271,17 +273,19 @@ internal static partial class ClusterMachine
 
     /// <summary>The result of a command.</summary>
     private readonly record struct Change(
-        ClusterState? State, CommandStatus Status, string? Problem, uint Number, ulong Epoch)
+        ClusterState? State, CommandStatus Status, string? Problem, uint Number, ulong Epoch,
+        string? Reason = null)
     {
         public static Change Nothing => new(null, CommandStatus.Done, null, 0, 0);
 
         public CommandAnswer Answer => new()
         {
-            Status = Status, Problem = Problem, Number = Number, Epoch = Epoch,
+            Status = Status, Problem = Problem, Number = Number, Epoch = Epoch, Reason = Reason,
         };
 
         public static Change To(ClusterState state) => new(state, CommandStatus.Done, null, 0, 0);
 
-        public static Change Not(CommandStatus status, string problem) => new(null, status, problem, 0, 0);
+        public static Change Not(CommandStatus status, string problem, string? reason = null) =>
+            new(null, status, problem, 0, 0, reason);
     }
 }

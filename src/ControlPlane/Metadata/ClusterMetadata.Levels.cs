@@ -27,8 +27,8 @@ internal sealed partial class ClusterMetadata
     // The proposer checks, because the leader may be the older program.
     private async Task<CommandAnswer?> RefusalOfAsync(
         ClusterCommand command, CancellationToken cancellationToken) =>
-        await Levels.ProblemOfAsync(CommandLevels.Of(command), cancellationToken)
-            is { } problem ? Refusal($"nothing was changed: {problem}") : null;
+        await Levels.ProblemOfAsync(CommandLevels.Of(command), cancellationToken) is { } problem
+            ? Refusal($"nothing was changed: {problem}") with { Reason = Reasons.OldProgram } : null;
 
     private CommandAnswer Refusal(string problem) =>
         new() { Status = CommandStatus.Refused, Problem = problem, Revision = State.Revision };

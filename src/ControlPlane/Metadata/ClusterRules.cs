@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = WitnessLevel;
+    public const int Level = PoliciesLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -54,6 +54,9 @@ internal static class ClusterRules
 
     /// <summary>Level of witnesses, and of volumes that go on without some of their replicas.</summary>
     public const int WitnessLevel = 8;
+
+    /// <summary>Level of <see cref="VolumePolicies"/>, renaming, and conditions of an attach.</summary>
+    public const int PoliciesLevel = 9;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -33,6 +33,9 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        SetPolicies or RenameVolume or CreateVolume { Policies: not null } or
+            AttachVolume { IsReadOnly: true } or ShareVolume { Standby.IsReadOnly: true } =>
+            ClusterRules.PoliciesLevel,
         ExcludeReplicas or UnlatchVolume or AdmitNode { Node.IsWitness: true } or
             ReplaceNode { Admit.Node.IsWitness: true } or CreateVolume { Degrade: DegradePolicy.Auto } or
             ChangeVolume { Degrade: DegradePolicy.Auto } or Configure { Wanted: not null } or

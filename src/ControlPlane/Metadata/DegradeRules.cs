@@ -8,6 +8,8 @@ internal static class DegradeRules
 
     /// <summary>The setting of a new volume.</summary>
     public static DegradePolicy UsualFor(ClusterState state, int replicas) =>
-        replicas == Pair && state.Nodes.Any(node => node is { IsWitness: true, IsMember: true })
-            ? DegradePolicy.Auto : DegradePolicy.Never;
+        UsualFor(state.Nodes.Any(node => node is { IsWitness: true, IsMember: true }), replicas);
+
+    public static DegradePolicy UsualFor(bool hasWitness, int replicas) =>
+        replicas == Pair && hasWitness ? DegradePolicy.Auto : DegradePolicy.Never;
 }

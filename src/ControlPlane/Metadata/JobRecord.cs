@@ -64,6 +64,12 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     /// <summary>Begins the title of <see cref="CatchUp"/>.</summary>
     public const string CatchUpTitle = "catch-up of volume ";
 
+    /// <summary>Begins the title of a job that keeps a volume as its policies say.</summary>
+    public const string UpkeepTitle = "automatic ";
+
+    /// <summary>Begins the title of a scheduled scrub.</summary>
+    public const string ScrubTitle = UpkeepTitle + "scrub of volume ";
+
     public ulong Id { get; init; }
 
     /// <summary>Unix time in milliseconds.</summary>
@@ -80,6 +86,13 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
 
     [JsonIgnore]
     public bool IsRunning => Steps.Count > 0;
+
+    /// <summary>
+    /// Whether no command has begun it, so that it makes way for the deletion of its volume.
+    /// </summary>
+    [JsonIgnore]
+    public bool IsUnasked => Title.StartsWith(CatchUpTitle, StringComparison.Ordinal) ||
+        Title.StartsWith(UpkeepTitle, StringComparison.Ordinal);
 
     /// <summary>The job that finishes a volume's interrupted change.</summary>
     public static JobRecord Finish(VolumeRecord volume) => new(

@@ -68,6 +68,34 @@ internal static class Placement
             $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already";
     }
 
+    /// <summary>Like <see cref="Choose"/>, for a request that fails without its nodes.</summary>
+    /// <param name="least">As few nodes as will do, if there are not <paramref name="count"/>.</param>
+    /// <exception cref="CommandException">Too few nodes can take a replica.</exception>
+    public static IReadOnlyList<uint> Require(
+        ClusterState state, IReadOnlyList<NodeCapacity> rooms, IReadOnlyList<uint> taken, int count,
+        int least, long sizeBytes, DomainSpread spread)
+    {
+        for (; ; count--)
+        {
+            string? problem =
+                Choose(state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes);
+            if (problem is null)
+            {
+                return nodes;
+            }
+
+            if (count <= least)
+            {
+                NodeCapacity[] able = [.. rooms.Where(room => OtherProblemOf(state, room, taken) is null)];
+                throw new CommandException(ExitCode.Failure, problem)
+                {
+                    Reason = RoomRemedyFor(state, able, count, sizeBytes) is null ? Reasons.TooFewNodes
+                        : Reasons.NoSpace,
+                };
+            }
+        }
+    }
+
     /// <summary>The node that should get a replica.</summary>
     /// <param name="loads">One or more nodes, each as it would be with that replica.</param>
     public static NodeLoad Lightest(IReadOnlyList<NodeLoad> loads)
@@ -81,6 +109,14 @@ internal static class Placement
     /// <summary>A node's failure domain; a node without one forms its own.</summary>
     public static string DomainOf(ClusterState state, uint node) =>
         state.Node(node) is { Domain.Length: > 0 } known ? known.Domain : $"node {node}";
+
+    /// <summary>Whether a volume keeps its number of failure domains if a replica moves to a node.</summary>
+    public static bool KeepsDomains(ClusterState state, VolumeRecord volume, ReplicaRecord replica, uint to)
+    {
+        int DomainsWith(uint node) => volume.Replicas.Where(one => one != replica).Select(one => one.Node)
+            .Append(node).Select(one => DomainOf(state, one)).Distinct(StringComparer.Ordinal).Count();
+        return DomainsWith(to) >= DomainsWith(replica.Node);
+    }
 
     private static string? ProblemOf(
         ClusterState state, NodeCapacity room, IReadOnlyList<uint> taken, long sizeBytes) =>

@@ -6,7 +6,7 @@ namespace Ublk.Frontend.Targets;
 /// Lets frontends outlive the target that they serve. While open, it passes each request on; otherwise it
 /// holds them for the next target. It owns no target. Used on the loop's thread, except where noted.
 /// </summary>
-/// <param name="limits">The limits of every target that it will be opened to.</param>
+/// <param name="limits">Those of every target that it will be opened to; they may make it read-only.</param>
 /// <param name="sizeBytes">The size until it is opened.</param>
 public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockTarget, IBlockExtents
 {
@@ -30,7 +30,11 @@ public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockT
     /// <inheritdoc/>
     public void Submit(in BlockRequest request, IBlockCompletion completion)
     {
-        if (_target is { } target)
+        if (limits.IsReadOnly && request.Operation is not (BlockOperation.Read or BlockOperation.Flush))
+        {
+            completion.OnBlockCompleted(request.Token, BlockStatus.ReadOnly);
+        }
+        else if (_target is { } target)
         {
             target.Submit(request, completion);
         }

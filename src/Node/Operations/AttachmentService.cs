@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Node.Volumes;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
@@ -32,6 +33,12 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             throw new CommandException(ExitCode.Busy, problem);
         }
 
+        AttachmentRules.RequireHolder(state, VolumeIn(state, volume), request.Holder, node.Id);
+        if (request is { IsReadOnly: true } or { Holder: not null })
+        {
+            await cluster.NeedLevelAsync(state, ClusterRules.PoliciesLevel, cancellationToken);
+        }
+
         await RefuseHopelessAsync(VolumeIn(state, volume), request, cancellationToken);
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
@@ -46,6 +53,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             {
                 Volume = volume, IsDevice = request.Ublk, TakesOver = request.TakesOver,
                 Nbd = secure is null ? request.Nbd : null, SecureNbd = secure,
+                Holder = request.Holder, IsReadOnly = request.IsReadOnly == true,
             },
             cancellationToken);
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
@@ -54,8 +62,10 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
     public async Task<VolumeView> DetachAsync(
         string volume, DetachRequest request, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
-        if (record.Attachment is { } attachment)
+        ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
+        VolumeRecord record = VolumeIn(state, volume);
+        AttachmentRules.RequireHolder(state, record, request.Holder, taker: null);
+        if (record.Attachment is { } attachment && !(attachment.IsTemporary && request.Holder is not null))
         {
             await cluster.DetachAsync(volume, attachment, request.IsForced, cancellationToken);
         }

@@ -211,7 +211,10 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     {
         if (state.Level < level && await Node.Levels.ProblemOfAsync(level, cancellationToken) is { } problem)
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}")
+            {
+                Reason = Reasons.OldProgram,
+            };
         }
     }
 
@@ -373,10 +376,9 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task<uint> PlaceAsync(VolumeRecord volume, CancellationToken cancellationToken)
     {
         ObservedCluster observed = await ReadAsync(cancellationToken);
-        string? problem = Placement.Choose(
-            observed.State, observed.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1,
-            volume.Configuration.SizeBytes, DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
-        return problem is null ? nodes[0] : throw new CommandException(ExitCode.Failure, problem);
+        return Placement.Require(
+            observed.State, observed.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
+            volume.Configuration.SizeBytes, DomainSpread.Prefer)[0];
     }
 
     /// <summary>The request for the same frontends on another node.</summary>

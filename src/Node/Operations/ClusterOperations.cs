@@ -23,9 +23,9 @@ internal sealed class ClusterOperations
         Cluster = new ClusterAccess(host, time);
         _jobs = new JobRegistry(Cluster, events, time);
         _orphans = new OrphanCollector(Cluster, events, time);
-        Status = new ClusterService(host, Cluster, _jobs, events);
+        Status = new ClusterService(host, Cluster, _jobs, events, time);
         Nodes = new NodeService(host, Cluster, _orphans, events, time);
-        Volumes = new VolumeService(Cluster, _jobs, events);
+        Volumes = new VolumeService(Cluster, _jobs, events, time);
         Replicas = new ReplicaService(Cluster, _jobs);
     }
 
@@ -63,6 +63,8 @@ internal sealed class ClusterOperations
             context.WatchAsync("list of jobs", _jobs.FollowAsync(ending), ending),
             context.WatchAsync("job runner", runner.RunAsync(ending), ending),
             context.WatchAsync("catch-up", new CatchUpWatch(Cluster, _jobs, _time).RunAsync(ending), ending),
+            context.WatchAsync(
+                "upkeep", new UpkeepWatch(Cluster, _jobs, Replicas, _time).RunAsync(ending), ending),
             orphanLife is not { } life ? Task.CompletedTask
                 : context.WatchAsync("removal of orphans", _orphans.RunAsync(life, ending), ending));
     }

@@ -45,6 +45,17 @@ internal static class ClusterRequests
                 : new ChangeNode(now.Id, now.Version) { Standing = standing },
             cancellationToken);
 
+    /// <summary>
+    /// Changes a volume's policies. If they are as wanted already, that needs no command level.
+    /// </summary>
+    public static Task ChangePoliciesAsync(
+        this ClusterAccess cluster, VolumeRecord volume, Func<VolumeRecord, VolumePolicies> change,
+        CancellationToken cancellationToken) => cluster.UpdateVolumeAsync(
+        volume,
+        now => change(now) is var after && after == now.Policies ? null
+            : new SetPolicies(now.Name, now.Version, after.ToStore()),
+        cancellationToken);
+
     /// <summary>Detaches a volume if it is being filled, even from a node that is gone.</summary>
     public static Task ReleaseFillingAsync(
         this ClusterAccess cluster, VolumeRecord volume, CancellationToken cancellationToken) =>

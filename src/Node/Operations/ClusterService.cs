@@ -8,14 +8,17 @@ namespace Ublk.Node.Operations;
 
 /// <summary>Answers requests about the cluster as a whole.</summary>
 internal sealed class ClusterService(
-    NodeLifecycle host, ClusterAccess cluster, JobRegistry jobs, RecentEvents events)
+    NodeLifecycle host, ClusterAccess cluster, JobRegistry jobs, RecentEvents events, TimeProvider time)
 {
+    private static readonly TimeSpan s_watchLimit = TimeSpan.FromSeconds(20);
+
     public void Map(AdminRoutes routes)
     {
         routes.Map(ClusterApi.Status, call => StatusAsync(call.Ended));
         routes.Map(ClusterApi.ChangeCluster, (call, request) => ChangeClusterAsync(request, call.Ended));
         routes.Map(ClusterApi.Job,
             call => jobs.WaitAsync(ulong.Parse(call[PathParameter.JobId]), call.After ?? 0, call.Ended));
+        routes.Map(ClusterApi.Watch, call => WatchAsync(call.After, call.Ended));
         routes.MapStream(ClusterApi.Events, call => events.ReadAsync(call.After, call.Ended));
     }
 
@@ -52,5 +55,24 @@ internal sealed class ClusterService(
     {
         _ = await cluster.ExecuteAsync(new ChangeCluster(change.Overcommit), cancellationToken);
         return await StatusAsync(cancellationToken);
+    }
+
+    private async Task<WatchView> WatchAsync(ulong? after, CancellationToken cancellationToken)
+    {
+        using var limit = new CancellationTokenSource(s_watchLimit, time);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        if (after is { } revision)
+        {
+            await ((Task)cluster.Metadata.ChangedAsync(revision, both.Token))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        ClusterState state = cluster.Metadata.State;
+        return new WatchView(
+            state.Revision, cluster.Metadata.Leader is not null,
+            [.. state.Volumes.Select(volume => new RecordVersion(volume.Name, volume.Id, volume.Version))],
+            [.. state.Nodes.Where(node => node.Standing != NodeStanding.Removed)
+                .Select(node => new RecordVersion(node.Name, $"{node.Id}", node.Version))]);
     }
 }

@@ -36,12 +36,15 @@ internal sealed class DetachedLag
     public IEnumerable<ReplicaRecord> Usable => _open.Where(IsUsable).Select(one => one.Replica);
 
     /// <summary>
-    /// Whether a writer would help, and would find every acknowledged write. Recovered metadata may have
-    /// forgotten a writer that still runs, which only an operator may fence.
+    /// Whether a writer would find every acknowledged write. Recovered metadata may have forgotten a writer
+    /// that still runs, which only an operator may fence.
     /// </summary>
-    public bool CanCatchUp => _open.Any(one => IsUsable(one) && Lags(one)) && HasEnough(WriterNeeds.Of) &&
+    public bool MayAttach => HasEnough(WriterNeeds.Of) &&
         _open.Any(one => _state.Node(one.Replica.Node) is { TakesData: true }) && !_open.Any(one =>
             one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);
+
+    /// <summary>Whether a writer may begin, and would help.</summary>
+    public bool CanCatchUp => _open.Any(one => IsUsable(one) && Lags(one)) && MayAttach;
 
     /// <summary>Adds what the comparison shows to the view of a replica.</summary>
     public ReplicaView Judge(ReplicaView view, ReplicaStatus? status) => status is not { IsOpen: true } ? view

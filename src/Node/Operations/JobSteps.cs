@@ -125,6 +125,19 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
         return result;
     }
 
+    // A scrub that has found damage has run all the same: another one at once would find no more.
+    private Task RecordScrubAsync(VolumeRecord volume, AttachmentReport writer, JobWork work) =>
+        volume.Policies.Scrub is null || writer.Scrub!.IsBrokenOff || writer.Places.Count < 2 ||
+        writer.Places.Any(place => place.Stage != ReplicaStage.InSync)
+            ? Task.CompletedTask
+            : cluster.ChangePoliciesAsync(
+                volume,
+                now => now.Policies.Scrub is not { } schedule ? now.Policies : now.Policies with
+                {
+                    Scrub = schedule with { LastMs = time.GetUtcNow().ToUnixTimeMilliseconds() },
+                },
+                work.Ending);
+
     // The writer scrubs. One that has restarted or taken over knows of no scrub, and begins again.
     private async Task<string> ScrubAsync(string name, VolumeWork target, JobWork work)
     {
@@ -136,6 +149,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             AttachmentReport? writer = observed.AttachmentOf(volume);
             if (writer is { Stage: PrimaryStage.Serving, Scrub: { IsRunning: false } scrub })
             {
+                await RecordScrubAsync(volume, writer, work);
                 if (!scrub.IsClean)
                 {
                     throw new CommandException(

@@ -202,7 +202,7 @@ internal sealed class ObservedCluster
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
                 DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
                 SharerOf(volume, SharingRules.DestinationOf(volume))),
-        }.WithSchedules(volume, State);
+        }.WithSchedules(volume, State).WithPolicies(volume, _known.Now);
     }
 
     /// <summary>The cluster as it would be seen after the loss of a node.</summary>
@@ -258,6 +258,7 @@ internal sealed class ObservedCluster
                 BlocksNotRepaired = scrub.BlocksNotRepaired, IsBrokenOff = scrub.IsBrokenOff,
             },
             LacksLease = report.LacksLease,
+            IsLimited = report.IsLimited,
         }
         : volume.Attachment is { } attachment && LossOf(volume, MemberOf(attachment.Node)) is { } loss
         ? new WriterFacts { Stage = PrimaryStage.Ended, Epoch = attachment.Epoch, Problem = loss }
@@ -344,7 +345,7 @@ internal sealed class ObservedCluster
             {
                 Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress,
                 TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
-                TlsCa = attachment.SecureNbd?.Authority,
+                TlsCa = attachment.SecureNbd?.Authority, IsReadOnly = attachment.IsReadOnly ? true : null,
             },
         };
     }

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Volumes;
@@ -40,7 +41,9 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     {
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken);
         RefuseQuorum(record.WholeGroup.Replicas.Count + 1, request);
-        return await BeginAsync(record, "new replica", NewReplica(record, null, request), cancellationToken);
+        JobView job =
+            await BeginAsync(record, "new replica", NewReplica(record, null, request), cancellationToken);
+        return await EndGoalAsync(record, job);
     }
 
     public async Task<JobView> RemoveReplicaAsync(
@@ -57,7 +60,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             $"replica {replica} is the only replica of volume {volume}; to move it to another node: " +
             $"qublk volume replace-replica {volume} {replica}"), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
-        return await BeginAsync(record, $"removal of replica {replica}", step, cancellationToken);
+        JobView job = await BeginAsync(record, $"removal of replica {replica}", step, cancellationToken);
+        return record.IsWanted(replica) ? await EndGoalAsync(record, job) : job;
     }
 
     public async Task<JobView> ReplaceReplicaAsync(
@@ -157,8 +161,30 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             job => job.Steps.Any(step => step.Leaving == gone));
     }
 
+    /// <summary>The job that does a step of the upkeep.</summary>
+    public JobRecord JobOf(VolumeRecord volume, UpkeepStep step)
+    {
+        JobStep work = step.Node is { } node
+            ? NewReplica(volume, step.Leaving, new(cluster.Metadata.State.Node(node)?.Name, step.WriteQuorum))
+            : new(JobStepKind.RemoveReplica, volume.Id)
+            {
+                Leaving = step.Leaving, WriteQuorum = step.WriteQuorum,
+            };
+        return new JobRecord(
+            volume.Name, $"{JobRecord.UpkeepTitle}{step.What} of volume {volume.Name}", [work]);
+    }
+
     /// <summary>Finishes a change of the configuration that was interrupted.</summary>
     public Task FinishAsync(VolumeRecord volume) => CompleteAsync(JobRecord.Finish(volume), _ => false);
+
+    // The cluster must not undo an operator's change of the number. It does nothing while the job runs.
+    private async Task<JobView> EndGoalAsync(VolumeRecord volume, JobView job)
+    {
+        await (volume.Policies.Goal is null ? Task.CompletedTask
+            : cluster.ChangePoliciesAsync(
+                volume, now => now.Policies with { Goal = null }, CancellationToken.None));
+        return job;
+    }
 
     private Task GuardSnapshotsAsync(
         VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken) =>

@@ -36,7 +36,9 @@ internal sealed record SnapshotInventory(
                 stored => new FoundSnapshot(Cluster.State.Node(report.Key)!, stored)))
             .Join(
                 Cluster.State.Volumes, found => found.Record.Replica.Volume, volume => volume.Id,
-                (found, _) => found, StringComparer.Ordinal)
+                (found, volume) =>
+                    found with { Stored = found.Stored with { Record = found.Record.Of(volume) } },
+                StringComparer.Ordinal)
             .OrderBy(found => found.Record.Volume, StringComparer.Ordinal)
             .ThenBy(found => found.Record.TakenAt),
     ];

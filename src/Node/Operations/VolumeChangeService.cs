@@ -44,13 +44,22 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         string volume, VolumeSettings settings, CancellationToken cancellationToken)
     {
         VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
+        int replicas =
+            settings.Replicas ?? record.Policies.Goal?.Replicas ?? record.WholeGroup.Replicas.Count;
         if (settings.WriteQuorum is { } wanted &&
-            ClusterRules.ProblemOfQuorum(record.WholeGroup.Replicas.Count, wanted) is { } problem)
+            ClusterRules.ProblemOfQuorum(replicas, wanted) is { } problem)
         {
             throw new CommandException(ExitCode.Usage, problem);
         }
 
-        if (settings with { WriteQuorum = null } != new VolumeSettings())
+        await cluster.ChangePoliciesAsync(
+            record,
+            now => settings.ApplyTo(now.Policies, time.GetUtcNow().ToUnixTimeMilliseconds()) with
+            {
+                Goal = GoalRules.After(cluster.Metadata.State, now, settings.Replicas, settings.WriteQuorum),
+            },
+            cancellationToken);
+        if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null, Degrade: null })
         {
             await cluster.UpdateVolumeAsync(
                 record,
@@ -65,7 +74,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 cancellationToken);
         }
 
-        if (settings.WriteQuorum is { } quorum &&
+        // While replicas are to be added or removed, those steps bring the quorum.
+        if (settings.WriteQuorum is { } quorum && replicas == record.WholeGroup.Replicas.Count &&
             (record.IsChanging || record.WholeGroup.WriteQuorum != quorum))
         {
             await WithWriterAsync(record, target => target.DecideAsync(

@@ -2,13 +2,13 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
-using Ublk.Replication.State;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
 
-/// <summary>Creates, shows and deletes volumes.</summary>
-internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, RecentEvents events)
+/// <summary>Creates, shows, labels, renames and deletes volumes.</summary>
+internal sealed class VolumeService(
+    ClusterAccess cluster, JobRegistry jobs, RecentEvents events, TimeProvider time)
 {
     private const int MaxPlacings = 3;
 
@@ -19,6 +19,8 @@ internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, Rec
         routes.Map(VolumeApi.ExplainVolume, call => cluster.ExplainAsync(call.Volume, call.Ended));
         routes.Map(VolumeApi.CreateVolume, (call, request) => CreateVolumeAsync(request, call.Ended));
         routes.Map(VolumeApi.DeleteVolume, call => DeleteVolumeAsync(call.Volume, call.Ended));
+        routes.Map(VolumeApi.LabelVolume, (call, change) => LabelAsync(call.Volume, change, call.Ended));
+        routes.Map(VolumeApi.RenameVolume, (call, request) => RenameAsync(call.Volume, request, call.Ended));
     }
 
     public async Task<IReadOnlyList<VolumeView>> VolumesAsync(CancellationToken cancellationToken)
@@ -60,15 +62,21 @@ internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, Rec
         VolumeRequest request, string id, CancellationToken cancellationToken)
     {
         ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
-        IReadOnlyList<uint> nodes = NodesFor(request, observed);
+        ReplicaGoal goal = GoalOf(request, observed.State);
+        DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
+        IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
             throw new CommandException(ExitCode.TimedOut,
                 $"node {observed.State.Node(silent)?.Name} does not answer; nothing was changed");
         }
 
-        int quorum = request.WriteQuorum > 0 ? request.WriteQuorum
-            : QuorumRule.Majority(nodes.Count).WriteQuorum;
+        VolumePolicies policies = request.ApplyTo(
+            new VolumePolicies { Goal = nodes.Count < goal.Replicas ? goal : null },
+            time.GetUtcNow().ToUnixTimeMilliseconds());
+        policies = request.Labels is { } labels ? new LabelChange { Labels = labels }.ApplyTo(policies)
+            : policies;
+        int quorum = nodes.Count < goal.Replicas ? Math.Min(goal.WriteQuorum, nodes.Count) : goal.WriteQuorum;
 
         // An operator who stops waiting must not leave the volume half created: it is finished or undone.
         _ = await cluster.ExecuteAsync(
@@ -80,7 +88,8 @@ internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, Rec
                 Acknowledges = request.Acknowledges,
                 OnQuorumLoss = request.OnQuorumLoss,
                 Failover = request.Failover,
-                Degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, nodes.Count),
+                Degrade = degrade,
+                Policies = policies.ToStore(),
                 Filling = request.Filling,
             },
             CancellationToken.None);
@@ -146,11 +155,51 @@ internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, Rec
         events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
     }
 
-    // A catch-up makes way. That changes the record, so the command is refused once, and built again.
+    private async Task<VolumeView> LabelAsync(
+        string volume, LabelChange change, CancellationToken cancellationToken)
+    {
+        await cluster.ChangePoliciesAsync(
+            await cluster.ReadVolumeAsync(volume, cancellationToken),
+            now => change.Expected?
+                .FirstOrDefault(label => now.Policies.LabelOf(label.Key) != label.Value).Key is { } key
+                ? throw new CommandException(ExitCode.Busy,
+                    $"nothing was changed: the label {key} of volume {volume} is " +
+                    (now.Policies.LabelOf(key) is { Length: > 0 } value ? value : "absent"))
+                {
+                    Reason = Reasons.LabelsDiffer,
+                }
+                : change.ApplyTo(now.Policies),
+            cancellationToken);
+        return await cluster.ChangedVolumeAsync(volume, cancellationToken);
+    }
+
+    private async Task<VolumeView> RenameAsync(
+        string volume, RenameRequest request, CancellationToken cancellationToken)
+    {
+        VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
+        if (DrillVolume.Is(record))
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"volume {volume} belongs to a drill, which needs that name");
+        }
+
+        if (request.Name != volume)
+        {
+            await cluster.UpdateVolumeAsync(
+                record, now => new RenameVolume(volume, now.Version, request.Name), cancellationToken);
+            events.Add("volume-renamed", request.Name, $"volume {volume} is named {request.Name} now");
+        }
+
+        return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
+    }
+
+    // A job that nobody has asked for makes way. That changes the record, so the command is refused once,
+    // and built again.
     private async Task<ClusterCommand?> PrepareDeletionAsync(
         VolumeRecord volume, CancellationToken cancellationToken)
     {
-        if (jobs.CatchUps.Any(job => job.Steps[0].Volume == volume.Id))
+        if (!volume.Policies.IsProtected && jobs.All.Any(
+            job => job is { IsUnasked: true, Steps: [var step, ..] } && step.Volume == volume.Id))
         {
             await cluster.ReleaseAsync(volume.Name, isOwn: true, cancellationToken);
         }
@@ -159,22 +208,25 @@ internal sealed class VolumeService(ClusterAccess cluster, JobRegistry jobs, Rec
         return volume.Standing == VolumeStanding.Deleting ? null : change.For(volume.Id);
     }
 
-    private static IReadOnlyList<uint> NodesFor(VolumeRequest request, ObservedCluster observed)
+    // A volume that may begin degraded also counts the nodes that take no replica just now.
+    private static ReplicaGoal GoalOf(VolumeRequest request, ClusterState state)
     {
-        if (request.Nodes.Count > 0)
-        {
-            return [.. request.Nodes.Select(name => DataNodeIn(observed.State, name).Id)];
-        }
-
-        int there = observed.State.Nodes.Count(node => node.TakesData);
-        int count = request.Replicas > 0 ? request.Replicas
-            : Math.Clamp(there, 1, ClusterRules.UsualReplicas);
-        string? problem = Placement.Choose(
-            observed.State, observed.Rooms, [], count, request.SizeBytes,
-            request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
-            out IReadOnlyList<uint> nodes);
-        return problem is null ? nodes : throw new CommandException(ExitCode.Failure, problem);
+        bool mayLack = request.AllowsDegraded == true;
+        int nodes = mayLack ? GoalRules.NodesOf(state) : state.Nodes.Count(node => node.TakesData);
+        int count = request.Nodes.Count > 0 ? request.Nodes.Count
+            : request.Replicas > 0 ? request.Replicas : Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
+        ReplicaGoal goal =
+            ReplicaGoal.Of(count, request.WriteQuorum) with { RequiresDomains = request.RequiresDomains };
+        return mayLack ? GoalRules.Checked(goal, state) : goal;
     }
+
+    private static IReadOnlyList<uint> NodesFor(
+        VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ObservedCluster observed) =>
+        request.Nodes.Count > 0 ? [.. request.Nodes.Select(name => DataNodeIn(observed.State, name).Id)]
+        : Placement.Require(
+            observed.State, observed.Rooms, [], goal.Replicas,
+            request.AllowsDegraded == true ? GoalRules.LeastOf(goal, degrade) : goal.Replicas,
+            request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer);
 
     // Deleting is safe: nothing was ever written to the volume.
     private async Task UndoAsync(VolumeRecord volume)

@@ -102,7 +102,7 @@ internal sealed class LocalAgent : INodeAgent
             bool isDisk = await Task.Run(Disk.Try, cancellationToken) is not null;
             throw new CommandException(isDisk ? ExitCode.Failure : failure.Code,
                 $"node {_directory.Identity!.Name} cannot create replica {request.Name.Replica} of volume " +
-                $"{volume.Name}: {failure.Message}");
+                $"{volume.Name}: {failure.Message}") { Reason = failure.Reason };
         }
     }
 
@@ -178,7 +178,7 @@ internal sealed class LocalAgent : INodeAgent
             failure is not (CommandException or MetadataException or UblkException) &&
             (ExitCodes.Of(failure) ?? Unexpected(failure)) is { } code)
         {
-            throw new CommandException(code, failure.Message);
+            throw new CommandException(code, failure.Message) { Reason = Reasons.Of(failure) };
         }
 
         static ExitCode? Unexpected(Exception failure) =>

@@ -21,9 +21,30 @@ internal static class AttachmentRules
             throw new CommandException(ExitCode.Busy, ClusterRules.NotReady(volume));
         }
 
+        RequireHolder(state, volume, request.Holder, node.Value);
         bool isHere = volume.Attachment is { } now && now.Node == node.Value && now.Nonce == nonce;
         return volume.Attachment is null || isHere || request.TakesOver ? volume
             : throw Elsewhere(volume, state, node);
+    }
+
+    /// <summary>
+    /// Refuses a request that is meant for another holder. A job's attachment has no users to lose.
+    /// </summary>
+    /// <param name="holder">The node that the request names; null for any.</param>
+    /// <param name="taker">The node that takes the volume over, and may have it already.</param>
+    public static void RequireHolder(ClusterState state, VolumeRecord volume, string? holder, uint? taker)
+    {
+        if (holder is not null && state.Nodes.FirstOrDefault(node =>
+            node.Name != holder && node.Id != taker &&
+            volume.AttachmentOn(node.Id) is { IsTemporary: false }) is { } other)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"nothing was changed: the request is for node {holder}, but node {other.Name} has " +
+                $"volume {volume.Name}")
+            {
+                Reason = Reasons.OtherHolder,
+            };
+        }
     }
 
     /// <summary>
@@ -78,7 +99,10 @@ internal static class AttachmentRules
             CommandStatus.Invalid => ExitCode.Usage,
             _ => ExitCode.Busy,
         },
-        answer.Problem ?? $"the metadata change was refused: {answer.Status}");
+        answer.Problem ?? $"the metadata change was refused: {answer.Status}")
+    {
+        Reason = answer.Status == CommandStatus.Exists ? Reasons.Exists : answer.Reason,
+    };
 
     /// <summary>Explains why this node has lost a volume.</summary>
     public static string LossOf(string volume, ClusterState state) => state.Volume(volume) is not { } record
@@ -94,6 +118,9 @@ internal static class AttachmentRules
         string here = state.Node(node.Value)?.Name ?? $"{node}";
         return new CommandException(ExitCode.Busy,
             $"volume {volume.Name} is attached to node {name}; move it: qublk volume move {volume.Name} " +
-            $"{here}; or, when {name} is gone, repeat the command with --takeover");
+            $"{here}; or, when {name} is gone, repeat the command with --takeover")
+        {
+            Reason = Reasons.Attached,
+        };
     }
 }

@@ -19,6 +19,8 @@ internal sealed class AttachmentState(
 
     public string Name => request.Volume;
 
+    public bool IsReadOnly => request.IsReadOnly;
+
     /// <summary>The volume's ID. Epochs count for each ID: a later volume may have the same name.</summary>
     public string Id => id;
 
@@ -85,6 +87,7 @@ internal sealed class AttachmentState(
         IsDevice = request.IsDevice,
         Nbd = request.Nbd,
         SecureNbd = request.SecureNbd,
+        IsReadOnly = request.IsReadOnly,
     };
 
     public void AcceptEpochs(ulong first)

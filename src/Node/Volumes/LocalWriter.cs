@@ -5,6 +5,7 @@ using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Uring;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -21,13 +22,17 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     private LoopSeat? _seat;
     private PayloadPool? _pool;
     private ClusterVolumeTarget? _volume;
+    private IoLimits _limits;
     private volatile bool _isReleased;
 
     /// <summary>The writer of this turn; null between turns.</summary>
     public ClusterVolumeTarget? Target => _volume;
 
-    /// <summary>What the frontends serve.</summary>
+    /// <summary>Leads to the writer of each turn.</summary>
     public SwitchedTarget? Switch { get; private set; }
+
+    /// <summary>What the frontends serve: the switch, behind the volume's limits.</summary>
+    public LimitedTarget? Limiter { get; private set; }
 
     public PayloadPool? Pool => _pool;
 
@@ -60,11 +65,23 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             VolumeRecord volume = RecordIn(host.Metadata.State);
             _seat = host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
             _pool = await Loop.InvokeAsync(() => PayloadPool.ForWrites(host.WindowBytes, Loop));
+            BlockLimits limits = VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, MaxRequests);
             Switch = new SwitchedTarget(
-                VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, MaxRequests),
-                volume.Configuration.SizeBytes);
+                limits with { IsReadOnly = attachment.IsReadOnly }, volume.Configuration.SizeBytes);
+            Limiter = new LimitedTarget(Switch, Loop);
+            await LimitAsync(volume.Policies.Limits);
         }
     });
+
+    public async Task LimitAsync(IoLimits limits)
+    {
+        if (limits != _limits && Limiter is { } limiter && !_isReleased)
+        {
+            _limits = limits;
+            await Loop.InvokeAsync(() =>
+                limiter.Set(limits.Iops, limits.BytesPerSecond, TimeSpan.FromSeconds(limits.BurstSeconds)));
+        }
+    }
 
     // Starts a writer, which claims the volume from its replicas.
     public async Task BeginAsync()
@@ -141,6 +158,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         _isReleased = true;
         await StopWriterAsync(isLeft);
         await (Switch is null ? Task.CompletedTask : Loop.InvokeAsync(Switch.Dispose));
+        await (Limiter is null ? Task.CompletedTask : Loop.InvokeAsync(Limiter.Dispose));
         await frontends;
         if (Interlocked.Exchange(ref _pool, null) is { } pool)
         {

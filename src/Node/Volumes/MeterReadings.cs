@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.Frontend.Targets;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Runtime;
 using Ublk.Wire.Blocks;
@@ -16,14 +17,16 @@ internal static class MeterReadings
         (BlockOperation.Discard, "discard"), (BlockOperation.WriteZeroes, "write-zeroes"),
     ];
 
-    public static VolumeCounters Of(string name, VolumeTarget volume)
+    public static VolumeCounters Of(string name, VolumeTarget volume, LimitedTarget? limiter = null)
     {
         WaitCounts waiting = volume.Waiting;
+        WaitingRequests[] limited = limiter is { HasLimit: true } ? [new("limit", limiter.WaitingCount)] : [];
         return new VolumeCounters(
             name, [.. s_kinds.Select(one => Of(one.Kind, volume.Meter[one.Operation]))],
             [
                 new("replicas", waiting.Replicas), new("pacing", waiting.Pacing),
                 new("quorum", waiting.Quorum), new("recovery", waiting.Recovery),
+                .. limited,
             ]);
     }
 

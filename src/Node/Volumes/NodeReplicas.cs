@@ -214,7 +214,8 @@ internal sealed class NodeReplicas
         {
             Identity = identity,
             Content = request.IsFirst ? ImageContent.New : ImageContent.Replacement,
-            SizeBytes = request.SizeBytes,            LogicalBlockBytes = request.BlockBytes,
+            SizeBytes = request.SizeBytes,
+            LogicalBlockBytes = request.BlockBytes,
             Options = request.HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
         });
     }

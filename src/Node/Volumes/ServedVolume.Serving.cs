@@ -47,7 +47,7 @@ internal sealed partial class ServedVolume
         var standby = new AttachmentRecord
         {
             Node = _host.Node.Value, Nonce = _host.Nonce, Epoch = 0, IsDevice = _request.IsDevice,
-            Nbd = _request.Nbd, SecureNbd = _request.SecureNbd,
+            Nbd = _request.Nbd, SecureNbd = _request.SecureNbd, IsReadOnly = _request.IsReadOnly,
         };
         CommandAnswer answer = await _host.Metadata.ExecuteAsync(
             new ShareVolume(Name, standby, _host.Time.GetUtcNow().ToUnixTimeMilliseconds()).For(Id));
@@ -190,7 +190,7 @@ internal sealed partial class ServedVolume
 
     private async Task StartFrontendsAsync()
     {
-        await _frontends.StartAsync(_local.Loop, _local.Switch!, _local.Pool!);
+        await _frontends.StartAsync(_local.Loop, _local.Limiter!, _local.Pool!);
         (IsServed, _isHookDue) = (true, true);
         StartHookIfDue(_host.Metadata.State);
     }
@@ -267,6 +267,7 @@ internal sealed partial class ServedVolume
         {
             if (state.Volume(Name) is { } volume)
             {
+                await _local.LimitAsync(volume.Policies.Limits);
                 turn = await _handover.TakeTurnsAsync(volume);
                 StartHookIfDue(state);
                 isPending = turn is { IsCompleted: true } || await _follower.ReconcileAsync(volume, state);

@@ -65,7 +65,8 @@ internal sealed partial class ServedVolume : IDisposable
         ExitCode.Busy, $"volume {Name} is not served now; see 'qublk volume explain {Name}'");
 
     /// <summary>Its counters; null before its writer exists.</summary>
-    public VolumeCounters? Counters => _local.Target is { } volume ? MeterReadings.Of(Name, volume) : null;
+    public VolumeCounters? Counters =>
+        _local.Target is { } volume ? MeterReadings.Of(Name, volume, _local.Limiter!) : null;
 
     /// <summary>Whether a request asks for the same frontends as this attachment has.</summary>
     public bool IsAs(PeerAttachRequest peerRequest) => _frontends.AreAs(peerRequest);
@@ -168,6 +169,7 @@ internal sealed partial class ServedVolume : IDisposable
             Nbd = _frontends.NbdUri,
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
+            IsLimited = _local.Limiter is { HasHeldBack: true },
         };
     }
 

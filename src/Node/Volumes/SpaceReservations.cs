@@ -74,7 +74,10 @@ internal sealed class SpaceReservations(
             string volume = state.Volumes.FirstOrDefault(one => one.Id == name.Volume)?.Name ?? name.Volume;
             throw new CommandException(ExitCode.Failure,
                 $"volume {volume} would take up to {Sizes.Format(bytes)} more, and node " +
-                $"{directory.Identity!.Name} {problem}: {NodeCapacity.Remedy(room.OvercommitFor(bytes))}");
+                $"{directory.Identity!.Name} {problem}: {NodeCapacity.Remedy(room.OvercommitFor(bytes))}")
+            {
+                Reason = Reasons.NoSpace,
+            };
         }
     }
 

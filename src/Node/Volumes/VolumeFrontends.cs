@@ -43,6 +43,7 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
 
     /// <summary>Whether another order asks for the same frontends.</summary>
     public bool AreAs(PeerAttachRequest other) => other.IsDevice == request.IsDevice &&
+        other.IsReadOnly == request.IsReadOnly &&
         NbdTextOf(other) == NbdTextOf(request) && TlsOf(other) == TlsOf(request);
 
     /// <summary>Checks that the frontends can be started, without changing anything.</summary>
@@ -210,7 +211,7 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         "this kernel has no ublk driver; load it with 'modprobe ublk_drv', or see 'qublk doctor'. To serve " +
         $"NBD clients instead: qublk volume attach {request.Volume} --node " +
         $"{host.Metadata.State.Node(host.Node.Value)?.Name} --nbd" +
-            (request.TakesOver ? " --takeover" : ""));
+            (request.IsReadOnly ? " --read-only" : "") + (request.TakesOver ? " --takeover" : ""));
 
     private async Task StartDeviceAsync(Loop loop, IBlockTarget target, PayloadPool pool)
     {

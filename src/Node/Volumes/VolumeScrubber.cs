@@ -59,7 +59,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         }
         catch (InvalidOperationException refused)
         {
-            ended = ended with { Result = refused.Message };
+            ended = ended with { Result = refused.Message, IsClean = false, IsBrokenOff = true };
         }
 
         State = ended;

@@ -16,7 +16,8 @@ public sealed partial class ReplicaMachine
     /// <summary>The image has been extended, or could not be.</summary>
     /// <param name="result">0, or −errno.</param>
     /// <param name="hasLongerRing">Whether the new size needs a longer ring, which is prepared now.</param>
-    public void OnImageGrown(int result, LivePage<MappedLiveMemory> live, long now, bool hasLongerRing = false)
+    public void OnImageGrown(
+        int result, LivePage<MappedLiveMemory> live, long now, bool hasLongerRing = false)
     {
         _context.Now = now;
         if (result < 0)
@@ -67,7 +68,7 @@ public sealed partial class ReplicaMachine
         {
             _isRingMoving = true;
 
-            // The new ring counts from 1. A higher number in the live page would say that it has lost records.
+            // The new ring counts from 1. A higher number in the live page would mean lost records.
             _context.Live.LastRecord = 0;
             _effects.MoveRing();
         }

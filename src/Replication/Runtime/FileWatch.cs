@@ -86,12 +86,15 @@ internal sealed class FileWatch : IDisposable
         return _loss;
     }
 
-    /// <summary>Renames a <see cref="LongerRing"/>, which is no loss; returns the former file. Blocks.</summary>
+    /// <summary>
+    /// Renames a <see cref="LongerRing"/>, which is no loss; returns the former file. Blocks.
+    /// </summary>
     /// <exception cref="IOException">A file was lost before, or the disk has failed.</exception>
     public FileHandle SwitchTo(Superblock longer)
     {
         using Lock.Scope held = _looking.EnterScope();
-        FileHandle former = LookAtPaths() is { } loss ? throw new IOException(loss) : _image.MoveToLongerRing();
+        FileHandle former =
+            LookAtPaths() is { } loss ? throw new IOException(loss) : _image.MoveToLongerRing();
         string path = ReplicaFormat.MetadataPath(_image.Path);
         _files[Array.FindIndex(_files, file => file.Path == path)] = new(path, _ => longer.FileBytes);
         return former;

@@ -14,8 +14,8 @@ internal sealed partial class ReplicaDriver
         long before = Machine.State.SizeBytes;
         Superblock? longer = _longer = LongerRing.For(_files.Superblock, sizeBytes);
         WorkElsewhere(
-            () => ReplicaGrowth.Extend(_files, before, sizeBytes) is var result && (result < 0 || longer is null)
-                ? result : LongerRing.Prepare(_files.Path, longer),
+            () => ReplicaGrowth.Extend(_files, before, sizeBytes) is < 0 and int error ? error
+                : longer is null ? 0 : LongerRing.Prepare(_files.Path, longer),
             result => OnImageExtended(result, sizeBytes));
     }
 

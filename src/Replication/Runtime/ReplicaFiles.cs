@@ -138,7 +138,9 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     public void DistrustLive() => File.Delete(_livePath);
 
-    /// <summary>Continues with a prepared <see cref="LongerRing"/>, while the log is paused. Blocks.</summary>
+    /// <summary>
+    /// Continues with a prepared <see cref="LongerRing"/>, while the log is paused. Blocks.
+    /// </summary>
     /// <returns>Null if it has failed; either file may have the name then, and both hold the state.</returns>
     internal MovedRing? MoveTo(Superblock longer)
     {

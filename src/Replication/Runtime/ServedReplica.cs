@@ -101,7 +101,9 @@ public sealed class ServedReplica : IReplicaOwner
         {
             if (room.Problem is { } problem)
             {
-                made.SetException(new VolumeGrowthException(VolumeGrowthError.NoSpace, problem));
+                made.SetException(new VolumeGrowthException(
+                    driver.Files.Watch.Loss is null ? VolumeGrowthError.NoSpace : VolumeGrowthError.TooFew,
+                    problem));
             }
             else
             {

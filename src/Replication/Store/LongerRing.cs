@@ -9,21 +9,24 @@ namespace Ublk.Replication.Store;
 internal static class LongerRing
 {
     /// <summary>Where the file is made.</summary>
-    public static string PathOf(string image) => TargetOf(image) + ".new";
+    public static string PathOf(string image) => ReplicaFormat.MetadataPath(image) + ".new";
 
     /// <summary>The superblock for a size; null if the present ring is long enough.</summary>
     public static Superblock? For(Superblock present, long sizeBytes) =>
         RingSpace.IsEnough(present.RingRecords, sizeBytes) ? null
         : present with { RingRecords = RingSpace.RingRecordsFor(sizeBytes) };
 
-    /// <summary>Allocates and erases the file. That is the slow part, so it is done while the log works.</summary>
+    /// <summary>
+    /// Allocates and erases the file. That is the slow part, so it is done while the log works.
+    /// </summary>
     /// <returns>0, or −errno.</returns>
     public static int Prepare(string image, Superblock longer)
     {
         try
         {
+            UnixFileMode mode = File.GetUnixFileMode(ReplicaFormat.MetadataPath(image));
             using FileStream file = Open(image, FileMode.Create);
-            File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(TargetOf(image)));
+            File.SetUnixFileMode(file.SafeFileHandle, mode);
             MetadataFile.Erase(file, longer, MetadataFile.TryReserve(file.Name, longer.FileBytes));
             return 0;
         }
@@ -42,11 +45,14 @@ internal static class LongerRing
         return MetadataFile.Write(file, longer, state);
     }
 
-    /// <summary>Puts the file in place of the old one. Nothing may be appended before the name is synced.</summary>
-    public static void Rename(string image) => File.Move(PathOf(image), TargetOf(image), overwrite: true);
+    /// <summary>
+    /// Puts the file in place of the old one. Nothing may be appended before the name is synced.
+    /// </summary>
+    public static void Rename(string image) =>
+        File.Move(PathOf(image), ReplicaFormat.MetadataPath(image), overwrite: true);
 
     /// <summary>Makes sure that no power cut brings an older metadata file back.</summary>
-    public static void SyncName(string image) => StoreFiles.SyncDirectoryOf(TargetOf(image));
+    public static void SyncName(string image) => StoreFiles.SyncDirectoryOf(PathOf(image));
 
     /// <summary>Frees the room of a file that was not renamed, if the disk allows it.</summary>
     public static void Abandon(string image)
@@ -60,11 +66,6 @@ internal static class LongerRing
             // The next opening tries again.
         }
     }
-
-    // An operator may keep the metadata on another disk, behind a link.
-    private static string TargetOf(string image) =>
-        new FileInfo(ReplicaFormat.MetadataPath(image)) is var file && file.LinkTarget is null
-            ? file.FullName : file.ResolveLinkTarget(returnFinalTarget: true)!.FullName;
 
     private static FileStream Open(string image, FileMode mode) =>
         new(PathOf(image), mode, FileAccess.ReadWrite, FileShare.ReadWrite, bufferSize: 0);

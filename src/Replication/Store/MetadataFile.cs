@@ -2,7 +2,9 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Store;
 
-/// <summary>The steps that make a metadata file, for a new replica and for a longer ring. They block.</summary>
+/// <summary>
+/// The steps that make a metadata file, for a new replica and for a longer ring. They block.
+/// </summary>
 internal static class MetadataFile
 {
     private const int ZeroBytes = 1 << 20;
@@ -34,7 +36,8 @@ internal static class MetadataFile
             }
 
             RandomAccess.Write(
-                file.SafeFileHandle, zeros.AsSpan(0, (int)Math.Min(ZeroBytes, superblock.FileBytes - at)), at);
+                file.SafeFileHandle, zeros.AsSpan(0, (int)Math.Min(ZeroBytes, superblock.FileBytes - at)),
+                at);
             if (at == 0)
             {
                 file.Flush(flushToDisk: true);
@@ -44,7 +47,9 @@ internal static class MetadataFile
         file.Flush(flushToDisk: true);
     }
 
-    /// <summary>Durably writes a state to an erased file, and then the superblocks that make it valid.</summary>
+    /// <summary>
+    /// Durably writes a state to an erased file, and then the superblocks that make it valid.
+    /// </summary>
     public static LogPosition Write(FileStream file, Superblock superblock, MetadataState state)
     {
         using MemoryMapping memory = MemoryMapping.Allocate(MetadataRecord.Bytes);

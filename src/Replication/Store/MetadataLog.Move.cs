@@ -8,7 +8,9 @@ public sealed partial class MetadataLog
 {
     private bool _mustPause;
 
-    /// <summary>Whether nothing is written, and <see cref="State"/> stays as it is, until it continues.</summary>
+    /// <summary>
+    /// Whether nothing is written, and <see cref="State"/> stays as it is, until it continues.
+    /// </summary>
     public bool IsPaused => _mustPause && _flight == Flight.None && !_isBatchOpen;
 
     /// <summary>Stops writing after the record or batch in flight. Entries are still queued.</summary>
@@ -25,10 +27,12 @@ public sealed partial class MetadataLog
         (_isFirst, _mustPause) = (true, false);
     }
 
-    /// <summary>Writes a state as the first records of an empty ring, and returns where its log ends.</summary>
+    /// <summary>
+    /// Writes a state as the first records of an empty ring, and returns where its log ends.
+    /// </summary>
     /// <param name="state">Only read, so a paused log may share it.</param>
     /// <param name="record">4096 bytes to work in.</param>
-    /// <param name="write">Writes a record at an offset of the metadata file. The caller syncs afterwards.</param>
+    /// <param name="write">Writes a record at an offset of the file, which the caller syncs.</param>
     internal static LogPosition WriteCheckpoint(
         MetadataState state, RingLayout layout, in IoBuffer record, Action<long, IoBuffer> write)
     {

@@ -1,5 +1,4 @@
 using Ublk.Uring;
-using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Replication.Store;

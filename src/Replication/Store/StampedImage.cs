@@ -54,7 +54,9 @@ internal sealed class StampedImage : IStampedImage, IDisposable
         }
     }
 
-    /// <summary>Takes the stamp to a <see cref="LongerRing"/>, and renames that; returns the former file.</summary>
+    /// <summary>
+    /// Takes the stamp to a <see cref="LongerRing"/>, and renames that; returns the former file.
+    /// </summary>
     public FileHandle MoveToLongerRing()
     {
         ImageStamp stamp = Load() ?? Found;

@@ -93,8 +93,10 @@ subtest 'disks' => sub {
     $plugin->volume_resize($storage, 'fast', $disk, 16 << 20, 0);
     is_deeply([$plugin->volume_size_info($storage, 'fast', $disk)], [16 << 20, 'raw', 16 << 20, undef]);
     is_deeply([grep { $plugin->volume_has_feature($storage, $_, 'fast', $disk) }
-        qw(snapshot clone template copy sparseinit rename)], [qw(copy sparseinit)]);
-    $plugin->free_image('fast', $storage, $_) for qw(vm-100-disk-1 vm-101-cloudinit vm-101-cloudinit);
+        qw(snapshot clone template copy sparseinit rename)], [qw(copy sparseinit rename)]);
+    is($plugin->rename_volume($storage, 'fast', 'vm-100-disk-1', 102), 'fast:vm-102-disk-0');
+    is_deeply(listed('fast', 102), ['fast:vm-102-disk-0'], 'a disk is given to another guest');
+    $plugin->free_image('fast', $storage, $_) for qw(vm-102-disk-0 vm-101-cloudinit vm-101-cloudinit);
     is_deeply(listed('fast'), ["fast:$disk"]);
 };
 

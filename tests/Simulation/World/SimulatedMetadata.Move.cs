@@ -14,7 +14,9 @@ internal sealed partial class SimulatedMetadata
     /// <summary>How often a kill or a power cut came during a move.</summary>
     public int MovesCutOff { get; private set; }
 
-    /// <summary>Begins a move. Each of its steps takes up to <paramref name="stepNs"/>, and may fail.</summary>
+    /// <summary>
+    /// Begins a move. Each of its steps takes up to <paramref name="stepNs"/>, and may fail.
+    /// </summary>
     /// <param name="record">4096 bytes to work in.</param>
     /// <param name="ended">Gets the end of the new log, or null after a failure.</param>
     public void Move(MetadataState state, IoBuffer record, long stepNs, Action<LogPosition?> ended)

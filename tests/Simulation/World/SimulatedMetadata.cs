@@ -130,7 +130,8 @@ internal sealed partial class SimulatedMetadata : IMetadataReader, INodeWatcher
     private void Begin(RingLayout layout)
     {
         long length = layout.OffsetOfVaultSlot(0) + StoreFormat.TrailerBytes;
-        (_pages, _known, Layout) = (_pools.RentImage(length), new Known?[length / PagePool.PageBytes], layout);
+        (_pages, _known, Layout) =
+            (_pools.RentImage(length), new Known?[length / PagePool.PageBytes], layout);
     }
 
     private void End(int number, int process, IoBuffer source)

@@ -266,7 +266,7 @@ public sealed class AdminCommandTests
     [InlineData("volume attach web --nbd x.sock", "an absolute path")]
     [InlineData("volume attach web --what", "there is no option '--what'")]
     [InlineData("volume set web", "no setting given")]
-    [InlineData("volume rename a b", "qublk: there is no command 'rename' (see 'qublk volume --help')")]
+    [InlineData("volume shrink a b", "qublk: there is no command 'shrink' (see 'qublk volume --help')")]
     [InlineData("volume remove-replica web x --yes", "Cannot parse argument 'x'")]
     [InlineData("token create --ttl 5", "'5' is not a valid duration; write a number with s, m, h or d")]
     [InlineData("token create --ttl 31d", "ttlSeconds: 2678400 is not in range 1 to 2592000")]

@@ -25,7 +25,9 @@ public sealed class AdminErrorTests
              "requiresDomains":true,"nodes":["a","b"]}
             """,
         ["POST /v1/volumes/web/attach"] = """{"node":"a","ublk":true,"nbd":"/x","takesOver":false}""",
-        ["POST /v1/volumes/web/detach"] = """{"isForced":true}""",
+        ["POST /v1/volumes/web/detach"] = """{"isForced":true,"holder":"a"}""",
+        ["POST /v1/volumes/web/rename"] = """{"name":"shop"}""",
+        ["PATCH /v1/volumes/web/labels"] = """{"labels":{"a":"b"},"expected":{"a":""}}""",
         ["POST /v1/volumes/web/move"] = """{"node":"a"}""",
         ["POST /v1/volumes/web/share"] = """{"node":"a"}""",
         ["POST /v1/volumes/web/unshare"] = """{"node":"a"}""",

@@ -84,6 +84,8 @@ internal sealed partial class FakeOperations
         routes.Map(
             NodeApi.UncordonNode, call => DoAsync($"cordon {call.Node} False", Cluster.Nodes[0], call));
         routes.Map(ClusterApi.Job, call => DoAsync($"job {call[JobId]} {call.After ?? 0}", NextJob(), call));
+        routes.Map(
+            ClusterApi.Watch, call => DoAsync($"watch {call.After}", new WatchView(7, true, [], []), call));
         routes.MapStream(ClusterApi.Events, EventsAsync);
     }
 
@@ -99,6 +101,10 @@ internal sealed partial class FakeOperations
         routes.Map(
             VolumeApi.CreateVolume, (call, request) => DoAsync($"create {Text(request)}", Answer, call));
         routes.Map(VolumeApi.DeleteVolume, call => DoAsync($"delete {call.Volume}", true, call));
+        routes.Map(VolumeApi.LabelVolume,
+            (call, change) => DoAsync($"label {call.Volume} {Text(change)}", Answer, call));
+        routes.Map(VolumeApi.RenameVolume,
+            (call, request) => DoAsync($"rename {call.Volume} {Text(request)}", Answer, call));
         routes.Map(VolumeApi.AttachVolume,
             (call, request) => DoAsync($"attach {call.Volume} {Text(request)}", Answer, call));
         routes.Map(VolumeApi.DetachVolume,

@@ -134,6 +134,8 @@ internal sealed class OpenApiDocument
         TypeCode.UInt32 or TypeCode.UInt64 =>
             Object(("type", "integer"), ("format", type.Name.ToLowerInvariant()), ("minimum", 0)),
         _ when type == typeof(DateTimeOffset) => Object(("type", "string"), ("format", "date-time")),
+        _ when type.GenericTypeArguments is [_, var value] =>
+            Object(("type", "object"), ("additionalProperties", SchemaOf(value))),
         _ when type.IsGenericType =>
             Object(("type", "array"), ("items", SchemaOf(type.GenericTypeArguments[0]))),
         _ => Named(type, () => RecordOf(AdminJson.Default.GetTypeInfo(type)!)),

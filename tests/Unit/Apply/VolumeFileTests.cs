@@ -55,7 +55,7 @@ public sealed class VolumeFileTests
                 Name = "db", SizeBytes = 1 << 30, BlockBytes = 512, HasChecksums = true,
                 Settings = new() { OnQuorumLoss = QuorumLossPolicy.Error },
                 Attachment = new AttachRequest { Node = "a", Nbd = "" },
-                Nodes = volume.Nodes, Lines = volume.Lines,
+                Nodes = volume.Nodes, Labels = volume.Labels, Lines = volume.Lines,
             },
             volume);
     }

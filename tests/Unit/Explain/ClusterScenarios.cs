@@ -47,6 +47,17 @@ internal static class ClusterScenarios
         new("backup-node-gone", "healthy", BackedUp(hours: 80, node: 9)),
         new("backup-node-away", "healthy", BackedUp(hours: 2, node: 9)),
         new("trial-restore-failed", "healthy", BackedUp(hours: 2, trial: "fsck ended with exit code 4")),
+        new("replicas-below-wanted", "degraded", Policies(new() { Goal = new(4, 3) })),
+        new("replicas-below-wanted-spare", "degraded",
+            Policies(new() { Goal = new(4, 3) }).Joined("delta", 4)),
+        new("replicas-above-wanted", "healthy", Policies(new() { Goal = new(2, 2) })),
+        new("scrub-overdue", "healthy",
+            Policies(new() { Scrub = new(86_400, Now.AddDays(-5).ToUnixTimeMilliseconds(), null) })),
+        new("limit-reached", "healthy", Policies(new() { Limits = new(500, 100 << 20, 0) })
+            .Writer(writer => writer with { IsLimited = true })),
+        new("local-pending", "healthy", Policies(new() { Local = LocalPolicy.Follow }).Joined("delta", 4)
+            .Record(record => record with { Attachment = record.Attachment! with { Node = 4 } })
+            .View(view => view with { Attachment = view.Attachment! with { Node = "delta" } })),
         new("filling", "detached",
             Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
         new("draining", "healthy",
@@ -75,6 +86,9 @@ internal static class ClusterScenarios
             },
         });
     }
+
+    private static FactsBuilder Policies(VolumePolicies policies) =>
+        Healthy.Record(record => record with { StoredPolicies = policies });
 
     private static FactsBuilder Maintained(string name, int hours) => Healthy.Node(name,
         node => node with { Standing = NodeStanding.Cordoned, MaintenanceSince = Now.AddHours(-hours) });

@@ -53,6 +53,11 @@ internal sealed class RandomFacts(int[] choices)
             Record = facts.Record with
             {
                 Filling = Among(null, null, "/an  image"),
+                StoredPolicies = Since() is not { } asked ? null : new VolumePolicies
+                {
+                    Goal = Among<ReplicaGoal?>(null, new(2, 2), new(5, 3)), Local = LocalPolicy.Follow,
+                    Scrub = new(3600, asked.ToUnixTimeMilliseconds(), null), Limits = new(100, 0, 0),
+                },
                 BackupSchedule = Since() is not { } set ? null : new BackupScheduleRecord
                 {
                     Repository = "/repo", MinuteOfDay = 0, Node = Among(1u, 2u, 77u),
@@ -146,7 +151,7 @@ internal sealed class RandomFacts(int[] choices)
             BlocksRepaired = Pick(3), BlocksNotRepaired = Pick(3), RegionsNotCompared = Pick(3),
             IsBrokenOff = Among(false, true),
         },
-        LacksLease = Among(false, false, false, true),
+        LacksLease = Among(false, false, false, true), IsLimited = Among(false, true),
     };
 
     private int Pick(int below) => _next < choices.Length ? choices[_next++] % below : 0;

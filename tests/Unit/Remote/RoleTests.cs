@@ -20,13 +20,12 @@ public sealed class RoleTests
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
         "GET /v1/upgrade", "GET /v1/snapshots", "GET /v1/volumes/{name}/snapshots",
-        "GET /v1/volumes/{name}/snapshots/{snapshot}",
+        "GET /v1/volumes/{name}/snapshots/{snapshot}", "GET /v1/watch",
     ];
 
     private static readonly string[] s_operate =
     [
         "POST /v1/volumes/{name}/attach", "POST /v1/volumes/{name}/detach", "POST /v1/volumes/{name}/move",
-        "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare",
         "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
         "POST /v1/nodes/{name}/maintain", "POST /v1/nodes/{name}/end-maintenance",
         "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",

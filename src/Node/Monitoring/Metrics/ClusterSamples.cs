@@ -13,7 +13,8 @@ internal static class ClusterSamples
         .Select(node => new Sample(MetricCatalog.NodeReachable, [node.Name], node.IsReachable ? 1 : 0))
         .Concat(observed.Nodes.Where(node => node.IsWitness)
             .Select(node => new Sample(MetricCatalog.Witness, [node.Name], 1)))
-        .Concat(observed.State.Volumes.SelectMany(volume => Of(observed.FactsOf(volume))));
+        .Concat(observed.State.Volumes.SelectMany(
+            volume => Of(observed.FactsOf(volume)).Concat(OfPolicies(volume))));
 
     public static IEnumerable<Sample> Of(VolumeFacts facts)
     {
@@ -51,6 +52,21 @@ internal static class ClusterSamples
                     Math.Min(regions * StoreFormat.RegionBytes, facts.View.SizeBytes));
             }
         }
+    }
+
+    private static IEnumerable<Sample> OfPolicies(VolumeRecord volume)
+    {
+        (string name, VolumePolicies policies) = (volume.Name, volume.Policies);
+        Sample[] all =
+        [
+            new(MetricCatalog.VolumeInfo, [name, volume.Id], 1),
+            new(MetricCatalog.WantedReplicas, [name], policies.Goal?.Replicas ?? 0),
+            new(MetricCatalog.Limit, [name, "requests"], policies.Limits.Iops),
+            new(MetricCatalog.Limit, [name, "bytes"], policies.Limits.BytesPerSecond),
+            .. policies.Labels?.Select(
+                label => new Sample(MetricCatalog.VolumeLabel, [name, label.Key, label.Value], 1)) ?? [],
+        ];
+        return all.Where(sample => sample.Value > 0);
     }
 
     // Exclusions count for one loss only: the next depends on the voters that are left by then.

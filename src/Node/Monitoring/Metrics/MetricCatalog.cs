@@ -89,6 +89,21 @@ internal static class MetricCatalog
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
 
+    public static Metric VolumeInfo { get; } = new(
+        "qublk_volume_info", Gauge, "Always 1; gives the ID, which stays when a volume is renamed.", "volume",
+        "id");
+
+    public static Metric VolumeLabel { get; } = new(
+        "qublk_volume_label", Gauge, "1 for each label of a volume.", "volume", "key", "value");
+
+    public static Metric WantedReplicas { get; } = new(
+        "qublk_volume_wanted_replicas", Gauge,
+        "The number of replicas that the cluster keeps, if one was set.", "volume");
+
+    public static Metric Limit { get; } = new(
+        "qublk_volume_limit", Gauge, "The requests or bytes that a volume may use in a second.", "volume",
+        "unit");
+
     /// <summary>What each node exports of itself.</summary>
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
@@ -101,6 +116,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfCluster { get; } =
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
+        VolumeInfo, VolumeLabel, WantedReplicas, Limit,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

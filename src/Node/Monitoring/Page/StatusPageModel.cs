@@ -41,7 +41,8 @@ internal sealed class StatusPageModel
     /// <summary>The cluster with some of its volumes, trouble first.</summary>
     /// <param name="filter">
     /// Words that must all match. A word matches a part of a volume's name, its health, the code of a
-    /// finding, or a replica's stage; node:NAME matches the volumes that this node stores or serves.
+    /// finding, or a replica's stage; node:NAME matches the volumes that this node stores or serves, and
+    /// KEY=VALUE those with this label.
     /// </param>
     /// <param name="limit">How many volumes at most.</param>
     public ClusterPage Select(string filter, int limit)
@@ -64,6 +65,8 @@ internal sealed class StatusPageModel
         ? row.Volume.Attachment?.Node == node || row.Volume.Replicas.Any(replica => replica.Node == node)
         : row.Volume.Name.Contains(word, StringComparison.Ordinal) || row.Volume.Health == word ||
             row.Findings.Any(finding => finding.Code == word) ||
+            row.Volume.Labels?.Any(label =>
+                word.Equals($"{label.Key}={label.Value}", StringComparison.OrdinalIgnoreCase)) == true ||
             row.Volume.Replicas.Any(replica => ValueWords.Of(replica.Stage) == word);
 }
 

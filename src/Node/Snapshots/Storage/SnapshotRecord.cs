@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -10,7 +11,7 @@ internal sealed record SnapshotRecord
 
     public required int Format { get; init; }
 
-    /// <summary>The name of its volume.</summary>
+    /// <summary>The name that its volume had when it was taken.</summary>
     public required string Volume { get; init; }
 
     /// <summary>The replica that took it. Its volume ID decides whose snapshot it is.</summary>
@@ -32,6 +33,9 @@ internal sealed record SnapshotRecord
 
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
+
+    /// <summary>The record with the name that its volume has now; null is a volume that is gone.</summary>
+    public SnapshotRecord Of(VolumeRecord? volume) => this with { Volume = volume?.Name ?? Volume };
 
     /// <summary>VOLUME@NAME.</summary>
     public override string ToString() => $"{Volume}@{Name}";

@@ -56,7 +56,7 @@ internal sealed partial class SnapshotStore
         var image = SavedImage.Open(files.Image, files.Versions);
         return await BeginAsync(new SnapshotLease
         {
-            Files = files, Volume = record.Volume, Replica = record.Replica, Image = image,
+            Files = files, Volume = Current(record).Volume, Replica = record.Replica, Image = image,
             Facts = FactsOf(HexIds.NextText(), image, default), Since = host.Time.GetUtcNow(),
         });
     }

@@ -209,9 +209,13 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
 
         await readers.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         kept.Files.Delete();
-        host.Tell(kept.Record.Volume, isAsked ? "snapshot-deleted" : "snapshot-dropped",
-            $"snapshot {kept.Record} on node {NodeName} {what}");
+        SnapshotRecord record = Current(kept.Record);
+        host.Tell(record.Volume, isAsked ? "snapshot-deleted" : "snapshot-dropped",
+            $"snapshot {record} on node {NodeName} {what}");
     }
+
+    private SnapshotRecord Current(SnapshotRecord record) =>
+        record.Of(host.Metadata.State.Volumes.FirstOrDefault(volume => volume.Id == record.Replica.Volume));
 
     private string FolderOf(ReplicaName replica) => host.Replicas.ImageOf(replica) + SnapshotFiles.Suffix;
 

@@ -214,7 +214,9 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
 
     void IReplicaEffects.SyncChecksums(ulong io) => throw new NotSupportedException();
 
-    void IReplicaEffects.GrowImage(ulong io, long sizeBytes) => throw new NotSupportedException();
+    void IReplicaEffects.GrowImage(ulong io, long sizeBytes)
+    {
+    }
 
     bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer)
     {

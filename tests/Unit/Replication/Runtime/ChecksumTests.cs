@@ -239,8 +239,6 @@ public sealed class ChecksumTests
         volume.CheckAll();
         Damage(volume, place: 0, (18 << 20) + 1000);
         volume.CheckAll();
-        VolumeGrowthException ring = volume.Refused(1L << 40);
-        Assert.Equal(VolumeGrowthError.NoSpace, ring.Error);
         volume.Stop();
         Assert.All(volume.Images, image => Assert.Equal(
             ChecksumFile.LengthOf(40 << 20), new FileInfo(ChecksumFile.PathOf(image)).Length));

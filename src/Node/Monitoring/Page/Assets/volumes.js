@@ -121,9 +121,16 @@ function details(volume, findings) {
   const { attachment, replicas } = volume;
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd],
+    ['Access', attachment?.requested?.isReadOnly && 'read-only'],
     ['Write quorum', `${volume.writeQuorum} of ${replicas.filter(replica => replica.decides).length}`],
     ['Failover', volume.failover], ['Degrade', volume.degrade],
     ['Checksums', volume.hasChecksums ? 'on' : 'off'],
+    ['Wanted replicas', volume.wantedReplicas && `${volume.wantedReplicas}`], ['Local replica', volume.local],
+    ['Scrub', volume.scrubSeconds && `every ${duration(volume.scrubSeconds)}`],
+    ['Request limit', volume.limitIops && `${volume.limitIops.toLocaleString('en')}/s`],
+    ['Bandwidth limit', volume.limitBytesPerSecond && `${bytes(volume.limitBytesPerSecond)}/s`],
+    ['Deletion', volume.isProtected && 'protected'],
+    ['Labels', Object.entries(volume.labels ?? {}).map(label => label.join('=')).join(', ')],
     ['If one more replica is lost', nextLosses[volume.nextLoss]],
   ];
   return h('div', { key: 'details', class: 'details' },

@@ -1,0 +1,178 @@
+using System.CommandLine;
+using Ublk.Cli.Apply;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Cli.Volume;
+
+/// <summary>Commands that attach, detach and move a volume.</summary>
+internal sealed class VolumeAttachCommands(CompletionNames names)
+{
+    // How long a volume may be detached in the middle of a move.
+    private static readonly TimeSpan s_moveGap = TimeSpan.FromSeconds(3);
+
+    public Command Attach()
+    {
+        Argument<string> name = names.Volume();
+        Option<string?> node = names.NodeOption("Node to attach the volume to (default: this node)");
+        var ublk = new Option<bool>("--ublk")
+        {
+            Description = "Attach as a block device (the default unless --nbd is given)",
+        };
+        var nbd = new Option<string?>("--nbd")
+        {
+            Description = "Serve NBD clients on a unix socket or TCP port of that node (0.0.0.0:PORT or " +
+                "[::]:PORT for all its addresses). Without a value, use the default socket (then put this " +
+                "option after NAME)",
+            HelpName = "SOCKET|HOST:PORT",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        var takeOver = new Option<bool>("--takeover")
+        {
+            Description = "Take the volume over from a failed node; if that node is still running, it is " +
+                "cut off, and users of the volume there get errors",
+        };
+        Option<string?> holder =
+            Holder("With --takeover: refuse if another node than NODE has the volume");
+        var readOnly =
+            new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
+        var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
+        {
+            name, node, ublk, nbd, readOnly, takeOver, holder, AdminVerb.Yes,
+        };
+        var tls = new TlsFileOptions();
+        tls.AddTo(command, nbd);
+        return command.Changes(async session =>
+        {
+            string volume = RequestRules.Volume(session.Value(name));
+            bool hasNbd = session.Parse.GetResult(nbd) is not null;
+            ExportTlsFiles? files = tls.Read(session.Parse);
+            AttachRequest request = RequestRules.Checked(new AttachRequest
+            {
+                Node = session.Value(node),
+                Ublk = session.Value(ublk) || !hasNbd,
+                Nbd = hasNbd ? session.Value(nbd) ?? "" : null,
+                TlsCert = files?.Certificate,
+                TlsKey = files?.Key,
+                TlsCa = files?.Authority,
+                TakesOver = session.Value(takeOver),
+                Holder = session.Value(holder),
+                IsReadOnly = session.Value(readOnly) ? true : null,
+            });
+            return await AttachAsync(session, volume, request);
+        });
+    }
+
+    public Command Detach()
+    {
+        Argument<string> name = names.Volume();
+        var force = new Option<bool>("--force")
+        {
+            Description = "Detach even if the volume is in use (its users get errors) or its " +
+                "node is unreachable",
+        };
+        Option<string?> holder = Holder("Refuse if another node than NODE has the volume");
+        var command = new Command("detach", "Detach a volume from its node")
+        {
+            name, force, holder, AdminVerb.Yes,
+        };
+        return command.Changes(
+            async session =>
+            {
+                string volume = RequestRules.Volume(session.Value(name));
+                bool isForced = session.Value(force);
+                if (isForced)
+                {
+                    session.Confirm(
+                        $"volume {volume} will be detached by force; its users get errors", "volume", volume);
+                }
+
+                return await VolumeCommands.ChangeAsync(
+                    session, volume,
+                    () => session.Cluster.CallAsync(
+                        VolumeApi.DetachVolume.For(volume),
+                        new DetachRequest(isForced) { Holder = session.Value(holder) }, session.Ended),
+                    view => view.Attachment is null, _ => $"{volume} is detached");
+            });
+    }
+
+    public Command Move()
+    {
+        Argument<string> name = names.Volume();
+        var node = new Argument<string>("NODE") { Description = "Node to move the volume to" };
+        node.CompletionSources.Add(_ => names.Nodes);
+        return new Command("move",
+            "Detach a volume and attach it to another node with the same options")
+        {
+            name, node,
+        }.Changes(async session =>
+        {
+            string volume = session.Value(name);
+            VolumeView? before = await session.BeforeAsync(volume);
+            return await AttachedAsync(
+                session, before, await MoveAsync(session, volume, session.Value(node)));
+        });
+    }
+
+    private static async Task<int> AttachAsync(AdminSession session, string volume, AttachRequest request)
+    {
+        if (request.TakesOver)
+        {
+            session.Confirm($"volume {volume} will be taken from its current node", "volume", volume);
+        }
+
+        VolumeView? before = await session.BeforeAsync(volume);
+        VolumeView view =
+            await session.Cluster.CallAsync(VolumeApi.AttachVolume.For(volume), request, session.Ended);
+        if (request.TlsCert is null &&
+            NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
+            address!.WarningWithoutTls() is { } warning)
+        {
+            session.Output.Remark($"qublk: {warning}");
+        }
+
+        return await AttachedAsync(session, before, view);
+    }
+
+    private Option<string?> Holder(string description)
+    {
+        var holder = new Option<string?>("--holder") { Description = description, HelpName = "NODE" };
+        holder.CompletionSources.Add(_ => names.Nodes);
+        return holder;
+    }
+
+    private static async Task<VolumeView> MoveAsync(AdminSession session, string volume, string node)
+    {
+        try
+        {
+            return await session.Cluster.CallAsync(
+                VolumeApi.MoveVolume.For(volume), new MoveRequest(node), session.Ended);
+        }
+        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
+        {
+            // A concurrent run may be making the same move.
+            using var wait = new CommandWait(session);
+            VolumeView? now = await wait.BrieflyAsync(
+                () => Idempotency.FindAsync(
+                    () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended)),
+                view => view is { Attachment: null }, s_moveGap);
+            if (now?.Attachment?.Node != node)
+            {
+                throw;
+            }
+
+            return now;
+        }
+    }
+
+    // If much data must be copied first, the node continues in the background, and this command polls.
+    private static async Task<int> AttachedAsync(AdminSession session, VolumeView? before, VolumeView after)
+    {
+        using var wait = new CommandWait(session);
+        bool isChanged = before?.Attachment is not { } old || !old.HasFrontends() ||
+            old.Node != after.Attachment?.Node;
+        return session.Answer(
+            isChanged, await session.SettleAsync(wait, after, isAttached: true),
+            AdminJson.Default.VolumeView, (view, output) => output.Say(AdminTables.Attached(view)));
+    }
+}

@@ -1,0 +1,166 @@
+using System.CommandLine;
+using System.Globalization;
+using Ublk.Cli.Apply;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.Cli.Volume;
+
+/// <content>The settings of <see cref="PolicySettings"/>. A default is not shown.</content>
+internal abstract partial class VolumeSetting
+{
+    private const string None = "none";
+    private const long DaySeconds = 86_400;
+
+    private static (string Word, long Seconds)[] ScrubWords =>
+        [("never", 0), ("daily", DaySeconds), ("weekly", 7 * DaySeconds), ("monthly", 30 * DaySeconds)];
+
+    private static VolumeSetting[] Policies() =>
+    [
+        new Policy<LocalPolicy>(
+            "local", new("stay|follow", "stay or follow", ValueWords.Read<LocalPolicy>, ValueWords.Of),
+            "The replicas stay where they are (the default), or one follows the volume to its attached node",
+            one => one.Local, (one, value) => one with { Local = value })
+        {
+            Row = view => view.Local is null ? null : ("local", "a replica follows it to its attached node"),
+        },
+        new Policy<long>(
+            "scrub",
+            new("WHEN", "never, daily, weekly, monthly, or a duration such as 14d", ScrubOf, ScrubWord),
+            "How often the cluster scrubs it: never (the default), daily, weekly, monthly, or a duration",
+            one => one.ScrubSeconds, (one, value) => one with { ScrubSeconds = value })
+        {
+            Row = view => view.ScrubSeconds is not { } seconds ? null : ("scrub",
+                $"every {Durations.Format(seconds)}; the next " +
+                $"{(view.IsScrubOverdue == true ? "was" : "is")} due at {view.ScrubDueAt:u}"),
+        },
+        new Policy<long>(
+            "limit-iops", Amount("N", "a whole number", CountOf, count => $"{count}"),
+            "The most reads and writes in a second, or none (the default)",
+            one => one.LimitIops, (one, value) => one with { LimitIops = value })
+        {
+            Row = LimitRow,
+        },
+        new Policy<long>(
+            "limit-bandwidth", Amount("SIZE", "a size such as 100M", BandwidthOf, VolumeExport.SizeText),
+            "The most bytes read and written in a second, with K, M, G; or none (the default)",
+            one => one.LimitBytesPerSecond, (one, value) => one with { LimitBytesPerSecond = value })
+        {
+            Row = _ => null,
+        },
+        new Policy<long>(
+            "limit-burst", Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord),
+            "For how long the volume saves up what it does not use of its limits, or none (the default)",
+            one => one.LimitBurstSeconds, (one, value) => one with { LimitBurstSeconds = value })
+        {
+            Row = _ => null,
+        },
+        new Policy<bool>(
+            "protection", new("on|off", "on or off", FileFields.TruthOf, isOn => isOn ? "on" : "off"),
+            "Whether the volume's deletion is refused (default: off)",
+            one => one.IsProtected, (one, value) => one with { IsProtected = value })
+        {
+            Row = view => view.IsProtected is null ? null : ("protection", "it cannot be deleted"),
+        },
+    ];
+
+    private static (string, string)? LimitRow(VolumeView view) =>
+        PolicyCauses.Describe(view.LimitIops ?? 0, view.LimitBytesPerSecond ?? 0) is not { } limits ? null
+        : ("limit", limits + (view.LimitBurstSeconds is { } burst
+            ? $", saved up for {Durations.Format(burst)}" : ""));
+
+    private static Form<long> Amount(
+        string helpName, string expected, Func<string, long?> read, Func<long, string> write) =>
+        new($"{helpName}|{None}", $"{expected}, or {None}", text => text is None or "0" ? 0 : read(text),
+            amount => amount == 0 ? None : write(amount));
+
+    private static long? CountOf(string text) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
+
+    private static long? BandwidthOf(string text) =>
+        Sizes.TryParse(text.EndsWith("/s", StringComparison.Ordinal) ? text[..^2] : text, out long bytes)
+            ? bytes : null;
+
+    private static long? SecondsOf(string text) =>
+        Durations.TryParse(text, out long seconds) ? seconds : null;
+
+    private static string DurationWord(long seconds) => seconds % DaySeconds == 0 ? $"{seconds / DaySeconds}d"
+        : seconds % 3600 == 0 ? $"{seconds / 3600}h" : seconds % 60 == 0 ? $"{seconds / 60}m" : $"{seconds}s";
+
+    private static long? ScrubOf(string text) =>
+        Array.Find(ScrubWords, one => one.Word == text) is (not null, long seconds) ? seconds
+            : SecondsOf(text);
+
+    private static string ScrubWord(long seconds) =>
+        Array.Find(ScrubWords, one => one.Seconds == seconds).Word ?? DurationWord(seconds);
+
+    /// <summary>How a value is written.</summary>
+    /// <param name="Expected">What to write instead of a wrong text.</param>
+    /// <param name="Read">Gets the text in lower case, and returns null if it is wrong.</param>
+    private sealed record Form<T>(
+        string HelpName, string Expected, Func<string, T?> Read, Func<T, string> Write)
+        where T : struct;
+
+    private sealed class Policy<T> : VolumeSetting where T : struct
+    {
+        private readonly Form<T> _form;
+        private readonly string _help;
+        private readonly Func<PolicySettings, T?> _valueIn;
+        private readonly Func<PolicySettings, T?, PolicySettings> _with;
+
+        public Policy(
+            string key, Form<T> form, string help, Func<PolicySettings, T?> valueIn,
+            Func<PolicySettings, T?, PolicySettings> with)
+            : base(key)
+        {
+            (_form, _help, _valueIn, _with) = (form, help, valueIn, with);
+            IsNamed = IsExported = view => valueIn(view) is not null;
+        }
+
+        public override Option NewOption() => new Option<T?>(OptionName)
+        {
+            Description = _help,
+            HelpName = _form.HelpName,
+            Arity = ArgumentArity.ExactlyOne,
+            CustomParser = result =>
+            {
+                T? value = Parse(result.Tokens[0].Value);
+                if (value is null)
+                {
+                    result.AddError(
+                        $"{OptionName}: '{result.Tokens[0].Value}' is not valid; write {_form.Expected}");
+                }
+
+                return value;
+            },
+        };
+
+        public override string WordOf(VolumeView volume) => _form.Write(_valueIn(volume) ?? default);
+
+        public override string? WordOf(VolumeSettings wanted) =>
+            _valueIn(wanted) is { } value ? _form.Write(value) : null;
+
+        // An older daemon does not know the member, and gives every volume the default.
+        public override VolumeRequest AddTo(VolumeRequest request, VolumeSettings wanted) =>
+            _valueIn(wanted) is { } value && !value.Equals(default(T)) ? (VolumeRequest)_with(request, value)
+                : request;
+
+        public override VolumeSettings UnlessIn(VolumeView volume, VolumeSettings wanted) =>
+            WordOf(wanted) == WordOf(volume) ? (VolumeSettings)_with(wanted, null) : wanted;
+
+        protected override VolumeSettings Read(ParseResult parse, VolumeSettings wanted) =>
+            (VolumeSettings)_with(wanted, parse.GetValue<T?>(OptionName));
+
+        protected override VolumeSettings Read(FileFields fields, VolumeSettings wanted)
+        {
+            T? value = fields.Parsed(Key, _form.Expected, Parse);
+            fields.Refuse(
+                Key, PolicyRules.ProblemOf(_with(new(), value).ApplyTo(VolumePolicies.None, nowMs: 0)));
+            return (VolumeSettings)_with(wanted, value);
+        }
+
+        private T? Parse(string text) => _form.Read(text.Trim().ToLowerInvariant());
+    }
+}

@@ -1,0 +1,47 @@
+using Ublk.Common;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>What a volume's wanted number of replicas may be.</summary>
+internal static class GoalRules
+{
+    /// <summary>The nodes that take replicas now, or will again.</summary>
+    public static int NodesOf(ClusterState state) => state.Nodes.Count(
+        node => node is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining });
+
+    /// <exception cref="CommandException">The cluster could never reach it.</exception>
+    public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state) =>
+        ClusterRules.ProblemOfQuorum(goal.Replicas, goal.WriteQuorum) is { } problem
+            ? throw new CommandException(ExitCode.Usage, problem)
+        : goal.Replicas <= NodesOf(state) ? goal
+        : throw new CommandException(ExitCode.Failure,
+            $"nothing was changed: {goal.Replicas} replicas need as many nodes, and the cluster has " +
+            $"{NodesOf(state)} for them; ask for fewer, or add a node")
+        {
+            Reason = Reasons.TooFewNodes,
+        };
+
+    /// <summary>
+    /// The fewest replicas that a new volume may begin with: as few as it would go on with.
+    /// </summary>
+    public static int LeastOf(ReplicaGoal goal, DegradePolicy degrade) => degrade == DegradePolicy.Auto
+        ? Math.Min(goal.WriteQuorum, goal.Replicas + 1 - goal.WriteQuorum) : goal.WriteQuorum;
+
+    /// <summary>
+    /// The goal after a change of the number or the quorum; null if the volume has no number.
+    /// </summary>
+    /// <exception cref="CommandException">The cluster could never reach it.</exception>
+    public static ReplicaGoal? After(ClusterState state, VolumeRecord volume, int? replicas, int? writeQuorum)
+    {
+        if ((replicas ?? volume.Policies.Goal?.Replicas) is not { } count)
+        {
+            return null;
+        }
+
+        ReplicaGoal before =
+            volume.Policies.Goal ?? new(volume.WholeGroup.Replicas.Count, volume.WholeGroup.WriteQuorum);
+        ReplicaGoal after =
+            before with { Replicas = count, WriteQuorum = writeQuorum ?? before.QuorumAt(count) };
+        return count > before.Replicas ? Checked(after, state) : after;
+    }
+}

@@ -1,0 +1,178 @@
+using System.Text.Json.Serialization;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>A replica of a volume.</summary>
+/// <param name="Id">Its number within the volume, never given out twice.</param>
+/// <param name="Incarnation">The incarnation of its store, 32 hexadecimal digits.</param>
+/// <param name="Node">The node that stores it.</param>
+/// <param name="Place">Its place among the volume's replicas, 0 to 13; free when it was removed.</param>
+internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int Place);
+
+/// <summary>Where a volume is attached.</summary>
+internal sealed record AttachmentRecord
+{
+    public required uint Node { get; init; }
+
+    /// <summary>Identifies the node's daemon process.</summary>
+    public required ulong Nonce { get; init; }
+
+    /// <summary>The first of the epochs that it was given last; there are
+    /// <see cref="ClusterRules.EpochsAtOnce"/> of them.</summary>
+    public required ulong Epoch { get; init; }
+
+    /// <summary>Whether it is a ublk device there.</summary>
+    public bool IsDevice { get; init; }
+
+    /// <summary>Its NBD address: a path or HOST:PORT; empty for the default socket; null for none.</summary>
+    public string? Nbd { get; init; }
+
+    /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
+    public SecureNbd? SecureNbd { get; init; }
+
+    /// <summary>Whether its frontends refuse writes.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsReadOnly { get; init; }
+
+    /// <summary>Where NBD clients find it, with TLS or without.</summary>
+    [JsonIgnore]
+    public string? NbdAddress => SecureNbd?.Address ?? Nbd;
+
+    /// <summary>Whether it has no frontend, because it only serves a change of the volume.</summary>
+    [JsonIgnore]
+    public bool IsTemporary => !IsDevice && NbdAddress is null;
+
+    /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
+    public string? Reason { get; init; }
+
+    /// <summary>
+    /// Writes up to this epoch are no news to its clients, because it shared the volume with their writer;
+    /// null if it never shared it.
+    /// </summary>
+    public ulong? SharedUpTo { get; init; }
+}
+
+/// <summary>A volume.</summary>
+internal sealed record VolumeRecord
+{
+    /// <summary>Its unique name.</summary>
+    public required string Name { get; init; }
+
+    /// <summary>The identifier that replicas use, 32 hexadecimal digits.</summary>
+    public required string Id { get; init; }
+
+    /// <summary>Logical block in bytes.</summary>
+    public required int BlockBytes { get; init; }
+
+    /// <summary>Whether replicas keep checksums.</summary>
+    public bool HasChecksums { get; init; }
+
+    public Acknowledgement Acknowledges { get; init; }
+
+    public QuorumLossPolicy OnQuorumLoss { get; init; }
+
+    public FailoverPolicy Failover { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public DegradePolicy Degrade { get; init; }
+
+    /// <summary>
+    /// The group that it returns to when its excluded replicas are whole again; null if none is excluded.
+    /// </summary>
+    public GroupRecord? Wanted { get; init; }
+
+    /// <summary>
+    /// Whether the metadata may have forgotten an exclusion: it was recovered, or <see cref="Degrade"/> was
+    /// switched on later. Then no replica is excluded until all have been in sync together.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsLatched { get; init; }
+
+    /// <summary>Whether the log accepts <see cref="ExcludeReplicas"/> for it.</summary>
+    [JsonIgnore]
+    public bool MayExclude => Degrade == DegradePolicy.Auto && !IsLatched;
+
+    /// <summary>Whether its writer may change the group: replicas may leave it, or are to return.</summary>
+    [JsonIgnore]
+    public bool MayRegroup => Degrade == DegradePolicy.Auto || Wanted is not null;
+
+    /// <summary>Its recent automatic failovers; null if it never had one.</summary>
+    public FailoverHistory? Failovers { get; init; }
+
+    public VolumeStanding Standing { get; init; }
+
+    /// <summary>All its replicas, including non-voting ones.</summary>
+    public required IReadOnlyList<ReplicaRecord> Replicas { get; init; }
+
+    /// <summary>Replicas that <see cref="AcceptLoss"/> has given up; null for none.</summary>
+    public IReadOnlyList<uint>? GivenUp { get; init; }
+
+    /// <summary>The highest number that a replica was given.</summary>
+    public required uint LastReplica { get; init; }
+
+    /// <summary>The newest configuration; a new writer starts with it.</summary>
+    public required ConfigurationRecord Configuration { get; init; }
+
+    /// <summary>Number of the newest configuration that replicas are known to have in force.</summary>
+    public required ulong InForce { get; init; }
+
+    /// <summary>Whether its configuration is joint, or not yet in force.</summary>
+    [JsonIgnore]
+    public bool IsChanging => Configuration.Next is not null || InForce != Configuration.Number;
+
+    /// <summary>The highest epoch that was given out.</summary>
+    public ulong Epoch { get; init; }
+
+    /// <summary>Where it is attached; null if detached.</summary>
+    public AttachmentRecord? Attachment { get; init; }
+
+    /// <summary>Its second node during a live migration; otherwise null.</summary>
+    public SharingRecord? Sharing { get; init; }
+
+    /// <summary>
+    /// The source of its first data, until all of them are in it; otherwise null. While it is set, the volume
+    /// gets no frontend and does not fail over.
+    /// </summary>
+    public string? Filling { get; init; }
+
+    /// <summary>Its scheduled snapshots; null for none.</summary>
+    public SnapshotScheduleRecord? SnapshotSchedule { get; init; }
+
+    /// <summary>Its scheduled backups; null for none.</summary>
+    public BackupScheduleRecord? BackupSchedule { get; init; }
+
+    /// <summary>The results of its last backups; null if none was recorded.</summary>
+    public BackupHistory? Backups { get; init; }
+
+    [JsonIgnore]
+    public VolumePolicies Policies => StoredPolicies ?? VolumePolicies.None;
+
+    /// <summary>The policies as they are stored; null for none.</summary>
+    [JsonPropertyName("policies")]
+    public VolumePolicies? StoredPolicies { get; init; }
+
+    /// <summary>Revision of the last change.</summary>
+    public required ulong Version { get; init; }
+
+    /// <summary>Whether a replica does not vote now, but is expected back.</summary>
+    public bool IsExcluded(uint replica) =>
+        Wanted?.Replicas.Contains(replica) == true && !Configuration.HasVoter(replica);
+
+    /// <summary>Whether a replica votes, or is expected back: it is no mere learner.</summary>
+    public bool IsWanted(uint replica) => Configuration.HasVoter(replica) || IsExcluded(replica);
+
+    /// <summary>The group with its excluded replicas, which is what an operator changes.</summary>
+    [JsonIgnore]
+    public GroupRecord WholeGroup => Wanted ?? Configuration.Group;
+
+    /// <summary>Whether a replica is where <see cref="LocalPolicy.Follow"/> wants one.</summary>
+    public bool IsFollowedBy(ReplicaRecord replica) =>
+        Policies.Local == LocalPolicy.Follow && Attachment?.Node == replica.Node;
+
+    /// <summary>Whether a node shares it, and does not have the turn.</summary>
+    public bool IsStandby(uint node) => Sharing?.Standby.Node == node;
+
+    /// <summary>Its frontends on a node, with the turn or without; null if it has none there.</summary>
+    public AttachmentRecord? AttachmentOn(uint node) =>
+        Attachment?.Node == node ? Attachment : IsStandby(node) ? Sharing!.Standby : null;
+}
