@@ -1,0 +1,46 @@
+# shellcheck shell=bash
+# Prepares three nodes on this host, with their data in $store. The caller mounts something there if it
+# wants to, and then calls begin.
+# shellcheck source=eng/lib/cluster.sh
+. eng/lib/cluster.sh
+
+# shellcheck disable=SC2034 # for cluster.sh
+qublk=$(realpath "${QUBLK_BINARY:-artifacts/qublk/qublk}") nodes=3
+export QUBLK_NO_NETNS=1
+files=$(realpath "$(mktemp -d -p "${DIRECTORY:-/var/tmp}" qublk-bench.XXXXXX)")
+# The live pages are in the run directories, which belong on a memory filesystem.
+cluster=$(mktemp -d -p /dev/shm qublk-bench.XXXXXX)
+store=$files/store
+mkdir "$store"
+trap 'cluster_end; wait; ! mountpoint -q "$store" || umount --lazy "$store"; rm -rf "$files" "$cluster"' EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+cluster_address() { echo "127.0.95.$1"; }
+
+fail() {
+    echo "eng/bench $(basename "$0"): $1" >&2
+    tail -n 20 "$files/log" "$cluster"/?/log >&2 || true
+    exit 1
+}
+
+# run COMMAND...: logs the output, which matters only after a failure.
+run() { "$@" >>"$files/log" 2>&1 || fail "$*"; }
+
+begin() {
+    local i
+    for i in 1 2 3; do
+        mkdir -m 700 "$store/$i" "$cluster/$i"
+        ln -s "$store/$i" "$cluster/$i/data"
+    done
+    run cluster_begin
+}
+
+# load VOLUME OPTION...: runs fio on the first 64 MiB of a volume that node 1 serves.
+load() {
+    run fio --name=load --ioengine=nbd --uri="nbd+unix:///$1?socket=$cluster/1/run/volumes/$1.nbd" --size=64M \
+        --time_based --output-format=json --output="$files/fio" "${@:2}"
+}
+
+# figure FILTER: a figure of the last load.
+figure() { sed -n '/^{/,$p' "$files/fio" | jq ".jobs[0] | $1"; }
