@@ -152,6 +152,9 @@ public sealed record VolumeOptions
     /// </summary>
     public long SilenceLimit { get; init; } = 500_000_000;
 
+    /// <summary>How long a write that has its quorum waits for the local replica, in ticks.</summary>
+    public long LocalLimit { get; init; } = 10_000_000_000;
+
     /// <summary>What happens while too few replicas are available.</summary>
     public QuorumLoss OnQuorumLoss { get; init; }
 

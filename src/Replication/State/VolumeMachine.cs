@@ -268,6 +268,7 @@ public sealed partial class VolumeMachine
             FailWhatWaits();
         }
 
+        _writes.LeaveHungLocal();
         _writes.CopyWhatIsWaitedFor();
         _writes.Pump(); // A replica that blocks the window may have reached the silence limit.
         Settle();

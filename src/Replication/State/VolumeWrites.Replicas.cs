@@ -96,6 +96,24 @@ internal sealed partial class VolumeWrites
         CountWhereWhole();
     }
 
+    /// <summary>Goes on without the local replica if its disk hangs, and the others are enough.</summary>
+    public void LeaveHungLocal()
+    {
+        if (!_replicas.Votes(_local) || !_replicas.InStream.Has(_local))
+        {
+            return;
+        }
+
+        ulong oldest = PositionFor(0) + 1;
+        if (oldest < Window.Next && _clock.Now - Window[oldest].SequencedAt > _options.LocalLimit &&
+            _replicas.Configuration.HasWriteQuorum(
+                Window[oldest].AppliedBy & _replicas.Counting.Without(_local)))
+        {
+            Leave(_local, LinkStage.Behind);
+            _effects.LeaveStream(_local, LeaveReason.TooSlow);
+        }
+    }
+
     /// <summary>Keeps nothing for replicas that are gone.</summary>
     public void KeepNothing()
     {

@@ -32,6 +32,18 @@ public sealed partial class ScheduleTests
         history.Done();
     }
 
+    private static void AHungLocalDiskIsLeftBehind(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(One);
+        history.SlowDisk(0, 60_000);
+        history.Write(One);
+        history.Pass(11_000);
+        ClusterHistory.Expect(history.OpenCount == 0, "the write is answered without the local replica");
+        history.ReadSucceeds(One);
+        history.SlowDisk(0, 1);
+    }
+
     // A region is read at its source; before that arrives, 2 is sent something newer.
     private static void ACopyDoesNotOverwriteANewerWrite(ClusterHistory history)
     {
