@@ -27,6 +27,9 @@ public sealed partial class Loop : IDisposable
     // User data of entries whose completion is ignored: no slot has the id 0.
     private const ulong NoOperation = 0;
 
+    // The collector reads the whole table, so a larger one is made only when it is reserved.
+    private const int FirstOperations = 1 << 18;
+
     private readonly SlotTable<Operation> _operations;
     private readonly LoopMailbox _mailbox = new(MailboxLimit);
     private readonly TimerQueue _timers = new();
@@ -49,7 +52,7 @@ public sealed partial class Loop : IDisposable
         Buffers = new BufferTable(Ring, options.BufferTableSlots);
         Files = new FileTable(Ring, options.FileTableSlots);
         _operations = new SlotTable<Operation>(
-            options.MaxOperations, $"operations of loop {options.Name}");
+            Math.Min(options.MaxOperations, FirstOperations), $"operations of loop {options.Name}");
         _wakeBuffer = MemoryMapping.Allocate(Environment.SystemPageSize);
         _wakeReader = new WakeReader(this);
         Reserve(1);
@@ -76,14 +79,18 @@ public sealed partial class Loop : IDisposable
     /// <exception cref="LoopFullException">The loop has too few slots left.</exception>
     public void Reserve(int operations)
     {
-        if (_reserved + operations > _operations.Capacity)
+        if (_reserved + operations > Options.MaxOperations)
         {
             throw new LoopFullException(
-                $"loop {Options.Name} has room for {_operations.Capacity - _reserved} more operations, " +
+                $"loop {Options.Name} has room for {Options.MaxOperations - _reserved} more operations, " +
                 $"{operations} are needed; use a smaller queue depth or another loop");
         }
 
         _reserved += operations;
+        if (_reserved > _operations.Capacity)
+        {
+            _operations.Grow(Math.Min(2 * _reserved, Options.MaxOperations));
+        }
     }
 
     /// <summary>Releases slots from <see cref="Reserve"/>.</summary>

@@ -13,8 +13,8 @@ public sealed class SlotTable<T> where T : struct
 {
     private const int None = -1;
 
-    private readonly Entry[] _entries;
     private readonly string _content;
+    private Entry[] _entries;
     private int _freeHead = None;
     private int _usedCount; // Later slots are untouched, so unused capacity costs no memory.
 
@@ -100,6 +100,14 @@ public sealed class SlotTable<T> where T : struct
         Entry[] entries = _entries;
         return (uint)index < (uint)entries.Length && entries[index].IsRented &&
             entries[index].Generation == (uint)(id >> 32);
+    }
+
+    /// <summary>Makes room for more. References to slots become invalid; indexes and ids stay.</summary>
+    internal void Grow(int capacity)
+    {
+        var larger = new Entry[capacity];
+        _entries.AsSpan(0, _usedCount).CopyTo(larger);
+        _entries = larger;
     }
 
     private int UseNext()

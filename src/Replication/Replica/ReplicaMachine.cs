@@ -27,6 +27,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private readonly ReplicaCopies _copies;
     private readonly ReplicaResync _resync;
     private readonly ReplicaSessions _sessions = new();
+    private readonly RangeOrder _order;
     private bool _isReady;
     private bool _isDead;
     private long _lastWriteAt;
@@ -67,7 +68,8 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
         _intents = new ReplicaIntents(_context);
         int firstPiece = options.MaxOperations, firstRead = firstPiece + ReplicaResync.MaxPieces;
-        var order = new RangeOrder(firstRead + options.MaxReads) { OnTurn = slot => OnTurn(slot, firstRead) };
+        RangeOrder order = _order =
+            new(firstRead + options.MaxReads) { OnTurn = slot => OnTurn(slot, firstRead) };
         _flushes = new ReplicaFlushes(_context, _progress);
         _promises = new ReplicaPromises(_context);
         _resync = new ReplicaResync(_context, _flushes, _intents, order, firstPiece)
@@ -235,6 +237,11 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         _writes.TryForRoom();
         _image.OnTick();
         Settle();
+        if (_sessions.Count == 0)
+        {
+            _writes.Trim();
+            _order.Trim();
+        }
     }
 
     void IMetadataLogEffects.WriteDurably(long offsetBytes, in IoBuffer record) =>

@@ -17,11 +17,11 @@ internal sealed partial class ReplicaWrites
     private readonly ReplicaProgress _progress;
     private readonly ReplicaIntents _intents;
     private readonly RangeOrder _order;
-    private readonly ReplicaOperation[] _operations;
     private readonly ulong _mask;
-    private readonly Queue<ulong> _marking;
-    private readonly Queue<ulong> _crowded;
+    private readonly Queue<ulong> _marking = new();
+    private readonly Queue<ulong> _crowded = new();
     private readonly ViewGate _views;
+    private ReplicaOperation[] _operations = []; // Empty at rest: a node may have thousands of replicas.
     private int _held;
     private ulong _heldFrom;
 
@@ -31,16 +31,12 @@ internal sealed partial class ReplicaWrites
     public ReplicaWrites(
         ReplicaContext context, ReplicaProgress progress, ReplicaIntents intents, RangeOrder order)
     {
-        int places = context.Options.MaxOperations;
         _context = context;
         _progress = progress;
         _intents = intents;
         _order = order;
         _views = new ViewGate(context);
-        _operations = new ReplicaOperation[places];
-        _mask = (ulong)places - 1;
-        _marking = new Queue<ulong>(places);
-        _crowded = new Queue<ulong>(places);
+        _mask = (ulong)context.Options.MaxOperations - 1;
     }
 
     /// <summary>Operations accepted and not done.</summary>
@@ -75,8 +71,24 @@ internal sealed partial class ReplicaWrites
     /// </summary>
     public bool IsOccupied(ulong sequence)
     {
+        if (_operations.Length == 0)
+        {
+            return false;
+        }
+
         ref ReplicaOperation operation = ref _operations[sequence & _mask];
         return operation.Stage != OperationStage.None && (Holds || operation.Sequence != sequence);
+    }
+
+    /// <summary>Frees its tables if they are empty.</summary>
+    public void Trim()
+    {
+        if (_operations.Length > 0 && Count + _marking.Count + _crowded.Count == 0)
+        {
+            _operations = [];
+            _marking.TrimExcess();
+            _crowded.TrimExcess();
+        }
     }
 
     /// <summary>Accepts an operation from the session; its message is already validated.</summary>
@@ -84,6 +96,12 @@ internal sealed partial class ReplicaWrites
     /// <returns>Null, or why the session has to end.</returns>
     public string? Accept(in Write write, in IoBuffer payload)
     {
+        if (_operations.Length == 0)
+        {
+            _operations = new ReplicaOperation[_mask + 1];
+            _ = (_marking.EnsureCapacity(_operations.Length), _crowded.EnsureCapacity(_operations.Length));
+        }
+
         ulong sequence = write.Sequence.Value;
         ulong highest = (Holds ? _heldFrom : _progress.Applied) + (ulong)_operations.Length;
         string? refusal = _context.RefusalOf(write, payload, Next, highest);
