@@ -122,7 +122,7 @@ groups:
           job:qublk_volume_finding:max{severity="warning",
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
             code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
-            code!~"metadata-no-leader|node-disk-nearly-full|node-certificate-expire[sd]",
+            code!~"metadata-no-leader|node-disk-(nearly-full|unwritable)|node-certificate-expire[sd]",
             code!~"backup-overdue|backup-failed|trial-restore-failed"}
         for: 1h
         annotations:
@@ -153,7 +153,11 @@ groups:
           command: systemctl start qublk
 
       - alert: QublkDiskNearlyFull
-        expr: min by (job, node) (qublk_disk_free_bytes / qublk_disk_size_bytes) < 0.1
+        expr: >-
+          min by (job, node) (
+            qublk_disk_free_bytes / qublk_disk_size_bytes
+            or qublk_node_disk_free_bytes / qublk_node_disk_size_bytes
+          ) < 0.1
         for: 5m
         labels:
           severity: warning
@@ -162,6 +166,17 @@ groups:
           summary: The disk of node {{ $labels.node }} has {{ $value | humanizePercentage }} free.
           description: Free some space on that disk. The command shows its usage and any orphan files.
           command: qublk node show {{ $labels.node }}
+
+      - alert: QublkDiskFailed
+        expr: max by (job, node, disk) (qublk_node_disk_state{state=~"read-only|failing|missing"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+          code: node-disk-unwritable
+        annotations:
+          summary: Disk {{ $labels.disk }} of node {{ $labels.node }} is read-only, failing or not mounted.
+          description: Repair or replace it. The cluster rebuilds its replicas if other disks can take them.
+          command: qublk disk list
 
       - alert: QublkCertificateExpires
         expr: min by (job, node) (qublk_certificate_expiry_timestamp_seconds) - time() < 14 * 86400

@@ -53,6 +53,10 @@ sub properties {
             minimum => 1,
             maximum => 7,
         },
+        'qublk-class' => {
+            description => 'Class of the disks that hold the replicas of each new disk; any unless it is set.',
+            type => 'string',
+        },
         'qublk-frontend' => {
             description => 'How QEMU reaches a disk: as a ublk device, or by NBD.',
             type => 'string',
@@ -65,7 +69,7 @@ sub properties {
 sub options {
     return {
         'qublk-frontend' => { optional => 1, fixed => 1 },
-        map { $_ => { optional => 1 } } qw(qublk-replicas nodes disable content shared bwlimit),
+        map { $_ => { optional => 1 } } qw(qublk-replicas qublk-class nodes disable content shared bwlimit),
     };
 }
 
@@ -238,9 +242,10 @@ sub alloc_image {
     $name ||= $class->find_free_diskname($storeid, $scfg, $vmid, $format);
     die "qublk: the name '$name' must begin with vm-$vmid-\n" if ($class->parse_volname($name))[2] != $vmid;
     my @replicas = $scfg->{'qublk-replicas'} ? ('--replicas', $scfg->{'qublk-replicas'}) : ();
+    my @class = $scfg->{'qublk-class'} ? ('--class', $scfg->{'qublk-class'}) : ();
     # Guests see sectors of 512 bytes.
     qublk('volume', 'create', volume_name($storeid, $name), '--size', int($kibibytes * 1024),
-        '--block-size', 512, '--allow-degraded', @replicas);
+        '--block-size', 512, '--allow-degraded', @replicas, @class);
     return $name;
 }
 

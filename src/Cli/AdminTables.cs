@@ -1,3 +1,4 @@
+using Ublk.Cli.Disk;
 using Ublk.Cli.Snapshot;
 using Ublk.Cli.Volume;
 using Ublk.Common;
@@ -133,6 +134,12 @@ internal static class AdminTables
             : $"{Sizes.Format(node.FreeBytes)} of {Sizes.Format(node.TotalBytes)} free" +
             (node.PromisedBytes is { } promised ? $", {Sizes.Format(promised)} promised to replicas" : ""));
         output.Row("disk", node.Disk ?? None);
+        if (node.Disks is { } disks and not [{ Name: DiskRecord.FirstName }])
+        {
+            IEnumerable<string> each = disks.Select(one => $"{one.Name} ({DiskCommands.StateOf(one)})");
+            output.Row("disks", Or(string.Join(", ", each)));
+        }
+
         output.Row("replicas", node.Replicas.ToString());
         output.Row("attached", node.Attachments.ToString());
         output.Row("certificate", node.CertificateExpiresAt is { } end
@@ -172,7 +179,8 @@ internal static class AdminTables
 
         output.Table(["VOLUME", "REPLICA", "FROM", "TO", "SIZE"], moves.Select(move => new[]
         {
-            move.Volume, $"{move.Replica}", move.From, move.To, Sizes.Format(move.SizeBytes),
+            move.Volume, $"{move.Replica}", Place(move.From, move.FromDisk), Place(move.To, move.ToDisk),
+            Sizes.Format(move.SizeBytes),
         }));
     }
 
@@ -274,7 +282,7 @@ internal static class AdminTables
         output.Say("");
         output.Table(["REPLICA", "NODE", "STAGE", "MISSING", "NOTE"], volume.Replicas.Select(replica => new[]
         {
-            replica.Id.ToString(), replica.Node,
+            replica.Id.ToString(), Place(replica.Node, replica.Disk),
             ValueWords.Of(replica.Stage) + (replica.Decides ? ""
                 : replica.IsExcluded == true ? ", excluded" : ", learning"),
             Missing([replica]), Note(replica),
@@ -335,16 +343,17 @@ internal static class AdminTables
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??
         $"an unknown volume ({Path.GetFileName(image)})";
 
-    private static IEnumerable<string> ProblemsOf(NodeView node) => new[]
-    {
-        node.Duplicate,
-        node.DiskProblem is not { } problem ? null
-            : $"the disk of node {node.Name} takes no new files, and so no new replicas ({problem})",
-    }.OfType<string>();
+    private static IEnumerable<string> ProblemsOf(NodeView node) => node.AllDisks()
+        .Where(disk => disk.Problem is not null)
+        .Select(disk => $"{disk.Title()} takes no new files, and so no new replicas ({disk.Problem})")
+        .Prepend(node.Duplicate).OfType<string>();
+
+    private static string Place(string node, string? disk) => disk is null ? node : $"{node}/{disk}";
 
     private static string State(NodeView node) =>
         (node.MaintenanceSince is null ? ValueWords.Of(node.Standing) : "maintenance") +
-        (!node.IsReachable ? ", no answer" : node.DiskProblem is null ? "" : ", disk unwritable");
+        (!node.IsReachable ? ", no answer"
+            : node.AllDisks().All(disk => disk.Problem is null) ? "" : ", disk unwritable");
 
     private static string Maintenance(NodeView node) =>
         $"since {node.MaintenanceSince:u}; end it with 'qublk node maintain {node.Name} --end'";

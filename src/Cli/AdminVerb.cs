@@ -17,6 +17,11 @@ internal sealed record AdminSession(
 
     public T Value<T>(Argument<T> argument) => Parse.GetRequiredValue(argument);
 
+    /// <summary>The name of the node that is asked.</summary>
+    public async Task<string> OwnNodeAsync() => (await Cluster.CallAsync(ClusterApi.Status, Ended)).Node ??
+        throw new CommandException(
+            ExitCode.NotFound, "this node belongs to no cluster; see 'qublk node init --help'");
+
     /// <summary>Prints the result as JSON or as text.</summary>
     public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show) =>
         Output.Answer(answer, AdminJson.ToShow(type), show);

@@ -7,6 +7,7 @@ using Ublk.Cli.Apply;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Bench;
 using Ublk.Cli.Capture;
+using Ublk.Cli.Disk;
 using Ublk.Cli.Doctor;
 using Ublk.Cli.Drill;
 using Ublk.Cli.Events;
@@ -40,6 +41,7 @@ internal sealed class QublkCommand
             ClusterCommands.Status(),
             ClusterCommands.Cluster(),
             new NodeCommands(_names).Build(),
+            new DiskCommands(_names).Build(),
             UpgradeCommands.Build(_names),
             TokenCommands.Build(),
             LoginCommands.Build(),

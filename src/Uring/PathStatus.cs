@@ -19,6 +19,12 @@ public static class PathStatus
     public static string? DeviceOf(string path) =>
         Read(path, out FileStatus status) >= 0 ? $"{status.DeviceMajor}:{status.DeviceMinor}" : null;
 
+    /// <summary>The block device at a path, as MAJOR:MINOR; null if it is something else.</summary>
+    public static string? BlockDeviceAt(string path) =>
+        Read(path, out FileStatus status) >= 0 &&
+        (status.Mode & FileStatus.TypeMask) == FileStatus.TypeBlockDevice
+            ? $"{status.DeviceMajorOfNode}:{status.DeviceMinorOfNode}" : null;
+
     /// <summary>Why the kernel would refuse to write to a path; null if it would not.</summary>
     public static string? WriteRefusalOf(string path)
     {

@@ -50,6 +50,14 @@ public static unsafe class ProcessSetup
         }
     }
 
+    /// <summary>The most files that the process may have open (RLIMIT_NOFILE).</summary>
+    public static long MaxOpenFiles()
+    {
+        const int OpenFiles = 7;
+        long* limits = stackalloc long[2];
+        return Libc.GetLimit(OpenFiles, limits) == 0 ? limits[0] : long.MaxValue;
+    }
+
     /// <summary>Whether the process runs as root.</summary>
     public static bool IsRoot => Libc.EffectiveUser() == 0;
 

@@ -149,6 +149,8 @@ public sealed class PolicyTests
                 (await cluster.Beta.AskAsync(words)).Refused(2, "runs an older program");
             }
 
+            (await cluster.Alpha.AskAsync("disk", "drain", "data")).Refused(6, "node beta runs an older");
+            Assert.Contains("beta", (await cluster.Beta.DoAsync("disk", "list")).Output);
             Assert.True((await cluster.Alpha.StatusAsync()).GetProperty("level").GetInt32() < 9);
         });
     }

@@ -103,6 +103,9 @@ public sealed class RepeatTests
             await RepeatAsync(one, other, line);
         }
 
+        await RepeatAsync(one, other, "disk drain data --node alpha");
+        await RepeatAsync(one, other, "disk remove data --node alpha --if-exists");
+        await RepeatAsync(one, one, $"disk add {one.Data} --class ssd");
         await RepeatAsync(one, other, "node balance", isNeeded: false);
         await RepeatAsync(one, other, "node clean gamma", isNeeded: false);
         await AlwaysAsync(one, "node rotate gamma");

@@ -17,6 +17,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-cluster-");
     private readonly TestNetwork? _network;
+    private readonly List<TestDisk> _added = [];
 
     static TestCluster() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
     {
@@ -189,6 +190,16 @@ internal sealed class TestCluster : IAsyncDisposable
         await Nodes[node].StartAsync();
     }
 
+    /// <summary>Gives a node one more disk, of 256 MiB.</summary>
+    public async Task<TestDisk> AddDiskAsync(TestNode node, string name, params string[] options)
+    {
+        var disk = new TestDisk(Path.Combine(Path.GetDirectoryName(node.Data)!, name));
+        _added.Add(disk);
+        await disk.MountExt4Async(512);
+        await node.DoAsync(["disk", "add", disk.Mount, .. options]);
+        return disk;
+    }
+
     /// <summary>A new join token.</summary>
     /// <param name="options">Options of the command.</param>
     public async Task<string> TokenAsync(params string[] options) =>
@@ -256,7 +267,8 @@ internal sealed class TestCluster : IAsyncDisposable
     public IReadOnlyList<string> ImagesOf(JsonElement volume) =>
     [
         .. volume.GetProperty("replicas").EnumerateArray().Select(replica => Path.Combine(
-            Nodes.First(node => node.Name == replica.GetProperty("node").GetString()).Data, "replicas",
+            Nodes.First(node => node.Name == replica.GetProperty("node").GetString())
+                .FolderOf(replica.Member("disk")?.GetString()),
             $"{volume.GetProperty("id").GetString()}-{replica.GetProperty("id").GetUInt32()}.img")),
     ];
 
@@ -304,12 +316,14 @@ internal sealed class TestCluster : IAsyncDisposable
             }
         }
 
+        // A daemon that waits for a frozen disk cannot be killed.
+        await Task.WhenAll(_added.Select(disk => disk.ThawAsync()));
         foreach (TestNode node in Nodes)
         {
             await node.DisposeAsync();
         }
 
-        foreach (IAsyncDisposable disk in (IAsyncDisposable[])[.. Disks, .. VolatileDisks])
+        foreach (IAsyncDisposable disk in (IAsyncDisposable[])[.. _added, .. Disks, .. VolatileDisks])
         {
             await disk.DisposeAsync();
         }

@@ -1,12 +1,19 @@
 namespace Ublk.Tests.Cluster;
 
-/// <summary>A filesystem in memory, so small that it can be filled. Needs root.</summary>
+/// <summary>A filesystem so small that it can be filled. Needs root.</summary>
 /// <param name="mount">Path of the directory where it is mounted.</param>
 internal sealed class TestDisk(string mount) : IAsyncDisposable
 {
     private bool _isMounted;
+    private bool _isFrozen;
 
-    private string Filler => Path.Combine(mount, "replicas", "filler");
+    public string Mount => mount;
+
+    // Nothing may be frozen, unmounted or filled that is not this test's.
+    private string Own => _isMounted ? mount : throw new InvalidOperationException($"{mount} is not mounted");
+
+    private string Filler =>
+        Path.Combine(Own, Directory.Exists($"{mount}/replicas") ? "replicas" : "", "filler");
 
     /// <summary>Mounts it.</summary>
     /// <param name="mebibytes">Its size.</param>
@@ -30,10 +37,42 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         await RunAsync("chmod", "700", mount);
     }
 
+    /// <summary>Mounts ext4 instead, on such a device.</summary>
+    public async Task MountExt4Async(int mebibytes)
+    {
+        _ = Directory.CreateDirectory(mount);
+        await RunAsync("truncate", "-s", $"{mebibytes}M", mount + ".ext4");
+        await RunAsync("mkfs.ext4", "-q", "-m", "0", mount + ".ext4");
+        await MountAgainAsync();
+    }
+
+    public async Task MountAgainAsync()
+    {
+        await RunAsync("mount", "-o", "loop,errors=remount-ro", mount + ".ext4", mount);
+        _isMounted = true;
+    }
+
+    /// <summary>Unmounts it lazily: open files go on working.</summary>
+    public async Task UnmountAsync()
+    {
+        await RunAsync("umount", "-l", Own);
+        _isMounted = false;
+    }
+
     /// <summary>Changes its mount options.</summary>
-    public Task RemountAsync(string options) => _isMounted
-        ? RunAsync("mount", "-o", $"remount,{options}", mount)
-        : throw new InvalidOperationException($"{mount} is not a disk of this test");
+    public Task RemountAsync(string options) => RunAsync("mount", "-o", $"remount,{options}", Own);
+
+    public Task FreezeAsync()
+    {
+        _isFrozen = true;
+        return RunAsync("fsfreeze", "--freeze", Own);
+    }
+
+    public async Task ThawAsync()
+    {
+        await (_isFrozen ? RunAsync("fsfreeze", "--unfreeze", Own) : Task.CompletedTask);
+        _isFrozen = false;
+    }
 
     /// <summary>Uses up the free space at once, but for some.</summary>
     /// <param name="bytes">What stays free.</param>
@@ -63,14 +102,7 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
     /// <summary>Frees that space again.</summary>
     public void MakeRoom() => File.Delete(Filler);
 
-    public async ValueTask DisposeAsync()
-    {
-        if (_isMounted)
-        {
-            _isMounted = false;
-            await RunAsync("umount", "-l", mount);
-        }
-    }
+    public ValueTask DisposeAsync() => _isMounted ? new(UnmountAsync()) : default;
 
     private static async Task RunAsync(params string[] command) => _ = (await Qublk.ProgramAsync(
         new Dictionary<string, string>(StringComparer.Ordinal), command)).Done();

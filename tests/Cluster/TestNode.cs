@@ -221,6 +221,10 @@ internal sealed class TestNode(string name, string address, string directory, st
     }
 
     /// <summary>The daemon's whole log.</summary>
+    /// <summary>The folder of the replicas on an added disk; or, for null, in the data directory.</summary>
+    public string FolderOf(string? disk) => disk is null ? Path.Combine(Data, "replicas")
+        : Directory.GetDirectories(Path.Combine(directory, disk), "qublk-*").Single();
+
     public string ReadLog() => File.Exists(Log) ? File.ReadAllText(Log) : "";
 
     // The state follows the program's name, which is in parentheses (proc_pid_stat(5)).

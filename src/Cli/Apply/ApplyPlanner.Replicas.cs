@@ -12,7 +12,10 @@ internal sealed partial class ApplyPlanner
 {
     private string ReplicasKey => _wanted.Nodes is null ? Key.Replicas : Key.Nodes;
 
-    private int DataNodes => _cluster.Nodes.Count(node => !node.IsWitness);
+    private int DataNodes => _cluster.Nodes.Count(node => !node.IsWitness && node.AllDisks().Count > 0);
+
+    private string? DiskClass =>
+        (_wanted.Settings.Class ?? _found?.Class) is { Length: > 0 } name ? name : null;
 
     // The cluster keeps this volume's number of replicas, so only that number changes. Returns its replicas.
     private List<ReplicaView> PlanGoal(VolumeView found)
@@ -111,7 +114,8 @@ internal sealed partial class ApplyPlanner
     {
         string[] nodes = [.. (_wanted.Nodes ?? []).Except(taken, StringComparer.Ordinal)];
         if (_wanted.Nodes is null && count > 0 &&
-            _room.Choose(taken, count, sizeBytes, _wanted.RequiresDomains, out nodes) is { } problem)
+            _room.Choose(taken, count, sizeBytes, DiskClass, _wanted.RequiresDomains, out nodes)
+                is { } problem)
         {
             int all = taken.Length + count;
             Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas,
@@ -120,7 +124,7 @@ internal sealed partial class ApplyPlanner
 
         foreach (string node in nodes)
         {
-            Refuse(ReplicasKey, _room.ProblemOf(node) ?? _room.Take(node, sizeBytes));
+            Refuse(ReplicasKey, _room.ProblemOf(node) ?? _room.Take(node, sizeBytes, DiskClass));
         }
 
         return nodes;

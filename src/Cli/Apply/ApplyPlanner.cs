@@ -182,7 +182,8 @@ internal sealed partial class ApplyPlanner
 
         foreach (ReplicaView replica in staying)
         {
-            Refuse(Key.Size, _room.Take(replica.Node, size - found.SizeBytes));
+            Refuse(Key.Size,
+                _room.Grow(replica.Node, replica.Disk ?? DiskRecord.FirstName, size - found.SizeBytes));
         }
 
         Add(StepKind.Resize, $"grow it from {ByteSize.Exact(found.SizeBytes)} to {ByteSize.Exact(size)}");

@@ -7,7 +7,7 @@ namespace Ublk.Cli.Apply;
 internal sealed class PlannedCapacity
 {
     private readonly ClusterState _state;
-    private readonly Dictionary<uint, NodeCapacity> _rooms;
+    private readonly List<NodeCapacity> _rooms;
     private readonly HashSet<uint> _maintained;
 
     public PlannedCapacity(ClusterView cluster)
@@ -22,23 +22,24 @@ internal sealed class PlannedCapacity
                 {
                     Id = node.Id, Name = node.Name, Address = node.Address, Domain = node.Domain,
                     Standing = node.Standing, IsWitness = node.IsWitness, Keys = [], Version = 0,
+                    StoredDisks = [.. node.AllDisks().Select(
+                        disk => new DiskRecord(disk.Name, disk.Path) { IsDraining = disk.IsDraining })],
                 }),
             ],
         };
         _maintained = [.. cluster.Nodes.Where(one => one.MaintenanceSince is not null).Select(one => one.Id)];
-        _rooms = cluster.Nodes.Where(node => node.IsReachable).ToDictionary(
-            node => node.Id,
-            node => new NodeCapacity(node.Id, node.FreeBytes, node.PromisedBytes ?? 0, node.DiskProblem));
+        _rooms = [.. cluster.Nodes.OrderBy(node => node.Id).SelectMany(node => node.Rooms())];
     }
 
     /// <summary>How many nodes take new replicas.</summary>
-    public int ActiveNodes => _state.Nodes.Count(node => node.TakesData);
+    public int ActiveNodes => _state.Nodes.Count(node => node.TakesReplicas);
 
     /// <summary>A node; null if there is none of that name.</summary>
     public NodeRecord? Find(string name) => _state.Nodes.FirstOrDefault(node => node.Name == name);
 
     /// <summary>Whether a node answers.</summary>
-    public bool IsReachable(string name) => Find(name) is { } node && _rooms.ContainsKey(node.Id);
+    public bool IsReachable(string name) =>
+        Find(name) is { } node && _rooms.Exists(room => room.Node == node.Id);
 
     /// <summary>The failure domain of a node.</summary>
     public string DomainOf(string name) =>
@@ -58,17 +59,23 @@ internal sealed class PlannedCapacity
         : $"node {name} is {ValueWords.Of(node.Standing)}; name another node, or run " +
         $"'qublk node uncordon {name}'";
 
-    /// <summary>
-    /// Takes room on a node, and says why it cannot; null if it can, or if the node is silent.
-    /// </summary>
-    public string? Take(string name, long bytes)
+    /// <summary>Takes room for a new replica. Says why not; null if it can, or the node is silent.</summary>
+    public string? Take(string name, long bytes, string? diskClass) =>
+        new DiskChoice(_state, _rooms, bytes, diskClass).Best.Where(room => room.Node == Find(name)?.Id)
+            .Select(room => room.Refusal is { } why ? $"node {name} {why}; see 'qublk disk list'"
+                : Grow(name, room.Disk, bytes)).FirstOrDefault();
+
+    /// <summary>Takes room on a disk. Says why not; null if it can, or its node is silent.</summary>
+    public string? Grow(string name, string disk, long bytes)
     {
-        if (Find(name) is not { } node || !_rooms.TryGetValue(node.Id, out NodeCapacity room))
+        int at = _rooms.FindIndex(room => room.Node == Find(name)?.Id && room.Disk == disk);
+        if (at < 0)
         {
             return null;
         }
 
-        _rooms[node.Id] = room with { PromisedBytes = room.PromisedBytes + bytes };
+        NodeCapacity room = _rooms[at];
+        _rooms[at] = room with { PromisedBytes = room.PromisedBytes + bytes };
         return room.ProblemOf(bytes, _state.Overcommit) is { } problem
             ? $"node {name} {problem}; {NodeCapacity.Remedy(room.OvercommitFor(bytes))}" : null;
     }
@@ -82,10 +89,11 @@ internal sealed class PlannedCapacity
     /// <param name="requiresDomains">Whether each needs a failure domain of its own.</param>
     /// <param name="chosen">The nodes; empty on failure.</param>
     public string? Choose(
-        IEnumerable<string> taken, int count, long bytes, bool requiresDomains, out string[] chosen)
+        IEnumerable<string> taken, int count, long bytes, string? diskClass, bool requiresDomains,
+        out string[] chosen)
     {
         string? problem = Placement.Choose(
-            _state, [.. _rooms.Values.OrderBy(room => room.Node)],
+            _state, new DiskChoice(_state, _rooms, bytes, diskClass).Best,
             [.. taken.Select(Find).OfType<NodeRecord>().Select(node => node.Id)], count, bytes,
             requiresDomains ? DomainSpread.Require : DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
         chosen = [.. nodes.Select(node => _state.Node(node)!.Name)];

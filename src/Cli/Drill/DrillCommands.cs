@@ -28,8 +28,11 @@ internal static class DrillCommands
         };
         without.CompletionSources.Add(_ => names.Nodes);
         return new Command("plan",
-            "Show what would happen to each volume if a node died now; changes nothing. Exit code 10 " +
-            "unless every volume stays writable or fails over by itself") { without }.Runs(async session =>
+            "Show what would happen to each volume if a node or a disk died now; changes nothing. Exit " +
+            "code 10 unless every volume stays writable or fails over by itself")
+        {
+            without,
+        }.Runs(async session =>
         {
             WhatIfView view = await session.Cluster.CallAsync(session.Value(without) is { } named
                 ? DrillApi.WhatIfNode.For(named) : DrillApi.WhatIf, session.Ended);

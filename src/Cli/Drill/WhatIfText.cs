@@ -10,18 +10,16 @@ internal static class WhatIfText
     {
         foreach (NodeLossView loss in view.Losses)
         {
-            output.Say($"if node {loss.Node} died now:" +
-                (loss.Volumes.Count == 0 ? " no volume is affected" : ""));
-            foreach (VolumeFateView fate in loss.Volumes.OrderByDescending(fate => fate.Outcome))
-            {
-                output.Say($"  volume {fate.Volume} {fate.Text}" +
-                    (fate.Command is { } command ? $"\n    {command}" : ""));
-            }
-
+            Show($"node {loss.Node} died", loss.Volumes, output);
             if (!loss.KeepsMetadata)
             {
                 output.Say("  the metadata has no majority: nothing can be attached, moved or created");
             }
+        }
+
+        foreach (DiskLossView loss in view.Disks ?? [])
+        {
+            Show($"disk {loss.Disk} of node {loss.Node} failed", loss.Volumes, output);
         }
 
         string[] needed =
@@ -31,5 +29,15 @@ internal static class WhatIfText
         ];
         output.Say(view.IsSafe ? "\nno volume would stop"
             : $"\nvolumes would stop without {string.Join(", or ", needed)}");
+    }
+
+    private static void Show(string loss, IReadOnlyList<VolumeFateView> volumes, Output output)
+    {
+        output.Say($"if {loss} now:" + (volumes.Count == 0 ? " no volume is affected" : ""));
+        foreach (VolumeFateView fate in volumes.OrderByDescending(fate => fate.Outcome))
+        {
+            output.Say($"  volume {fate.Volume} {fate.Text}" +
+                (fate.Command is { } command ? $"\n    {command}" : ""));
+        }
     }
 }

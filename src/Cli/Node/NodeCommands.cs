@@ -229,9 +229,7 @@ internal sealed class NodeCommands(CompletionNames names)
 
     private static async Task<string> ThisNodeAsync(AdminSession session) => session.Cluster.IsRemote
         ? throw new CommandException(ExitCode.Usage, "name the remote node: qublk node rotate NAME")
-        : (await session.Cluster.CallAsync(ClusterApi.Status, session.Ended)).Node ??
-        throw new CommandException(ExitCode.NotFound,
-            "this node belongs to no cluster, so it has no key; see 'qublk node init --help'");
+        : await session.OwnNodeAsync();
 
     private Argument<string> Name()
     {

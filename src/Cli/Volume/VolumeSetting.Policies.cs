@@ -12,6 +12,7 @@ namespace Ublk.Cli.Volume;
 internal abstract partial class VolumeSetting
 {
     private const string None = "none";
+    private const string AnyClass = "any";
     private const long DaySeconds = 86_400;
 
     private static (string Word, long Seconds)[] ScrubWords =>
@@ -25,6 +26,16 @@ internal abstract partial class VolumeSetting
             one => one.Local, (one, value) => one with { Local = value })
         {
             Row = view => view.Local is null ? null : ("local", "a replica follows it to its attached node"),
+        },
+        new Policy<ClassName>(
+            "class",
+            new($"NAME|{AnyClass}", $"a class of 'qublk disk list', or {AnyClass}", ClassOf,
+                one => one.Name ?? AnyClass),
+            "The class of the disks for its replicas, or any (the default); replicas on others move",
+            one => one.Class is { } name ? new ClassName(name == "" ? null : name) : null,
+            (one, value) => one with { Class = value is { } given ? given.Name ?? "" : null })
+        {
+            Row = view => view.Class is null ? null : ("class", view.Class),
         },
         new Policy<long>(
             "scrub",
@@ -76,6 +87,9 @@ internal abstract partial class VolumeSetting
         new($"{helpName}|{None}", $"{expected}, or {None}", text => text is None or "0" ? 0 : read(text),
             amount => amount == 0 ? None : write(amount));
 
+    private static ClassName? ClassOf(string text) =>
+        text == AnyClass ? new ClassName(null) : DiskRecord.ProblemOfClass(text) is null ? new(text) : null;
+
     private static long? CountOf(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
 
@@ -95,6 +109,9 @@ internal abstract partial class VolumeSetting
 
     private static string ScrubWord(long seconds) =>
         Array.Find(ScrubWords, one => one.Seconds == seconds).Word ?? DurationWord(seconds);
+
+    /// <param name="Name">Null for any.</param>
+    private readonly record struct ClassName(string? Name);
 
     /// <summary>How a value is written.</summary>
     /// <param name="Expected">What to write instead of a wrong text.</param>

@@ -28,7 +28,14 @@ internal sealed record TokenView(string Id, DateTimeOffset ExpiresAt, int UsesLe
 /// <param name="From">Its node.</param>
 /// <param name="To">The node of the new replica.</param>
 /// <param name="SizeBytes">Size of the volume.</param>
-internal sealed record ReplicaMoveView(string Volume, uint Replica, string From, string To, long SizeBytes);
+internal sealed record ReplicaMoveView(string Volume, uint Replica, string From, string To, long SizeBytes)
+{
+    /// <summary>The disk that it leaves; null for the node's data directory.</summary>
+    public string? FromDisk { get; init; }
+
+    /// <summary>The disk that it moves to; null for the node's data directory.</summary>
+    public string? ToDisk { get; init; }
+}
 
 /// <summary>A request to create a volume.</summary>
 internal sealed record VolumeRequest : PolicySettings

@@ -28,7 +28,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
         typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
-        typeof(WordConverter<LocalPolicy>),
+        typeof(WordConverter<LocalPolicy>), typeof(WordConverter<DiskState>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -45,6 +45,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(LabelChange))]
 [JsonSerializable(typeof(WatchView))]
 [JsonSerializable(typeof(NodeChange))]
+[JsonSerializable(typeof(DiskRequest))]
+[JsonSerializable(typeof(IReadOnlyList<DiskView>))]
 [JsonSerializable(typeof(AddressChange))]
 [JsonSerializable(typeof(CleanRequest))]
 [JsonSerializable(typeof(MaintenanceRequest))]

@@ -43,6 +43,9 @@ internal sealed record ReplicaView
     /// <summary>Why it is not in sync; null if it is in sync or the reason is unknown.</summary>
     public string? Problem { get; init; }
 
+    /// <summary>The name of its disk; null for the node's data directory.</summary>
+    public string? Disk { get; init; }
+
     /// <summary>Corruption found on its disk; null if there is none.</summary>
     public string? Damage { get; init; }
 

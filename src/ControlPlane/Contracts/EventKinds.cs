@@ -29,7 +29,7 @@ internal static class EventKinds
     [
         "daemon-started", "daemon-stopped", "node-begun", "node-moved", "node-removed", "key-rotated",
         "orphan-removed", "request", "request-failed", "volume-created", "volume-deleted", "volume-moved",
-        "volume-renamed", "shared", "unshared",
+        "volume-renamed", "disk-added", "disk-removed", "local-again", "shared", "unshared",
         "attached", "detached", "resumed", "configured", "hook", "scrubbed", "scrub-difference", "job-began",
         "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",

@@ -21,6 +21,9 @@ internal sealed record Heartbeat
     /// <summary>The command level of its program; 0 from an older release.</summary>
     public int Level { get; init; }
 
+    /// <summary>The names of its disks that do not work; null for none.</summary>
+    public IReadOnlyList<string>? BadDisks { get; init; }
+
     /// <summary>The nodes it has received heartbeats from, if it is a voter.</summary>
     public required IReadOnlyList<HeardNode> Heard { get; init; }
 

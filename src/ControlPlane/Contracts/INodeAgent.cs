@@ -11,7 +11,8 @@ namespace Ublk.ControlPlane.Contracts;
 internal interface INodeAgent
 {
     /// <summary>Returns the node's status report.</summary>
-    Task<NodeReport> ReportAsync(CancellationToken cancellationToken);
+    /// <param name="only">Limits it to what one volume needs; an older release tells everything.</param>
+    Task<NodeReport> ReportAsync(CancellationToken cancellationToken, ReportScope? only = null);
 
     /// <summary>Creates and serves a replica; does nothing if a matching one exists.</summary>
     Task MakeReplicaAsync(PeerReplicaRequest order, CancellationToken cancellationToken);

@@ -78,13 +78,13 @@ internal sealed record NodeView
     /// <summary>The command level of its program, as last reported; absent if that is unknown.</summary>
     public int? Level { get; init; }
 
-    /// <summary>Free bytes in its data directory; 0 while it does not answer.</summary>
+    /// <summary>Free bytes on its disks; 0 while it does not answer.</summary>
     public long FreeBytes { get; init; }
 
-    /// <summary>Size of the filesystem of its data directory; 0 while it does not answer.</summary>
+    /// <summary>Size of its disks; 0 while it does not answer.</summary>
     public long TotalBytes { get; init; }
 
-    /// <summary>Bytes used on that filesystem by all files; null while it does not answer.</summary>
+    /// <summary>Bytes used on its disks by all files; null while it does not answer.</summary>
     public long? UsedBytes { get; init; }
 
     /// <summary>
@@ -95,6 +95,9 @@ internal sealed record NodeView
     /// <summary>Number of replicas on it, according to the metadata.</summary>
     public required int Replicas { get; init; }
 
+    /// <summary>The most replicas that it takes; absent if it does not tell.</summary>
+    public int? MaxReplicas { get; init; }
+
     /// <summary>Number of volumes attached to it, according to the metadata.</summary>
     public required int Attachments { get; init; }
 
@@ -104,7 +107,7 @@ internal sealed record NodeView
     /// <summary>Why renewal of its certificate keeps failing; null if there is no problem.</summary>
     public string? CertificateProblem { get; init; }
 
-    /// <summary>Why its disk takes no new files, and so no new replicas; null if it does.</summary>
+    /// <summary>Why its disks take no new files, and so no new replicas; null if one does.</summary>
     public string? DiskProblem { get; init; }
 
     /// <summary>Names both daemons, if a second one had its identity in the last hour; else null.</summary>
@@ -118,6 +121,33 @@ internal sealed record NodeView
 
     /// <summary>Results of the disk check when it joined; null while it does not answer.</summary>
     public string? Disk { get; init; }
+
+    /// <summary>Its disks; may be null if it has only its data directory.</summary>
+    public IReadOnlyList<DiskView>? Disks { get; init; }
+
+    /// <summary>Its disks, also if it does not tell them apart.</summary>
+    public IReadOnlyList<DiskView> AllDisks() => Disks ??
+    [
+        new DiskView
+        {
+            Node = Name, Name = DiskRecord.FirstName, Problem = DiskProblem, Replicas = Replicas,
+            State = !IsReachable ? null : DiskProblem is null ? DiskState.Ok : DiskState.ReadOnly,
+            FreeBytes = FreeBytes, TotalBytes = TotalBytes, PromisedBytes = PromisedBytes ?? 0,
+        },
+    ];
+
+    /// <summary>A disk by its name; null if it has none.</summary>
+    public DiskView? DiskOf(string name) => AllDisks().FirstOrDefault(disk => disk.Name == name);
+
+    /// <summary>Its disks as places for replicas; none if it does not answer.</summary>
+    public IEnumerable<NodeCapacity> Rooms() => !IsReachable ? [] : AllDisks()
+        .Select(disk => new NodeCapacity(Id, disk.FreeBytes, disk.PromisedBytes, disk.Problem)
+        {
+            Disk = disk.Name, Class = disk.Class,
+            Refusal = disk.IsDraining ? $"has a disk that is being drained ({disk.Name})"
+                : Replicas >= MaxReplicas ? ReplicaLimit.RefusalAt(MaxReplicas.Value) : null,
+        })
+        .DefaultIfEmpty(new NodeCapacity(Id, 0) { Refusal = "has no disk" });
 }
 
 /// <summary>A request to change a node's addresses; null leaves one unchanged.</summary>

@@ -9,6 +9,8 @@ internal sealed record PathParameter(string Name, Func<string?, string> Check)
 
     public static PathParameter NodeName { get; } = new("name", RequestRules.Node);
 
+    public static PathParameter DiskName { get; } = new("disk", name => RequestRules.Name("disk", name));
+
     public static PathParameter TokenId { get; } = new("id", RequestRules.Token);
 
     public static PathParameter ReplicaId { get; } = new("id", text => $"{RequestRules.Replica(text)}");

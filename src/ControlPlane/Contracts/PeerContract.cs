@@ -44,6 +44,10 @@ internal sealed record PeerSpaceRequest(ReplicaName Name, long SizeBytes);
 /// <param name="Volume">Its name.</param>
 internal sealed record PeerScrubRequest(string Volume);
 
+/// <summary>Asks for a report without orphans and without the replicas of other volumes.</summary>
+/// <param name="Volume">The volume's ID; empty for none.</param>
+internal sealed record ReportScope(string Volume);
+
 /// <summary>A request to rotate a node's key, in two steps so that peers accept it throughout.</summary>
 /// <param name="Certificate">PEM certificate for the new key; null generates the key.</param>
 internal sealed record PeerRenewRequest(string? Certificate);
@@ -225,6 +229,9 @@ internal sealed record NodeReport
 
     public string? Disk { get; init; }
 
+    /// <summary>Its disks, of which the figures above are the sums; null from an older release.</summary>
+    public IReadOnlyList<DiskView>? Disks { get; init; }
+
     /// <inheritdoc cref="NodeView.DiskProblem"/>
     public string? DiskProblem { get; init; }
 
@@ -239,6 +246,9 @@ internal sealed record NodeReport
 
     /// <summary>The disk space that the orphans use; null from an older release.</summary>
     public long? OrphanBytes { get; init; }
+
+    /// <summary>The most replicas that it takes; null from an older release.</summary>
+    public int? MaxReplicas { get; init; }
 
     /// <summary>Whether it keeps files that may be the last copy, whatever it is asked.</summary>
     public bool DecidesRemovals { get; init; }
@@ -333,6 +343,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(PeerAttachRequest))]
 [JsonSerializable(typeof(PeerDetachRequest))]
 [JsonSerializable(typeof(PeerScrubRequest))]
+[JsonSerializable(typeof(ReportScope))]
 [JsonSerializable(typeof(PeerRenewRequest))]
 [JsonSerializable(typeof(PeerRenewResponse))]
 [JsonSerializable(typeof(AttachmentReport))]

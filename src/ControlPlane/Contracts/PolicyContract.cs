@@ -11,6 +11,9 @@ internal record PolicySettings
     /// <summary>Whether a replica follows the volume to its attached node; the default is stay.</summary>
     public LocalPolicy? Local { get; init; }
 
+    /// <summary>The class of the disks for its replicas; empty for any, the default.</summary>
+    public string? Class { get; init; }
+
     /// <summary>The seconds between scheduled scrubs, from 10 to 366 days; 0 for none, the default.</summary>
     public long? ScrubSeconds { get; init; }
 
@@ -35,6 +38,7 @@ internal record PolicySettings
     public VolumePolicies ApplyTo(VolumePolicies before, long nowMs) => before with
     {
         Local = Local ?? before.Local,
+        Class = Class == "" ? null : Class ?? before.Class,
         Scrub = ScrubSeconds is not { } seconds || seconds == before.Scrub?.EverySeconds ? before.Scrub
             : seconds == 0 ? null : new ScrubSchedule(seconds, nowMs, before.Scrub?.LastMs),
         Limits = new IoLimits(

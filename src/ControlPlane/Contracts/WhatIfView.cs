@@ -14,7 +14,17 @@ internal enum WhatIfOutcome
 /// <summary>What would happen if a node died now.</summary>
 /// <param name="IsSafe">Whether no volume would stop.</param>
 /// <param name="Losses">One answer for each node that was asked about.</param>
-internal sealed record WhatIfView(bool IsSafe, IReadOnlyList<NodeLossView> Losses);
+internal sealed record WhatIfView(bool IsSafe, IReadOnlyList<NodeLossView> Losses)
+{
+    /// <summary>One answer for each disk of those nodes that have added disks; null for none.</summary>
+    public IReadOnlyList<DiskLossView>? Disks { get; init; }
+}
+
+/// <summary>What would happen if this disk failed now, and its node went on.</summary>
+/// <param name="Node">The name of its node.</param>
+/// <param name="Disk">Its name.</param>
+/// <param name="Volumes">The volumes that it stores.</param>
+internal sealed record DiskLossView(string Node, string Disk, IReadOnlyList<VolumeFateView> Volumes);
 
 /// <summary>What would happen if this node died now.</summary>
 /// <param name="Node">Its name.</param>

@@ -42,6 +42,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <inheritdoc cref="NodeWatch.IsLost"/>
     public bool IsLost(uint node, long nowMs) => _watch.IsSteady && _watch.IsLost(node, nowMs);
 
+    /// <inheritdoc cref="Heartbeat.BadDisks"/>
+    public IReadOnlyList<string> BadDisksOf(uint node) => _watch.BeatOf(node)?.BadDisks ?? [];
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);
 
@@ -257,7 +260,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         int inSync = volume.Replicas.Count(one => one.Id != gone.Id && group.Replicas.Contains(one.Id) &&
             held.InSync.Contains(one.Place));
         int needed = WriterNeeds.Of(group);
-        bool hasRoom = moment.State.Nodes.Any(node => node.TakesData &&
+        bool hasRoom = moment.State.Nodes.Any(node => node.TakesReplicas &&
             _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
         bool isBegun = volume.Replicas.Any(one => !volume.IsWanted(one.Id));
         string? problem = inSync < needed

@@ -13,12 +13,15 @@ internal sealed record UpkeepStep(string What, ReplicaRecord? Leaving, uint? Nod
 /// Decides the next step towards the replicas that a volume should have. It never takes a replica with
 /// snapshots from a node that answers, and never leaves fewer sound replicas than are wanted. No I/O.
 /// </summary>
-/// <param name="rooms">The nodes that answer.</param>
+/// <param name="rooms">The disks of the nodes that answer.</param>
 internal sealed class ReplicaUpkeep(
     ClusterState state, IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume, VolumeView view)
 {
     /// <summary>The nodes that have been away for longer than the setting 'rebuild'.</summary>
     public IReadOnlyCollection<uint> Lost { get; init; } = [];
+
+    /// <summary>The disks that have not worked for as long.</summary>
+    public IReadOnlyCollection<(uint Node, string Disk)> BadDisks { get; init; } = [];
 
     /// <summary>The replicas that have snapshots, or whose node answers and does not tell.</summary>
     public IReadOnlyCollection<uint> WithSnapshots { get; init; } = [];
@@ -37,6 +40,13 @@ internal sealed class ReplicaUpkeep(
         (volume.Attachment is null && volume.Replicas.Any(replica => lost.Contains(replica.Node))) ||
         (isSettled && WantsLocal(volume));
 
+    /// <summary>Whether a step may be due because of a replica's disk.</summary>
+    public static bool MayLeaveDisk(
+        ClusterState state, VolumeRecord volume, IReadOnlyCollection<(uint, string)> badDisks) =>
+        volume.Replicas.Any(replica =>
+            badDisks.Contains((replica.Node, replica.Disk)) ||
+            DiskChoice.HasWrongClass(state, volume, replica));
+
     /// <summary>Whether a volume's policy asks for a replica on its attached node, which has none.</summary>
     public static bool WantsLocal(VolumeRecord volume) =>
         volume is { Policies.Local: LocalPolicy.Follow, Attachment.IsTemporary: false, Sharing: null } &&
@@ -49,24 +59,27 @@ internal sealed class ReplicaUpkeep(
         ReplicaGoal? goal = volume.Policies.Goal;
         return volume.IsChanging || WriterNeeds.ShortageOf(volume, IsSound) is not null ? null
             : goal?.Replicas < count ? Removal(goal, count - 1)
-            : Rebuild() ?? (goal?.Replicas > count ? Addition(goal, count + 1) : null) ?? Move();
+            : Rebuild() ?? (goal?.Replicas > count ? Addition(goal, count + 1) : null) ?? Follow() ?? Move();
     }
 
     private UpkeepStep? Removal(ReplicaGoal goal, int count) => LeastUseful().FirstOrDefault(
         replica => Members.Count(other => other != replica && IsSound(other)) >= goal.Replicas) is { } leaving
         ? new UpkeepStep($"removal of replica {leaving.Id}", leaving, null, goal.QuorumAt(count)) : null;
 
-    // The controller does this for an attached volume.
-    private UpkeepStep? Rebuild() => volume.Attachment is null &&
-        Members.FirstOrDefault(replica => Lost.Contains(replica.Node) && !Answers(replica)) is { } gone &&
-        Place(rooms, gone) is { } node
+    private UpkeepStep? Rebuild() =>
+        Members.FirstOrDefault(IsGone) is { } gone && Place(rooms, gone) is { } node
             ? new UpkeepStep($"rebuild of replica {gone.Id}", gone, node) : null;
+
+    // If the volume is attached, the controller sees to a lost node.
+    private bool IsGone(ReplicaRecord replica) => Answers(replica)
+        ? BadDisks.Contains((replica.Node, replica.Disk)) && !IsSound(replica)
+        : volume.Attachment is null && Lost.Contains(replica.Node);
 
     private UpkeepStep? Addition(ReplicaGoal goal, int count) =>
         Members.Count(IsSound) + 1 >= goal.QuorumAt(count) && Place(rooms, null) is { } node
             ? new UpkeepStep("addition of a replica", null, node, goal.QuorumAt(count)) : null;
 
-    private UpkeepStep? Move()
+    private UpkeepStep? Follow()
     {
         uint? host = volume.Attachment?.Node;
         return IsSettled && WantsLocal(volume) &&
@@ -77,14 +90,28 @@ internal sealed class ReplicaUpkeep(
                 ? new UpkeepStep($"move of replica {leaving.Id}", leaving, host) : null;
     }
 
+    private UpkeepStep? Move() => Members.All(IsSound)
+        ? Members
+            .Where(one => DiskChoice.HasWrongClass(state, volume, one) && !WithSnapshots.Contains(one.Id))
+            .Select(one => new UpkeepStep($"move of replica {one.Id}", one, Place(rooms, one)))
+            .FirstOrDefault(step => step.Node is not null)
+        : null;
+
     // A replica that was begun and never finished is used first. A replica that leaves frees its domain.
-    private uint? Place(IReadOnlyList<NodeCapacity> candidates, ReplicaRecord? leaving) =>
-        volume.Replicas.Except(Members).FirstOrDefault(Answers)?.Node ?? (Placement.Choose(
-            state, [.. candidates.Where(room => volume.Replicas.All(replica => replica.Node != room.Node))],
-            [.. Members.Where(replica => replica != leaving).Select(replica => replica.Node)], 1,
-            volume.Configuration.SizeBytes,
-            volume.Policies.Goal is { RequiresDomains: true } ? DomainSpread.Require : DomainSpread.Prefer,
-            out IReadOnlyList<uint> nodes) is null ? nodes[0] : null);
+    private uint? Place(IReadOnlyList<NodeCapacity> candidates, ReplicaRecord? leaving)
+    {
+        var disks = DiskChoice.For(state, candidates, volume);
+        return volume.Replicas.Except(Members).FirstOrDefault(Answers)?.Node ??
+            (leaving is not null && disks.HasRoomBeside(volume, leaving) ? leaving.Node
+            : Placement.Choose(
+                state,
+                [.. disks.Best.Where(room => volume.Replicas.All(replica => replica.Node != room.Node))],
+                [.. Members.Where(replica => replica != leaving).Select(replica => replica.Node)], 1,
+                volume.Configuration.SizeBytes,
+                volume.Policies.Goal is { RequiresDomains: true }
+                    ? DomainSpread.Require : DomainSpread.Prefer,
+                out IReadOnlyList<uint> nodes) is null ? nodes[0] : null);
+    }
 
     private IEnumerable<ReplicaRecord> LeastUseful() => Members
         .Where(replica => !WithSnapshots.Contains(replica.Id) &&

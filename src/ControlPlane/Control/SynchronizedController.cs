@@ -79,6 +79,15 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>The disks that did not work at a node's last heartbeat.</summary>
+    public IReadOnlyList<string> BadDisksOf(uint node)
+    {
+        lock (_lock)
+        {
+            return _controller.BadDisksOf(node);
+        }
+    }
+
     /// <summary>Plans the next actions.</summary>
     /// <param name="voters">The metadata voters.</param>
     /// <param name="leader">The node that leads them; null for none.</param>

@@ -67,29 +67,29 @@ internal static class ClusterCauses
                 OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> DiskUnwritable(VolumeSituation s) =>
-        WithReplicas(s).Where(at => at.Node.DiskProblem is not null).Select(at => Findings.Of(
+        WithReplicas(s).Where(at => at.Disk.Problem is not null).Select(at => Findings.Of(
             FindingCode.DiskUnwritable, Severity.Warning,
-            $"the disk of node {at.Node.Name}, which has replica {at.Replica.Id} of volume {s.Volume}, " +
-            $"takes no new files{Phrase.InParentheses(at.Node.DiskProblem)}. The node gets no new " +
+            $"{at.Disk.Title()}, which has replica {at.Replica.Id} of volume {s.Volume}, " +
+            $"takes no new files{Phrase.InParentheses(at.Disk.Problem)}. It gets no new " +
             "replicas until it does. Check that disk, and how it is mounted.",
-            OperatorCommand.ShowNode(at.Node.Name)));
+            OperatorCommand.ShowNode(at.Disk.Node)));
 
     private static IEnumerable<Finding> DiskNearlyFull(VolumeSituation s) =>
-        WithReplicas(s).Where(at => IsNearlyFull(at.Node)).Select(at => Findings.Of(
+        WithReplicas(s).Where(at => IsNearlyFull(at.Disk)).Select(at => Findings.Of(
             FindingCode.DiskNearlyFull, Severity.Warning,
-            $"the disk of node {at.Node.Name} is nearly full: {Sizes.Format(at.Node.FreeBytes)} of " +
-            $"{Sizes.Format(at.Node.TotalBytes)} left. When it is full, replica {at.Replica.Id} of volume " +
+            $"{at.Disk.Title()} is nearly full: {Sizes.Format(at.Disk.FreeBytes)} of " +
+            $"{Sizes.Format(at.Disk.TotalBytes)} left. When it is full, replica {at.Replica.Id} of volume " +
             $"{s.Volume} fails its writes and falls out of sync. Free some space on that disk.",
-            OperatorCommand.ShowNode(at.Node.Name)));
+            OperatorCommand.ShowNode(at.Disk.Node)));
 
     private static IEnumerable<Finding> DiskShort(VolumeSituation s) =>
-        WithReplicas(s).Where(at => at.Node.TotalBytes > 0 && !IsNearlyFull(at.Node) &&
-            MayNeed(s, at.Replica) > at.Node.FreeBytes).Select(at => Findings.Of(
+        WithReplicas(s).Where(at => at.Disk.TotalBytes > 0 && !IsNearlyFull(at.Disk) &&
+            MayNeed(s, at.Replica) > at.Disk.FreeBytes).Select(at => Findings.Of(
             FindingCode.DiskShort, Severity.Note,
-            $"the disk of node {at.Node.Name} has {Sizes.Format(at.Node.FreeBytes)} left, and replica " +
+            $"{at.Disk.Title()} has {Sizes.Format(at.Disk.FreeBytes)} left, and replica " +
             $"{at.Replica.Id} of volume {s.Volume} may need {Sizes.Format(MayNeed(s, at.Replica))} more: " +
             "the replica will not fit if the whole volume is written.",
-            OperatorCommand.ShowNode(at.Node.Name)));
+            OperatorCommand.ShowNode(at.Disk.Node)));
 
     private static IEnumerable<Finding> CertificateExpired(VolumeSituation s) =>
         s.Nodes.Where(node => node.CertificateExpiresAt <= s.Facts.Now).Select(node => Findings.Of(
@@ -137,11 +137,12 @@ internal static class ClusterCauses
             $"{OperatorCommand.Clean(node.Name)} deletes those whose volume is healthy.",
             OperatorCommand.ShowNode(node.Name)));
 
-    private static IEnumerable<(NodeView Node, ReplicaStanding Replica)> WithReplicas(VolumeSituation s) =>
-        s.Replicas.Where(replica => replica.IsNodeReachable).Select(replica => (replica.NodeView!, replica));
+    private static IEnumerable<(DiskView Disk, ReplicaStanding Replica)> WithReplicas(VolumeSituation s) =>
+        s.Replicas.Where(replica => replica is { IsNodeReachable: true, Disk: not null })
+            .Select(replica => (replica.Disk!, replica));
 
-    private static bool IsNearlyFull(NodeView node) =>
-        node.TotalBytes > 0 && node.FreeBytes < node.TotalBytes / 10;
+    private static bool IsNearlyFull(DiskView disk) =>
+        disk.TotalBytes > 0 && disk.FreeBytes < disk.TotalBytes / 10;
 
     private static long MayNeed(VolumeSituation s, ReplicaStanding replica) =>
         replica.Facts?.AllocatedBytes is { } used

@@ -11,9 +11,16 @@ internal static partial class FindingCode
     /// <remarks>Move the clone's data directory away before its daemon starts again.</remarks>
     public const string NodeDuplicated = "node-duplicated";
 
-    /// <summary>A replica's disk takes no new files: it is read-only, or has no inode left.</summary>
-    /// <remarks>Repair or remount it. <c>qublk node show NODE</c> shows the error.</remarks>
+    /// <summary>A replica's disk takes no new files: it is full, read-only, failing or not mounted.</summary>
+    /// <remarks>
+    /// Repair or remount it; <c>qublk disk list</c> shows the error. After the time of the setting
+    /// <c>rebuild</c>, the cluster rebuilds the replicas that do not work on another disk.
+    /// </remarks>
     public const string DiskUnwritable = "node-disk-unwritable";
+
+    /// <summary>A replica's disk is being drained, or is not of the volume's class.</summary>
+    /// <remarks>Wait. If no other disk can take the replica, add one.</remarks>
+    public const string Misplaced = "replica-misplaced";
 
     /// <summary>A replica's disk has less than 10% free space.</summary>
     /// <remarks>Free some space on that disk. <c>qublk node show NODE</c> shows the usage.</remarks>

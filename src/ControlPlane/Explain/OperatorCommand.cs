@@ -10,6 +10,8 @@ internal static class OperatorCommand
 
     public static Advice ListNodes { get; } = new("qublk node list");
 
+    public static Advice ListDisks { get; } = new("qublk disk list");
+
     public static Advice CreateToken { get; } = new("qublk token create");
 
     public static Advice JoinAsWitness { get; } = new("qublk node join TOKEN --address HOST --witness");

@@ -4,11 +4,11 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Explain;
 
-/// <summary>Replicas on cordoned or draining nodes, or in a shared failure domain.</summary>
+/// <summary>Replicas on nodes or disks that they should leave, or in a shared failure domain.</summary>
 internal static class PlacementCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Domains, Draining, Cordoned];
+    public static IReadOnlyList<Cause> All { get; } = [Domains, Draining, Misplaced, Cordoned];
 
     private static IEnumerable<Finding> Draining(VolumeSituation s) => Of(s, NodeStanding.Draining).Select(
         replica => Findings.Of(FindingCode.NodeDraining, Severity.Note,
@@ -18,6 +18,18 @@ internal static class PlacementCauses
                 : "No other node can take it: add a node to the cluster, then drain again."),
             !s.IsCurrent ? OperatorCommand.Status
             : s.HasSpareNode ? OperatorCommand.Drain(replica.Node) : OperatorCommand.CreateToken));
+
+    private static IEnumerable<Finding> Misplaced(VolumeSituation s) =>
+        from replica in s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? [] : s.Replicas
+        let wanted = s.Facts.Record.Policies.Class
+        where replica.Disk is { } disk && (disk.IsDraining || (wanted ?? disk.Class) != disk.Class)
+        select Findings.Of(FindingCode.Misplaced, Severity.Note,
+            $"replica {replica.Id} of volume {s.Volume} should leave {replica.Disk!.Title()}, which " +
+            (replica.Disk.IsDraining ? "is being drained. " : $"is not of class {wanted}. ") +
+            (!s.HasPlaceFor(replica) ? "No other disk can take it: add one."
+                : replica.Disk.IsDraining ? "If the drain has failed or was refused, run it again."
+                : "The cluster moves it when all replicas are in sync, unless it has snapshots."),
+            OperatorCommand.ListDisks);
 
     private static IEnumerable<Finding> Cordoned(VolumeSituation s) => Of(s, NodeStanding.Cordoned).Select(
         replica => Findings.Of(FindingCode.NodeCordoned, Severity.Note,

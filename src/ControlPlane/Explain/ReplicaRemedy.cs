@@ -18,7 +18,7 @@ internal static class ReplicaRemedy
         int quorum = s.Facts.Record.Wanted?.WriteQuorum ?? s.Groups[0].WriteQuorum;
         return s.ReplacementOf(replica) switch
         {
-            Replacement.Safe when !s.HasSpareNode => (
+            Replacement.Safe when !s.HasPlaceFor(replica) => (
                 "The other replicas have every acknowledged write, but no node is free for a replacement. " +
                 "Once its disk works, remove this replica, which deletes its files, and rebuild it with " +
                 $"{OperatorCommand.AddReplica(s.Volume, replica.Node, quorum)}.",

@@ -9,6 +9,7 @@ internal sealed class ReplicaStanding
 {
     private readonly ReplicaStage? _stage;
     private readonly bool _isSeenByWriter;
+    private readonly string _disk;
 
     /// <summary>Combines the facts about a replica.</summary>
     /// <param name="decides">Whether it is a member of a quorum group.</param>
@@ -26,6 +27,7 @@ internal sealed class ReplicaStanding
             : facts.Nodes.FirstOrDefault(node => node.Name == View.Node);
         Node = View?.Node ?? NodeView?.Name ?? $"number {record?.Node ?? 0}";
         _stage = View?.Stage;
+        _disk = record?.Disk ?? DiskRecord.FirstName;
         ConfigurationRecord now = facts.Record.Configuration;
         IsExcluded = facts.Record.Wanted?.Replicas.Contains(id) == true &&
             !(now.Group.Replicas.Contains(id) && (now.Next ?? now.Group).Replicas.Contains(id));
@@ -43,6 +45,9 @@ internal sealed class ReplicaStanding
 
     /// <summary>Its node; null for one that the cluster does not know.</summary>
     public NodeView? NodeView { get; }
+
+    /// <summary>Its disk; null for one that the cluster does not know.</summary>
+    public DiskView? Disk => field ??= NodeView?.DiskOf(_disk);
 
     public ReplicaView? View { get; }
 

@@ -49,40 +49,48 @@ internal sealed class VolumeImpact(VolumeFacts before)
         }
 
         VolumeFacts after = factsWithout(volume);
+        if (attachment?.Node != lost)
+        {
+            return WithoutReplica(after);
+        }
+
         var then = new VolumeSituation(after);
-        if (attachment is null)
-        {
-            return new VolumeFateView(volume.Name, WhatIfOutcome.Detached,
-                then.CanRecover ? "is detached, and could be attached" : CannotAttach);
-        }
-
-        bool excludes = then.Survival.GoesOn && (attachment.Node == lost ? !then.CanPromise : !then.CanServe);
-        ReplicaStanding? lone = excludes && then.Survival.Left is [{ } only] ? only : null;
-        string without = lone is not null ? $" with one replica: {Outlook.Alone(then, lone)}"
-            : excludes ? " without that replica" : "";
-        if (attachment.Node != lost && excludes)
-        {
-            return new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
-                $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
-            {
-                IsAlone = lone is null ? null : true,
-            };
-        }
-
-        if (attachment.Node != lost)
-        {
-            return !then.CanServe ? Stops(after, "stops")
-                : new VolumeFateView(volume.Name, WhatIfOutcome.StaysWritable,
-                    then.Spare < 0 ? Slower : "stays writable");
-        }
-
+        bool excludes = then.Survival.GoesOn && !then.CanPromise;
+        (string without, bool? isAlone) = excludes ? Exclusion(then) : ("", null);
         return WithoutHost(lost, after, then, forecast, excludes ? ExcludeMs : 0) switch
         {
             { Outcome: WhatIfOutcome.FailsOver } fate =>
-                fate with { Text = fate.Text + without, IsAlone = lone is null ? null : true },
+                fate with { Text = fate.Text + without, IsAlone = isAlone },
             var fate => fate,
         };
     }
+
+    /// <summary>The volume's fate if a replica fails, and its host goes on.</summary>
+    /// <param name="after">The facts without that replica.</param>
+    public VolumeFateView WithoutReplica(VolumeFacts after)
+    {
+        (string volume, VolumeSituation then) = (before.Record.Name, new VolumeSituation(after));
+        if (before.Record is not { Standing: VolumeStanding.Ready, Attachment: not null })
+        {
+            return new VolumeFateView(volume, WhatIfOutcome.Detached,
+                then.CanRecover ? "is detached, and could be attached" : CannotAttach);
+        }
+
+        return !IsServed ? Stops(before, StandsStill)
+            : then.CanServe
+                ? new(volume, WhatIfOutcome.StaysWritable, then.Spare < 0 ? Slower : "stays writable")
+            : then.Survival.GoesOn && Exclusion(then) is var (without, isAlone)
+                ? new(volume, WhatIfOutcome.StaysWritable,
+                    $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
+                {
+                    IsAlone = isAlone,
+                }
+            : Stops(after, "stops");
+    }
+
+    private static (string Text, bool? IsAlone) Exclusion(VolumeSituation then) =>
+        then.Survival.Left is [{ } lone]
+            ? ($" with one replica: {Outlook.Alone(then, lone)}", true) : (" without that replica", null);
 
     private VolumeFateView WithoutHost(
         uint lost, VolumeFacts after, VolumeSituation then, FailoverForecast forecast, int excludeMs)

@@ -150,12 +150,17 @@ internal sealed class VolumeSituation
     /// <param name="isWanted">Filters the candidates.</param>
     public string? NodeForReplica(Func<NodeView, bool> isWanted) => Facts.Nodes
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
-            node.DiskProblem is null && !HasReplicaOn(node.Name) && isWanted(node))
+            !HasReplicaOn(node.Name) && node.AllDisks().Any(MayGet) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
 
     /// <summary>Whether a replacement has a place: a free node, or a replica that was begun.</summary>
     public bool HasSpareNode => NodeForReplica(_ => true) is not null ||
         Replicas.Any(replica => replica is { Decides: false, CanAnswer: true, IsExcluded: false });
+
+    /// <summary>Whether a replica's replacement has a place, which may be another disk of its node.</summary>
+    public bool HasPlaceFor(ReplicaStanding replica) => HasSpareNode ||
+        (replica.NodeView is { IsReachable: true, Standing: NodeStanding.Active } node &&
+            node.AllDisks().Any(disk => disk.Name != replica.Disk?.Name && MayGet(disk)));
 
     /// <summary>Determines whether a replica can be replaced.</summary>
     public Replacement ReplacementOf(ReplicaStanding replica)
@@ -183,6 +188,10 @@ internal sealed class VolumeSituation
         .OrderBy(replica => !replica.IsNodeReachable ? 0 : replica.IsOpen ? 1
             : replica.Fault == ReplicaFault.None ? 2 : 3)
         .FirstOrDefault();
+
+    private bool MayGet(DiskView disk) =>
+        disk is { Problem: null, IsDraining: false } &&
+        (Facts.Record.Policies.Class ?? disk.Class) == disk.Class;
 
     // Asked for each node of the cluster, so it allocates nothing.
     private bool HasReplicaOn(string node)

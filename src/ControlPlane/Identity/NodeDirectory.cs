@@ -212,10 +212,6 @@ internal sealed class NodeDirectory : IDisposable
     public void KeepAuthority(string line) =>
         DurableFile.Replace(AuthorityPath, Encoding.UTF8.GetBytes(line), Public);
 
-    /// <summary>The path of a replica's image.</summary>
-    public string ImagePath(VolumeId volume, ReplicaId replica) =>
-        Path.Combine(ReplicasPath, $"{volume}-{replica}.img");
-
     public void Dispose() => _lock.Dispose();
 
     private static FileStream Hold(string root)

@@ -27,6 +27,7 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.WitnessLevel, "degrade", "volume create and set --degrade auto"),
         new(ClusterRules.PoliciesLevel, "policies",
             "volume set --replicas, --local, --scrub and the limits; labels, protection, --allow-degraded"),
+        new(ClusterRules.PoliciesLevel, "disks", "disk add, drain and remove; volume create --class"),
         new(ClusterRules.PoliciesLevel, "rename", "volume rename"),
         new(ClusterRules.PoliciesLevel, "read-only",
             "volume attach --read-only, and --takeover with --holder"),

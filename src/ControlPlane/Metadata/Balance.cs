@@ -1,12 +1,17 @@
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>A planned move of a replica to another node.</summary>
+/// <summary>A planned move of a replica to another disk.</summary>
 /// <param name="Replica">The replica to replace.</param>
 /// <param name="To">The node of its replacement.</param>
 /// <param name="SizeBytes">The most space it can use.</param>
-internal readonly record struct ReplicaMove(string Volume, uint Replica, uint From, uint To, long SizeBytes);
+internal readonly record struct ReplicaMove(string Volume, uint Replica, uint From, uint To, long SizeBytes)
+{
+    public required string FromDisk { get; init; }
 
-/// <summary>Plans replica moves that even out the promised shares of the nodes' room.</summary>
+    public required string ToDisk { get; init; }
+}
+
+/// <summary>Plans replica moves that even out the promised shares of the disks' room.</summary>
 internal static class Balance
 {
     // A move must gain this factor. It exceeds what placement counts as equal, so that balancing does not
@@ -14,23 +19,23 @@ internal static class Balance
     private const double WorthACopy = 1.1;
 
     /// <summary>
-    /// Finds the moves, from the fullest node first. Each move leaves the target with a lower share than the
+    /// Finds the moves, from the fullest disk first. Each move leaves the target with a lower share than the
     /// source had before, and never reduces a volume's number of failure domains.
     /// </summary>
     public static IReadOnlyList<ReplicaMove> Plan(ClusterState state, IReadOnlyList<NodeCapacity> rooms)
     {
         var loads = NodeLoad
             .Of(state, rooms.Where(
-                room => room.DiskProblem is null && state.Node(room.Node)?.TakesData == true))
-            .ToDictionary(load => load.Node);
+                room => room.Obstacle is null && state.Node(room.Node)?.TakesData == true))
+            .ToDictionary(load => (load.Node, load.Room.Disk));
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
             volume is { Standing: VolumeStanding.Ready, Configuration.Next: null, Wanted: null })];
         var moves = new List<ReplicaMove>();
         while (Best(state, volumes, loads) is { } move)
         {
             moves.Add(move);
-            loads[move.From] = loads[move.From].Without(move.SizeBytes);
-            loads[move.To] = loads[move.To].With(move.SizeBytes);
+            loads[(move.From, move.FromDisk)] = loads[(move.From, move.FromDisk)].Without(move.SizeBytes);
+            loads[(move.To, move.ToDisk)] = loads[(move.To, move.ToDisk)].With(move.SizeBytes);
 
             // At most one move per volume in a plan: the move changes the volume's placement.
             volumes.RemoveAll(volume => volume.Name == move.Volume);
@@ -40,7 +45,7 @@ internal static class Balance
     }
 
     private static ReplicaMove? Best(
-        ClusterState state, List<VolumeRecord> volumes, Dictionary<uint, NodeLoad> loads)
+        ClusterState state, List<VolumeRecord> volumes, Dictionary<(uint, string), NodeLoad> loads)
     {
         foreach (NodeLoad from in loads.Values.OrderByDescending(one => one.Share).ThenBy(one => one.Node))
         {
@@ -53,21 +58,27 @@ internal static class Balance
                 long size = volume.Configuration.SizeBytes;
                 NodeLoad[] targets = [.. loads.Values.Select(to => to.With(size)).Where(to =>
                     to.LeftBytes >= 0 && to.Share * WorthACopy < from.Share &&
-                    IsPossible(state, volume, replica, to.Node))];
+                    IsPossible(state, volume, replica, to.Room))];
                 if (targets.Length > 0)
                 {
-                    return new ReplicaMove(
-                        volume.Name, replica.Id, from.Node, Placement.Lightest(targets).Node, size);
+                    NodeCapacity to = Placement.Lightest(targets).Room;
+                    return new ReplicaMove(volume.Name, replica.Id, from.Node, to.Node, size)
+                    {
+                        FromDisk = from.Room.Disk, ToDisk = to.Disk,
+                    };
                 }
             }
 
-            bool IsThere(ReplicaRecord replica) => replica.Node == from.Node;
+            bool IsThere(ReplicaRecord replica) => replica.IsOn(from.Node, from.Room.Disk);
         }
 
         return null;
     }
 
-    private static bool IsPossible(ClusterState state, VolumeRecord volume, ReplicaRecord replica, uint to) =>
-        volume.Replicas.All(one => one.Node != to) && Placement.KeepsDomains(state, volume, replica, to) &&
-        !volume.IsFollowedBy(replica);
+    private static bool IsPossible(
+        ClusterState state, VolumeRecord volume, ReplicaRecord replica, NodeCapacity to) =>
+        (volume.Policies.Class ?? to.Class) == to.Class && !replica.IsOn(to.Node, to.Disk) &&
+        volume.Replicas.All(one => one == replica || one.Node != to.Node) &&
+        Placement.KeepsDomains(state, volume, replica, to.Node) &&
+        (to.Node == replica.Node || !volume.IsFollowedBy(replica));
 }

@@ -47,6 +47,7 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(UnlatchVolume), "unlatch-volume")]
 [JsonDerivedType(typeof(SetPolicies), "set-policies")]
 [JsonDerivedType(typeof(RenameVolume), "rename-volume")]
+[JsonDerivedType(typeof(SetDisks), "set-disks")]
 internal abstract record ClusterCommand
 {
     /// <summary>
@@ -153,7 +154,14 @@ internal sealed record CreateVolume(
 
 /// <summary>A replica to create.</summary>
 /// <param name="Incarnation">32 hexadecimal digits, chosen at random.</param>
-internal sealed record ReplicaSpecification(uint Node, string Incarnation);
+internal sealed record ReplicaSpecification(uint Node, string Incarnation)
+{
+    /// <summary>The name of its disk; null for the node's first.</summary>
+    public string? Disk { get; init => field = DiskRecord.ToStore(value); }
+
+    public ReplicaRecord ToRecord(uint id, int place) =>
+        new(id, Incarnation, Node, place) { StoredDisk = Disk };
+}
 
 /// <summary>Changes a volume; null properties stay unchanged.</summary>
 /// <param name="Version">The expected version of the record.</param>

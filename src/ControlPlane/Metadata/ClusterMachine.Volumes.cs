@@ -40,8 +40,7 @@ internal static partial class ClusterMachine
                 return refusal;
             }
 
-            int place = made.Count;
-            made.Add(new ReplicaRecord((uint)place + 1, replica.Incarnation, replica.Node, place));
+            made.Add(replica.ToRecord((uint)made.Count + 1, place: made.Count));
         }
 
         var volume = new VolumeRecord
@@ -219,7 +218,9 @@ internal static partial class ClusterMachine
             return refusal;
         }
 
-        if (RefusalOf(state, volume.Replicas, add.Replica) is { } other)
+        // Another disk of the node may have the replica that the new one is to replace.
+        ReplicaRecord[] beside = [.. volume.Replicas.Where(one => one.StoredDisk == add.Replica?.Disk)];
+        if (RefusalOf(state, beside, add.Replica) is { } other)
         {
             return other;
         }
@@ -233,7 +234,7 @@ internal static partial class ClusterMachine
         }
 
         uint number = volume.LastReplica + 1;
-        var replica = new ReplicaRecord(number, add.Replica.Incarnation, add.Replica.Node, place);
+        ReplicaRecord replica = add.Replica.ToRecord(number, place);
         return To(state, volume with { Replicas = [.. volume.Replicas, replica], LastReplica = number }) with
         {
             Number = number,
@@ -290,7 +291,8 @@ internal static partial class ClusterMachine
             ProblemOfGroup(volume, next.Group) ??
             (next.Next is { } group ? ProblemOfGroup(volume, group) : null) ??
             (wanted is null ? null : ProblemOfGroup(volume, wanted) ??
-                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group is not all wanted"));
+                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group is not all wanted")) ??
+            ProblemOfNodes(volume, wanted ?? next.Next);
         if (problem is not null)
         {
             return Change.Not(CommandStatus.Invalid, problem);
@@ -349,7 +351,7 @@ internal static partial class ClusterMachine
             : ClusterRules.ProblemOfStanding(node) is { } problem ? Change.Not(CommandStatus.Refused, problem)
             : others.Any(other => other.Node == replica.Node)
             ? Change.Not(CommandStatus.Refused, $"node {node.Name} has a replica of this volume already")
-            : null;
+            : RefusalOf(node, replica.Disk ?? DiskRecord.FirstName);
     }
 
     private static string? ProblemOfGroup(VolumeRecord volume, GroupRecord? group)

@@ -57,6 +57,7 @@ internal static partial class ClusterMachine
                 EndFilling end => Apply(state, end),
                 SetPolicies set => Apply(state, set),
                 RenameVolume rename => Apply(state, rename),
+                SetDisks set => Apply(state, set),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is not { } changed ? state : changed with

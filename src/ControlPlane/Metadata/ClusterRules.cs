@@ -55,7 +55,7 @@ internal static class ClusterRules
     /// <summary>Level of witnesses, and of volumes that go on without some of their replicas.</summary>
     public const int WitnessLevel = 8;
 
-    /// <summary>Level of <see cref="VolumePolicies"/>, renaming, and conditions of an attach.</summary>
+    /// <summary>Level of <see cref="VolumePolicies"/>, disks, renaming and read-only use.</summary>
     public const int PoliciesLevel = 9;
 
     /// <summary>Maximum number of logins at once.</summary>

@@ -91,6 +91,21 @@ internal sealed record NodeRecord
     [JsonIgnore]
     public bool TakesData => Standing == NodeStanding.Active && !IsWitness;
 
+    /// <summary>Whether it may get new replicas: it also has a disk for them.</summary>
+    [JsonIgnore]
+    public bool TakesReplicas => TakesData && HasDisk;
+
+    /// <summary>Whether it has a disk that is not being drained.</summary>
+    [JsonIgnore]
+    public bool HasDisk => Disks.Any(disk => !disk.IsDraining);
+
+    [JsonIgnore]
+    public IReadOnlyList<DiskRecord> Disks => StoredDisks ?? DiskRecord.Usual;
+
+    /// <summary>The disks as they are stored; null if it has only its data directory.</summary>
+    [JsonPropertyName("disks")]
+    public IReadOnlyList<DiskRecord>? StoredDisks { get; init; }
+
     /// <summary>Its planned absence, during which it is never active; null for none.</summary>
     public MaintenanceRecord? Maintenance { get; init; }
 
@@ -105,6 +120,9 @@ internal sealed record NodeRecord
 
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
+
+    /// <summary>A disk by its name; null if it has none.</summary>
+    public DiskRecord? Disk(string name) => Disks.FirstOrDefault(disk => disk.Name == name);
 }
 
 /// <summary>The authority that issues node certificates.</summary>

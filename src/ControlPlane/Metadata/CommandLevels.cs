@@ -33,7 +33,7 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
-        SetPolicies or RenameVolume or CreateVolume { Policies: not null } or
+        SetPolicies or RenameVolume or SetDisks or CreateVolume { Policies: not null } or
             AttachVolume { IsReadOnly: true } or ShareVolume { Standby.IsReadOnly: true } =>
             ClusterRules.PoliciesLevel,
         ExcludeReplicas or UnlatchVolume or AdmitNode { Node.IsWitness: true } or

@@ -7,7 +7,8 @@ internal static class GoalRules
 {
     /// <summary>The nodes that take replicas now, or will again.</summary>
     public static int NodesOf(ClusterState state) => state.Nodes.Count(
-        node => node is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining });
+        node => node is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
+            node.HasDisk);
 
     /// <exception cref="CommandException">The cluster could never reach it.</exception>
     public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state) =>

@@ -33,6 +33,9 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
     /// <summary>The node that gets the replica or volume, or is removed; null to choose one.</summary>
     public uint? Node { get; init; }
 
+    /// <summary>The disk of that node which gets the replica; null to choose one.</summary>
+    public string? Disk { get; init; }
+
     /// <summary>The new write quorum; 0 for a majority, or unchanged for a replacement.</summary>
     public int WriteQuorum { get; init; }
 

@@ -3,13 +3,25 @@ using Ublk.Common;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>A node's disk space, as last reported.</summary>
-/// <param name="FreeBytes">Free bytes on the disk that holds its replicas.</param>
-/// <param name="PromisedBytes">Bytes by which these replicas may still grow.</param>
+/// <summary>The space of a node's disk, as last reported.</summary>
+/// <param name="FreeBytes">Free bytes on the disk.</param>
+/// <param name="PromisedBytes">Bytes by which its replicas may still grow.</param>
 /// <param name="DiskProblem">Why the disk takes no new files; null if it does.</param>
 internal readonly record struct NodeCapacity(
     uint Node, long FreeBytes, long PromisedBytes = 0, string? DiskProblem = null)
 {
+    /// <summary>The disk's name.</summary>
+    public string Disk { get; init; } = DiskRecord.FirstName;
+
+    public string? Class { get; init; }
+
+    /// <summary>Why it is not meant for a new replica, as said of its node; null if it is.</summary>
+    public string? Refusal { get; init; }
+
+    /// <summary>Why it takes no replica whatever its room, as said of its node; null if it does.</summary>
+    public string? Obstacle =>
+        Refusal ?? (DiskProblem is null ? null : $"has a disk that takes no new files ({DiskProblem})");
+
     /// <summary>Bytes available for new replicas; negative if too many were promised.</summary>
     /// <param name="overcommit">The overcommit factor (<see cref="ClusterState.Overcommit"/>).</param>
     public long LeftBytes(double overcommit) => (long)(FreeBytes * overcommit) - PromisedBytes;

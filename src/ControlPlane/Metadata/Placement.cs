@@ -21,6 +21,7 @@ internal static class Placement
     private const double Alike = 1.05;
 
     /// <summary>Chooses nodes for new replicas.</summary>
+    /// <param name="rooms">One for each node that answers (<see cref="DiskChoice.Best"/>).</param>
     /// <param name="taken">Nodes that have a replica of the volume already.</param>
     /// <param name="count">Replicas to place, 1 or more.</param>
     /// <param name="sizeBytes">The most space that each replica can use.</param>
@@ -128,7 +129,7 @@ internal static class Placement
         : node.Maintenance is not null ? "is in maintenance"
         : node.Standing != NodeStanding.Active ? $"is {node.Standing.ToString().ToLowerInvariant()}"
         : taken.Contains(node.Id) ? "has a replica already"
-        : room.DiskProblem is { } problem ? $"has a disk that takes no new files ({problem})" : null;
+        : room.Obstacle;
 
     private static string Takers(ClusterState state, List<uint> nodes) => nodes.Count == 0 ? "no node"
         : $"only node{(nodes.Count == 1 ? "" : "s")} " +

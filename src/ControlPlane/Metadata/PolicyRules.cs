@@ -23,7 +23,7 @@ internal static class PolicyRules
         (policies.Goal is { } goal ? ClusterRules.ProblemOfQuorum(goal.Replicas, goal.WriteQuorum) : null) ??
         (Enum.IsDefined(policies.Local) ? null : "invalid policy for local replicas") ??
         (policies.Scrub is { } scrub ? ProblemOfScrub(scrub.EverySeconds) : null) ??
-        ProblemOf(policies.Limits) ??
+        ProblemOf(policies.Limits) ?? DiskRecord.ProblemOfClass(policies.Class) ??
         (policies.Labels?.Count > MaxLabels ? $"a volume has at most {MaxLabels} labels" : null) ??
         policies.Labels?.Select(label => ProblemOfLabel(label.Key) ?? ProblemOfLabel(label.Value))
             .FirstOrDefault(problem => problem is not null);

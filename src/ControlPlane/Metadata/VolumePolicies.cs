@@ -48,6 +48,9 @@ internal sealed record VolumePolicies
 
     public LocalPolicy Local { get; init; }
 
+    /// <summary>The class of the disks for its replicas; null for any.</summary>
+    public string? Class { get; init; }
+
     /// <summary>Null for no scheduled scrubs.</summary>
     public ScrubSchedule? Scrub { get; init; }
 

@@ -7,7 +7,18 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="Incarnation">The incarnation of its store, 32 hexadecimal digits.</param>
 /// <param name="Node">The node that stores it.</param>
 /// <param name="Place">Its place among the volume's replicas, 0 to 13; free when it was removed.</param>
-internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int Place);
+internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int Place)
+{
+    /// <summary>The name of its disk.</summary>
+    [JsonIgnore]
+    public string Disk => StoredDisk ?? DiskRecord.FirstName;
+
+    /// <summary>That name as it is stored; null for the node's first disk.</summary>
+    [JsonPropertyName("disk")]
+    public string? StoredDisk { get; init; }
+
+    public bool IsOn(uint node, string disk) => Node == node && Disk == disk;
+}
 
 /// <summary>Where a volume is attached.</summary>
 internal sealed record AttachmentRecord

@@ -227,10 +227,7 @@ internal sealed class DrillParticipant(DrillContext services)
     private string? ImageOf(PeerDrillRequest request) =>
         Node.Metadata.State.Volume(DrillVolume.Name) is { } volume && DrillVolume.Is(volume) &&
         volume.Id == request.VolumeId
-            ? OwnOf(volume).Select(own => Path.GetFullPath(
-                Node.Directory.ImagePath(VolumePlaces.IdOf(volume), new ReplicaId(own.Replica))))
-                    .FirstOrDefault()
-            : null;
+            ? OwnOf(volume).Select(Node.Services.Replicas.ImageOf).FirstOrDefault() : null;
 
     private PeerDrillRequest WithLocal(PeerDrillRequest request, long deadlineNs = 0)
     {
@@ -245,7 +242,7 @@ internal sealed class DrillParticipant(DrillContext services)
             {
                 Node = services.Self, Name = Node.Identity.Name, Daemon = DaemonProcess.Current,
                 Data = Path.GetFullPath(Node.Directory.Root), Image = ImageOf(request),
-                    DeadlineNs = deadlineNs,
+                DeadlineNs = deadlineNs,
                 Addresses = AddressesOf(isOwn: true), PeerAddresses = AddressesOf(isOwn: false),
             },
         };

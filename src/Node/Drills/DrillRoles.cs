@@ -46,7 +46,7 @@ internal sealed record DrillRoles
         Scenario scenario = Scenarios.Named(request.Scenario);
         uint[] active =
         [
-            .. state.Nodes.Where(node => node.TakesData).Select(node => node.Id)
+            .. state.Nodes.Where(node => node.TakesReplicas).Select(node => node.Id)
                 .OrderBy(node => node < coordinator).ThenBy(node => node),
         ];
         bool hitsWitness = state.Node(named ?? 0) is { IsWitness: true } &&

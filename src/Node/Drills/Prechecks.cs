@@ -63,8 +63,8 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
                 .Select(node => $"node {node.Name} takes no volumes: qublk node uncordon {node.Name}"),
         ]);
         yield return Check("space", "10 % of each disk is free",
-            nodes.Where(node => node.FreeBytes < node.TotalBytes / 10)
-                .Select(node => $"less than 10 % of the disk of node {node.Name} is free: make room"));
+            nodes.SelectMany(node => node.AllDisks()).Where(disk => disk.FreeBytes < disk.TotalBytes / 10)
+                .Select(disk => $"less than 10 % of {disk.Title()} is free: make room"));
         yield return Check("clocks", "each node's clock is known within 50 ms",
             facts.Clocks.Where(clock => clock.Value is not { UncertaintyNs: <= MostUncertaintyNs } &&
                     (clock.Value is null || !IsWitness(clock.Key)))

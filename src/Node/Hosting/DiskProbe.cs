@@ -74,6 +74,10 @@ internal static class DiskProbe
         }
     }
 
+    /// <summary>The checks in one line.</summary>
+    public static string Summary(IEnumerable<CheckReport> checks) =>
+        string.Join("; ", checks.Select(check => $"{check.Name}: {check.Detail}"));
+
     private static CheckReport FileSystem(DriveInfo drive) =>
         s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
             ? new(Filesystem, CheckReport.Failed,

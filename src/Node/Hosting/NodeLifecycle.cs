@@ -64,8 +64,7 @@ internal sealed class NodeLifecycle(
                 ListenPorts.Require(settings.Listen, ContactOf(0, request.Address, request));
             }
 
-            string disk = string.Join("; ", DiskProbe.Run(directory.Root, context.Time)
-                .Select(check => $"{check.Name}: {check.Detail}"));
+            string disk = DiskProbe.Summary(DiskProbe.Run(directory.Root, context.Time));
             NodeRequest named = request with { Name = request.Name ?? request.Replaces ?? HostName() };
             if (request.Token is null)
             {

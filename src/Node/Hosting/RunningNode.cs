@@ -7,6 +7,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Disks;
 using Ublk.Node.Logging;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
@@ -57,7 +58,7 @@ internal sealed class RunningNode : IAsyncDisposable
         var exchange = new AddressExchange(Identity.Node, Addresses, peers, host.Time);
         _following = Task.WhenAll(
             context.WatchAsync("list of volumes", volumes.FollowAsync(atStart, ending), ending),
-            context.WatchAsync("list of replicas", host.Replicas.FollowAsync(host.Metadata, ending), ending),
+            context.WatchAsync("list of replicas", host.Replicas.FollowAsync(ending), ending),
             context.WatchAsync("store of snapshots", store.RunAsync(ending), ending),
             context.WatchAsync("search for duplicates", guard.RunAsync(context.OnFault, ending), ending),
             context.WatchAsync("exchange of addresses", exchange.RunAsync(metadata, seeds, ending), ending));
@@ -129,6 +130,8 @@ internal sealed class RunningNode : IAsyncDisposable
         HasDevices = _host.Driver is not null,
         IsPausing = isPausing,
         Level = ClusterRules.Level,
+        BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
+            .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
         Heard = Control.Heard(),
         Volumes = held,
     };
@@ -181,16 +184,16 @@ internal sealed class RunningNode : IAsyncDisposable
         metadata = await StartMetadataAsync(directory, settings, credentials, peers, time, log);
         NodeLives lives = NodeLives.Begin(directory);
         bool isWitness = metadata.State.Node(identity.Node) is { IsWitness: true };
+        var disks = new NodeDisks(directory, Known, settings.Pacing == OnOff.On, time);
         NodeLoops loops = isWitness ? NodeLoops.None() : await StartLoopsAsync(
-            identity with { Address = address }, lives, settings, credentials, context, log);
-        var node = new NodeId(identity.Node);
-        var replicas = new NodeReplicas(directory, node, loops, time);
-        await replicas.ServeAsync(metadata.State);
+            identity with { Address = address }, lives, settings, credentials, disks, context, log);
+        var replicas = new NodeReplicas(directory, metadata, disks, loops, time);
+        await replicas.StartAsync();
         loops.Open();
         var run = new VolumeRunDirectory(settings.Run);
         var host = new VolumeServices
         {
-            Node = node,
+            Node = new NodeId(identity.Node),
             Lives = lives,
             Metadata = metadata,
             Addresses = book,
@@ -220,7 +223,7 @@ internal sealed class RunningNode : IAsyncDisposable
         var freezes = new VolumeFreezes(host.Hook, host.Run, time);
         freezes.Resume();
         WriterSide.Map(context.Rpcs, volumes, freezes);
-        var store = new SnapshotStore(host, directory.ReplicasPath, settings.SnapshotRoom);
+        var store = new SnapshotStore(host, settings.SnapshotRoom);
         store.Open(context.Rpcs);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         guard.Map(context.Rpcs, note =>
@@ -325,7 +328,7 @@ internal sealed class RunningNode : IAsyncDisposable
 
     private static async Task<NodeLoops> StartLoopsAsync(
         NodeIdentity identity, NodeLives lives, NodeSettings settings, NodeCredentials credentials,
-        NodeContext context, ILogger log)
+        NodeDisks disks, NodeContext context, ILogger log)
     {
         IPEndPoint listen = ListenPorts.At(settings.Listen, NodePorts.Sessions(identity.Address));
         try
@@ -344,7 +347,7 @@ internal sealed class RunningNode : IAsyncDisposable
                     Tls = credentials.Tls with { IsBetweenNodes = settings.FastRecords == OnOff.On },
                     LiveDirectory = new VolumeRunDirectory(settings.Run).LiveDirectory,
                     Direct = settings.Direct,
-                    Contention = new Contention(settings.Pacing == OnOff.On),
+                    Contention = disks.First.Contention,
                     Processor = settings.Processor,
                     Polls = settings.Polling == OnOff.On,
                     OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),

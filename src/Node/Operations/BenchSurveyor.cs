@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
+using Ublk.Node.Volumes;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Operations;
@@ -57,8 +58,10 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
                 ? SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
                 : Task.FromResult(new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" })));
         RunningNode own = cluster.Node;
+        string folder = own.Services.Replicas.DiskOf(
+            new ReplicaName(volume.Id, VolumePlaces.LocalOf(volume, own.Services)?.Id ?? 0)).Folder;
         return new BenchSurvey(
-            own.Identity.Name, Path.GetFullPath(own.Directory.ReplicasPath),
+            own.Identity.Name, Path.GetFullPath(folder),
             own.Services.Run.BenchSocketOf(name), observed.ViewOf(volume), replicas);
     }
 

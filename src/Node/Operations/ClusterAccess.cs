@@ -89,13 +89,13 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     public async Task<ObservedCluster> ObserveAsync(
         ClusterState state, string? leader, Func<NodeRecord, bool> isAsked, QueryTimeout timeout,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken, ReportScope? only = null)
     {
         NodeContact[] contacts = Node.Addresses.Contacts;
         NodeReports answers = await _rpcs.AskAsync(
             Node.Agents,
             state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
-            timeout, cancellationToken);
+            timeout, cancellationToken, only);
         foreach (NodeContact contact in contacts)
         {
             if (answers.Reports.GetValueOrDefault(contact.Node)?.KnownLevel is { } level)
@@ -370,15 +370,6 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
                 await Task.Delay(s_attachPause, time, cancellationToken);
             }
         }
-    }
-
-    /// <summary>Chooses the node for a new replica.</summary>
-    public async Task<uint> PlaceAsync(VolumeRecord volume, CancellationToken cancellationToken)
-    {
-        ObservedCluster observed = await ReadAsync(cancellationToken);
-        return Placement.Require(
-            observed.State, observed.Rooms, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
-            volume.Configuration.SizeBytes, DomainSpread.Prefer)[0];
     }
 
     /// <summary>The request for the same frontends on another node.</summary>

@@ -46,6 +46,7 @@ internal sealed class ClusterOperations
         Nodes.Map(routes);
         Volumes.Map(routes);
         Replicas.Map(routes);
+        new DiskService(Cluster, _jobs, Replicas, _events, _time).Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
         new VolumeChangeService(Cluster, _events, _time).Map(routes);
         new UpgradeService(Cluster, Status, _jobs, _time).Map(routes);

@@ -28,12 +28,55 @@ internal static class ClusterRequests
         return new Explanation(view, VolumeExplainer.Explain(observed.FactsOf(record, view)));
     }
 
+    /// <summary>Observes the nodes and only one volume's replicas, which is quick among many.</summary>
+    /// <param name="volume">Its name; it need not exist.</param>
+    public static async Task<ObservedCluster> ReadForAsync(
+        this ClusterAccess cluster, string volume, CancellationToken cancellationToken,
+        QueryTimeout timeout = QueryTimeout.Long)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
+        return await cluster.ObserveAsync(
+            state, cluster.Metadata.Leader, _ => true, timeout, cancellationToken,
+            new ReportScope(state.Volume(volume)?.Id ?? ""));
+    }
+
     /// <summary>Reads the latest metadata, so it shows a change even if another node made it.</summary>
     public static async Task<VolumeView> ChangedVolumeAsync(
         this ClusterAccess cluster, string volume, CancellationToken cancellationToken)
     {
-        ObservedCluster observed = await cluster.ReadAsync(cancellationToken, QueryTimeout.Short);
+        ObservedCluster observed = await cluster.ReadForAsync(volume, cancellationToken, QueryTimeout.Short);
         return observed.ViewOf(VolumeIn(observed.State, volume));
+    }
+
+    /// <summary>
+    /// Chooses what a step leaves open of the place of its new replica. A replacement stays on its node if
+    /// another disk there will do.
+    /// </summary>
+    public static async Task<ReplicaSpecification> PlaceAsync(
+        this ClusterAccess cluster, VolumeRecord volume, JobStep step, CancellationToken cancellationToken)
+    {
+        ClusterState state = cluster.Metadata.State;
+        if (volume.Replicas.Any(one => one.Node == step.Node && one != step.Leaving))
+        {
+            throw new CommandException(
+                ExitCode.Busy,
+                $"node {state.Node(step.Node!.Value)?.Name} has a replica of this volume already");
+        }
+
+        if (step.Node is { } named &&
+            (step.Disk is not null || DiskChoice.IsPlain(state, named, volume.Policies.Class)))
+        {
+            return new ReplicaSpecification(named, step.Incarnation!) { Disk = step.Disk };
+        }
+
+        ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
+        var disks = DiskChoice.For(observed.State, observed.Rooms, volume);
+        uint node = step.Node ?? (step.Leaving is { } leaving && disks.HasRoomBeside(volume, leaving)
+            ? leaving.Node
+            : Placement.Require(
+                observed.State, disks.Best, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
+                volume.Configuration.SizeBytes, DomainSpread.Prefer)[0]);
+        return new ReplicaSpecification(node, step.Incarnation!) { Disk = disks.On(node, step.Leaving) };
     }
 
     public static Task StandAsync(

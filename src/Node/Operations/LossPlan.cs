@@ -23,7 +23,7 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             [.. request.Keep.Select(node => KeptOn(observed, volume, node)).OrderBy(one => one.Id)];
         uint[] off = [.. request.Off.Select(node => NodeIn(observed.State, node).Id)];
         ReplicaRecord[] others = [.. volume.Replicas.Except(kept).Where(one => volume.IsWanted(one.Id))];
-        foreach (ReplicaRecord lost in others)
+        foreach (ReplicaRecord lost in others.Where(other => kept.All(one => one.Node != other.Node)))
         {
             string node = observed.State.Node(lost.Node)!.Name;
             if (observed.StatusOf(volume, lost) is { IsOpen: true })
@@ -59,8 +59,12 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
     private static ReplicaRecord KeptOn(ObservedCluster observed, VolumeRecord volume, string node)
     {
         uint id = NodeIn(observed.State, node).Id;
-        ReplicaRecord replica = volume.Replicas.FirstOrDefault(
-            one => one.Node == id && volume.IsWanted(one.Id)) ?? throw new CommandException(
+
+        // A node has two while a replica moves between its disks.
+        ReplicaRecord replica = volume.Replicas.Where(one => one.Node == id && volume.IsWanted(one.Id)).MinBy(
+            one => observed.StatusOf(volume, one) is { IsOpen: true } open
+                ? open.MissingRegions : long.MaxValue) ??
+            throw new CommandException(
             ExitCode.NotFound,
             $"node {node} has no voting replica of volume {volume.Name}; see " +
             $"'qublk volume show {volume.Name}'");

@@ -31,6 +31,24 @@ internal static class NodeLossForecast
             }),
         ];
         return new WhatIfView(
-            losses.SelectMany(loss => loss.Volumes).All(fate => fate.Outcome != WhatIfOutcome.Stops), losses);
+            losses.SelectMany(loss => loss.Volumes).All(fate => fate.Outcome != WhatIfOutcome.Stops), losses)
+        {
+            Disks = now.State.Nodes
+                .Where(node => node is { IsMember: true, StoredDisks: not null } &&
+                    (without ?? node.Id) == node.Id)
+                .SelectMany(node => node.Disks, (node, disk) => Of(now, node, disk.Name))
+                .ToArray() is [_, ..] disks ? disks : null,
+        };
+    }
+
+    private static DiskLossView Of(ObservedCluster now, NodeRecord node, string disk)
+    {
+        ObservedCluster then = now.WithoutDisk(node.Id, disk);
+        return new DiskLossView(node.Name, disk,
+        [
+            .. from volume in now.State.Volumes
+               where !DrillVolume.Is(volume) && volume.Replicas.Any(replica => replica.IsOn(node.Id, disk))
+               select new VolumeImpact(now.FactsOf(volume)).WithoutReplica(then.FactsOf(volume)),
+        ]);
     }
 }

@@ -46,7 +46,7 @@ internal sealed class NodeReportQuery(TimeProvider time)
     /// <summary>Asks some nodes.</summary>
     public async Task<NodeReports> AskAsync(
         INodeAgents agents, IEnumerable<NodeRecord> nodes, QueryTimeout timeout,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken, ReportScope? only = null)
     {
         var reports = new ConcurrentDictionary<uint, NodeReport>();
         var problems = new ConcurrentDictionary<uint, string>();
@@ -54,7 +54,7 @@ internal sealed class NodeReportQuery(TimeProvider time)
         {
             try
             {
-                reports[node.Id] = await AskAsync(agents, node, timeout, cancellationToken);
+                reports[node.Id] = await AskAsync(agents, node, timeout, only, cancellationToken);
             }
             catch (Exception silent) when (ExitCodes.Of(silent) is not null)
             {
@@ -65,13 +65,14 @@ internal sealed class NodeReportQuery(TimeProvider time)
     }
 
     private async Task<NodeReport> AskAsync(
-        INodeAgents agents, NodeRecord node, QueryTimeout timeout, CancellationToken cancellationToken)
+        INodeAgents agents, NodeRecord node, QueryTimeout timeout, ReportScope? only,
+        CancellationToken cancellationToken)
     {
         TimeSpan limit = timeout == QueryTimeout.Short ? ShortLimit : LongLimit;
         if (_silent.TryGetValue(node.Id, out (Task<NodeReport> Last, long Since) before))
         {
             // This reply may be stale: it only shows that the node is back.
-            Task<NodeReport> last = before.Last.IsFaulted ? Ask(agents, node) : before.Last;
+            Task<NodeReport> last = before.Last.IsFaulted ? Ask(agents, node, only) : before.Last;
             _silent[node.Id] = (last, before.Since);
 
             // A short query may have marked a node that is only slow. A long one still gives it its time.
@@ -82,7 +83,7 @@ internal sealed class NodeReportQuery(TimeProvider time)
         }
 
         long began = time.GetTimestamp();
-        Task<NodeReport> answer = Ask(agents, node);
+        Task<NodeReport> answer = Ask(agents, node, only);
         try
         {
             return await WithinAsync(answer, node, limit, cancellationToken);
@@ -95,8 +96,8 @@ internal sealed class NodeReportQuery(TimeProvider time)
     }
 
     // The request continues after the caller stops waiting: its reply shows that the node is back.
-    private static Task<NodeReport> Ask(INodeAgents agents, NodeRecord node) =>
-        agents.Of(node).ReportAsync(CancellationToken.None);
+    private static Task<NodeReport> Ask(INodeAgents agents, NodeRecord node, ReportScope? only) =>
+        agents.Of(node).ReportAsync(CancellationToken.None, only);
 
     private async Task<NodeReport> WithinAsync(
         Task<NodeReport> answer, NodeRecord node, TimeSpan limit, CancellationToken cancellationToken)

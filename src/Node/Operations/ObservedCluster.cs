@@ -26,12 +26,15 @@ internal sealed class ObservedCluster
     private readonly NodeReports _answers;
     private readonly Dictionary<(uint Node, string Volume), AttachmentReport> _attachments = [];
     private readonly Dictionary<(uint Node, ReplicaName Replica), ReplicaStatus> _statuses = [];
-    private readonly Dictionary<uint, int> _replicaCounts;
+    private readonly Dictionary<(uint Node, string Disk), int> _replicaCounts;
     private readonly Dictionary<uint, int> _attachmentCounts;
     private readonly Dictionary<uint, NodeRecord> _members;
 
     // The node whose reports in the dictionaries above do not count.
     private readonly uint? _lost;
+
+    // The disk that counts as failed, whatever its node has reported.
+    private readonly (uint Node, string Name)? _failed;
     private IReadOnlyList<NodeView>? _nodes;
 
     /// <summary>Combines the metadata and the reports.</summary>
@@ -54,7 +57,7 @@ internal sealed class ObservedCluster
         }
 
         _replicaCounts = State.Volumes.SelectMany(volume => volume.Replicas)
-            .CountBy(replica => replica.Node).ToDictionary();
+            .CountBy(replica => (replica.Node, replica.Disk)).ToDictionary();
         _attachmentCounts = State.Volumes.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
             .CountBy(attachment => attachment.Node).ToDictionary();
         _members = State.Nodes.Where(node => node.Standing != NodeStanding.Removed)
@@ -62,9 +65,10 @@ internal sealed class ObservedCluster
     }
 
     // Shares the dictionaries: 'drill plan' makes one such snapshot for each node.
-    private ObservedCluster(ObservedCluster whole, ClusterKnowledge known, uint lost)
+    private ObservedCluster(
+        ObservedCluster whole, ClusterKnowledge known, uint? lost, (uint, string)? failed)
     {
-        (_known, _lost) = (known, lost);
+        (_known, _lost, _failed) = (known, lost, failed);
         _answers = whole._answers with
         {
             Reports = whole._answers.Reports.Where(pair => pair.Key != lost).ToDictionary(),
@@ -83,10 +87,8 @@ internal sealed class ObservedCluster
     public IEnumerable<JobProgressReport> Jobs =>
         _answers.Reports.Values.SelectMany(report => report.Jobs ?? []);
 
-    /// <summary>Free space on the reachable nodes.</summary>
-    public IReadOnlyList<NodeCapacity> Rooms =>
-        [.. _answers.Reports.Select(pair => new NodeCapacity(
-            pair.Key, pair.Value.FreeBytes, pair.Value.PromisedBytes ?? 0, pair.Value.DiskProblem))];
+    /// <summary>The disks of the reachable nodes.</summary>
+    public IReadOnlyList<NodeCapacity> Rooms => field ??= [.. Nodes.SelectMany(node => node.Rooms())];
 
     /// <summary>A node's report; null if it does not answer.</summary>
     public NodeReport? ReportOf(uint node) => _answers.Reports.GetValueOrDefault(node);
@@ -96,12 +98,12 @@ internal sealed class ObservedCluster
     {
         AttachmentReport? report = volume.Attachment is { } attachment && attachment.Node != _lost
             ? _attachments.GetValueOrDefault((attachment.Node, volume.Name)) : null;
-        return report is null || _lost is null ? report : report with
+        return report is null || (_lost is null && _failed is null) ? report : report with
         {
             Places =
             [
                 .. report.Places.Select(place =>
-                    volume.Replicas.Any(replica => replica.Node == _lost && replica.Place == place.Place)
+                    volume.Replicas.Any(replica => IsGone(replica) && replica.Place == place.Place)
                     ? new PlaceReport(place.Place, ReplicaStage.Closed, null, null) : place),
             ],
         };
@@ -109,7 +111,9 @@ internal sealed class ObservedCluster
 
     /// <summary>The report on a replica from its own node; null if there is none.</summary>
     public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) => replica.Node == _lost ? null
-        : _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id)));
+        : _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id))) is { } status
+            ? IsGone(replica) ? status with { IsOpen = false, Fault = ReplicaFault.DiskFailed } : status
+            : null;
 
     /// <summary>How many replicas of a group are reachable and open.</summary>
     public int OpenIn(VolumeRecord volume, GroupRecord group) => volume.Replicas.Count(
@@ -147,13 +151,16 @@ internal sealed class ObservedCluster
             TotalBytes = report?.TotalBytes ?? 0,
             UsedBytes = report?.TotalBytes - report?.FreeBytes,
             PromisedBytes = report?.PromisedBytes,
-            Replicas = _replicaCounts.GetValueOrDefault(node.Id),
+            Replicas = _replicaCounts.Where(disk => disk.Key.Node == node.Id).Sum(disk => disk.Value),
+            MaxReplicas = report?.MaxReplicas,
             Attachments = _attachmentCounts.GetValueOrDefault(node.Id),
             CertificateExpiresAt = report?.CertificateExpiresAt,
             CertificateProblem = report?.CertificateProblem,
             Orphans = report?.Orphans ?? [],
             OrphanBytes = report?.OrphanBytes,
             Disk = report?.Disk,
+            Disks = report?.Disks is null && node.StoredDisks is null ? null
+                : [.. node.Disks.Select(disk => ViewOf(node, disk, report))],
             DiskProblem = report?.DiskProblem,
             Duplicate = report?.Duplicate,
         };
@@ -171,6 +178,17 @@ internal sealed class ObservedCluster
             Outlook = Outlook.Of(situation),
         };
     }
+
+    private DiskView ViewOf(NodeRecord node, DiskRecord disk, NodeReport? report) =>
+        (report?.Disks?.FirstOrDefault(one => one.Name == disk.Name) ?? new()
+        {
+            Node = node.Name, Name = disk.Name, Path = disk.Path,
+            Problem = report is null ? null : "its node does not know of it yet",
+        }) with
+        {
+            Class = disk.Class, IsDraining = disk.IsDraining, Findings = disk.Findings,
+            Replicas = _replicaCounts.GetValueOrDefault((node.Id, disk.Name)),
+        };
 
     // A view without what is concluded from it.
     private VolumeView BareViewOf(VolumeRecord volume)
@@ -211,8 +229,11 @@ internal sealed class ObservedCluster
     {
         NodeRecord? next = leader is { } id ? MemberOf(id) : null;
         return new ObservedCluster(
-            this, _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self }, lost);
+            this, _known with { Leader = next?.Address, Self = next?.Name ?? _known.Self }, lost, null);
     }
+
+    /// <summary>The cluster as it would be seen after the failure of a disk.</summary>
+    public ObservedCluster WithoutDisk(uint node, string disk) => new(this, _known, null, (node, disk));
 
     /// <summary>All that is known of a volume; its view has no health or outlook.</summary>
     public VolumeFacts FactsOf(VolumeRecord volume) => FactsOf(volume, BareViewOf(volume));
@@ -239,6 +260,9 @@ internal sealed class ObservedCluster
     private ILookup<string, string> Notes => field ??= _answers.Reports.Values
         .SelectMany(report => report.Control ?? [])
         .ToLookup(note => note.Subject, note => note.Text, StringComparer.Ordinal);
+
+    private bool IsGone(ReplicaRecord replica) =>
+        replica.Node == _lost || (replica.Node, replica.Disk) == _failed;
 
     private NodeRecord? MemberOf(uint node) => _members.GetValueOrDefault(node);
 
@@ -296,9 +320,13 @@ internal sealed class ObservedCluster
         {
             Id = replica.Id,
             Node = MemberOf(replica.Node)?.Name ?? $"{replica.Node}",
+            Disk = replica.StoredDisk,
             Decides = configuration.HasVoter(replica.Id),
             IsExcluded = volume.IsExcluded(replica.Id) ? true : null,
-            Stage = place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
+            // The writer of an idle volume has not noticed yet that a disk hangs.
+            Stage = status is { IsOpen: false, Fault: ReplicaFault.DiskFailed } &&
+                place?.Stage == ReplicaStage.InSync ? ReplicaStage.Closed
+                : place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
                 : status is not null && volume.Attachment is null ? ReplicaStage.Open : null),
             MissingRegions = missing,
             CopiedBytesPerSecond = place?.CopiedBytesPerSecond,

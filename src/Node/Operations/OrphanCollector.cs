@@ -70,13 +70,16 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
     private async Task SweepAsync(TimeSpan life, CancellationToken ending)
     {
         IReadOnlyList<string> orphans = (await cluster.Node.Agent.ReportAsync(ending)).Orphans;
-        foreach (string stale in Directory.GetFiles(cluster.Node.Directory.ReplicasPath, $"*.img{Mark}")
+        string[] folders = [.. cluster.Node.Services.Replicas.Disks.All
+            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full).Select(disk => disk.Folder)];
+        foreach (string stale in folders.SelectMany(folder => Directory.GetFiles(folder, $"*.img{Mark}"))
             .Except(orphans.Select(image => image + Mark), StringComparer.Ordinal))
         {
             File.Delete(stale);
         }
 
-        foreach (string image in orphans)
+        foreach (string image in orphans.Where(
+            image => folders.Contains(Path.GetDirectoryName(image), StringComparer.Ordinal)))
         {
             if (!File.Exists(image + Mark))
             {

@@ -14,6 +14,7 @@ internal static class PolicyViews
             WantedReplicas = policies.Goal?.Replicas,
             WantedReplicasQuorum = policies.Goal?.WriteQuorum,
             Local = UnlessDefault(policies.Local),
+            Class = policies.Class,
             ScrubSeconds = policies.Scrub?.EverySeconds,
             ScrubDueAt = policies.Scrub is { } scrub
                 ? DateTimeOffset.FromUnixTimeMilliseconds(scrub.DueMs(volume.Id, nowMs)) : null,

@@ -116,9 +116,9 @@ internal sealed class ReplicaChange(
         VolumeRecord volume = await target.ReadAsync();
         if (FreshIn(volume) is null)
         {
-            uint node = step.Node ?? await cluster.PlaceAsync(volume, work.Ending);
-            await target.ExecuteAsync(new AddReplica(
-                volume.Name, volume.Version, new ReplicaSpecification(node, step.Incarnation!)));
+            ReplicaSpecification place = await cluster.PlaceAsync(volume, step, work.Ending);
+            await target.ExecuteAsync(
+                new AddReplica(volume.Name, volume.Version, place));
             volume = await target.ReadAsync();
         }
 
@@ -133,7 +133,7 @@ internal sealed class ReplicaChange(
         return fresh;
     }
 
-    // If the cluster has chosen a node whose disk turns out to be bad, it chooses again.
+    // If the cluster has chosen a disk that turns out to be bad, it chooses again.
     private async Task FormatAsync(VolumeRecord volume, ReplicaRecord fresh)
     {
         INodeAgent agent = cluster.AgentOf(fresh.Node);
@@ -143,7 +143,9 @@ internal sealed class ReplicaChange(
         }
         catch (CommandException failure) when (failure.Code == ExitCode.Failure && step.Node is null)
         {
-            if ((await agent.ReportAsync(work.Ending)).DiskProblem is null)
+            NodeReport report = await agent.ReportAsync(work.Ending);
+            DiskView? disk = report.Disks?.FirstOrDefault(one => one.Name == fresh.Disk);
+            if ((disk?.Problem ?? report.DiskProblem) is null)
             {
                 throw;
             }

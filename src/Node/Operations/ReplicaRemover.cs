@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
@@ -28,13 +29,22 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
                 ExitCode.Busy, $"replica {request.Replica} still belongs to volume {volume.Name}");
         }
 
-        // The files are looked at again when they are closed. If the health matters only then, they stay.
         NodeReplicas replicas = cluster.Node.Services.Replicas;
+        NodeDisk disk = replicas.DiskOf(name);
+        if (!disk.IsReadable)
+        {
+            // To close the replica would wait for a disk that hangs.
+            string reason = $"its disk cannot be used ({disk.Health.Problem})";
+            return new(
+                disk.IsHung ? reason : await replicas.CloseAsync(name, disk, _ => Task.FromResult(reason)));
+        }
+
+        // The files are looked at again when they are closed. If the health matters only then, they stay.
         bool isWhole = volume is not null &&
             RemovalRules.DependsOnHealth(request, volume, FilesOf(replicas.ImageOf(name))) &&
             await IsWholeAsync(state, volume, cancellationToken);
         return new PeerRemovalResponse(await replicas.CloseAsync(
-            name, image => Task.Run(() => DeleteAsync(request, volume, image, isWhole))));
+            name, disk, image => Task.Run(() => DeleteAsync(request, volume, image, isWhole))));
     }
 
     private static ReplicaFilesFound FilesOf(string image) =>
@@ -53,7 +63,7 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
         }
 
         if (await cluster.Node.Snapshots.RemoveAllAsync(
-            new ReplicaName(request.Volume, request.Replica),
+            new ReplicaName(request.Volume, request.Replica), image,
             sparesManual: !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume))
             is [_, ..] spared)
         {

@@ -85,7 +85,10 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             .Where(move => !inventory.All.Any(
                 one => one.Record.Volume == move.Volume && one.Record.Replica.Replica == move.Replica))
             .Select(move => new ReplicaMoveView(
-                move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes))];
+                move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes)
+            {
+                FromDisk = DiskRecord.ToStore(move.FromDisk), ToDisk = DiskRecord.ToStore(move.ToDisk),
+            })];
 
         string NameOf(uint node) => observed.State.Node(node)!.Name;
     }
@@ -103,7 +106,10 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         [
             .. from move in moves
                let volume = VolumeIn(cluster.Metadata.State, move.Volume)
-               select NewReplica(volume, ReplicaIn(volume, move.Replica), new ReplicaRequest(move.To)),
+               select NewReplica(volume, ReplicaIn(volume, move.Replica), new ReplicaRequest(move.To)) with
+               {
+                   Disk = move.ToDisk ?? DiskRecord.FirstName,
+               },
         ];
         string result = moves.Count == 0 ? "no move would fill the nodes more evenly"
             : $"{moves.Count} replicas have moved";
@@ -118,7 +124,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         {
             ClusterState now = await cluster.Metadata.ReadAsync(cancellationToken);
             await SnapshotInventory.GuardAsync(
-                cluster, NodeIn(now, node).Id, replica: null, cancellationToken);
+                cluster, NodeIn(now, node).Id, _ => true, cancellationToken);
         }
 
         await cluster.StandAsync(node, NodeStanding.Draining, cancellationToken);
@@ -126,19 +132,18 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         uint id = NodeIn(state, node).Id;
 
         // Attachments go first: on the new node they may be able to read from a local replica.
-        JobStep[] steps =
-        [
-            .. JobStep.MovesFrom(state, id),
-            .. state.Volumes.SelectMany(volume => volume.Replicas.Where(replica => replica.Node == id)
-                .Select(replica => NewReplica(
-                    volume, replica, new ReplicaRequest { DropSnapshots = request.DropSnapshots }))),
-        ];
+        JobStep[] steps = [.. JobStep.MovesFrom(state, id), .. Replacements(one => one.Node == id, request)];
         var job = new JobRecord(node, $"drain of node {node}", steps)
         {
             Result = $"node {node} is drained; remove it: qublk node remove {node}",
         };
         return await jobs.BeginAsync(job, cancellationToken);
     }
+
+    /// <summary>The steps that move some replicas away.</summary>
+    public IEnumerable<JobStep> Replacements(Func<ReplicaRecord, bool> leaves, DrainRequest request) =>
+        cluster.Metadata.State.Volumes.SelectMany(volume => volume.Replicas.Where(leaves).Select(
+            replica => NewReplica(volume, replica, new() { DropSnapshots = request.DropSnapshots })));
 
     /// <summary>Rebuilds a lost node's replica on another node; completes when that is done.</summary>
     /// <exception cref="CommandException">It cannot be done now.</exception>
@@ -189,7 +194,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     private Task GuardSnapshotsAsync(
         VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken) =>
         request.DropSnapshots ? Task.CompletedTask : SnapshotInventory.GuardAsync(
-            cluster, ReplicaIn(volume, replica).Node, new ReplicaName(volume.Id, replica),
+            cluster, ReplicaIn(volume, replica).Node, new ReplicaName(volume.Id, replica).Equals,
             cancellationToken);
 
     // Waits for a running job that does the same work, or else for a new one.
@@ -216,9 +221,9 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh) &&
             !jobs.All.Any(running => running.Covers(job)))
         {
-            uint node = step.Node ?? await cluster.PlaceAsync(volume, cancellationToken);
+            ReplicaSpecification place = await cluster.PlaceAsync(volume, step, cancellationToken);
             (_, CommandAnswer trial) = ClusterMachine.Apply(
-                cluster.Metadata.State, new AddReplica(volume.Name, volume.Version, new(node, fresh)));
+                cluster.Metadata.State, new AddReplica(volume.Name, volume.Version, place));
             if (trial.Status is not (CommandStatus.Done or CommandStatus.Conflict))
             {
                 throw AttachmentRules.Refusal(trial);

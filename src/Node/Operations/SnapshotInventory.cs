@@ -80,14 +80,13 @@ internal sealed record SnapshotInventory(
     /// Refuses to remove replicas that have snapshots. A node that does not answer stops nothing: its
     /// replicas must be replaceable, and their files stay as orphans.
     /// </summary>
-    /// <param name="replica">The replica; null for all on that node.</param>
+    /// <param name="leaves">Whether a replica of that node is to leave.</param>
     public static async Task GuardAsync(
-        ClusterAccess cluster, uint node, ReplicaName? replica, CancellationToken cancellationToken)
+        ClusterAccess cluster, uint node, Func<ReplicaName, bool> leaves, CancellationToken cancellationToken)
     {
         SnapshotInventory inventory = await AskAsync(
-            cluster, cluster.Metadata.State, replica?.Volume, one => one.Id == node, cancellationToken);
-        FoundSnapshot[] lost =
-            [.. inventory.All.Where(one => replica is null || one.Record.Replica == replica)];
+            cluster, cluster.Metadata.State, null, one => one.Id == node, cancellationToken);
+        FoundSnapshot[] lost = [.. inventory.All.Where(one => leaves(one.Record.Replica))];
         if (lost.Length > 0)
         {
             throw new CommandException(ExitCode.Busy,

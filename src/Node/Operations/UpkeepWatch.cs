@@ -22,6 +22,9 @@ internal sealed class UpkeepWatch(
     // Since when each volume wants a replica on its attached node.
     private Dictionary<(string Volume, uint Node), long> _remoteSince = [];
 
+    // Since when each disk does not work.
+    private Dictionary<(uint Node, string Disk), long> _badSince = [];
+
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     private ControlOptions Options => cluster.Node.Control.Options;
@@ -55,7 +58,10 @@ internal sealed class UpkeepWatch(
             .Select(volume => (volume.Id, volume.Attachment!.Node))
             .ToDictionary(key => key, key => _remoteSince.GetValueOrDefault(key, time.GetTimestamp()));
         uint[] lost = [.. state.Nodes.Select(node => node.Id).Where(cluster.Node.Control.IsLost)];
-        bool MayChange(VolumeRecord volume) => ReplicaUpkeep.MayBeDue(volume, lost, IsSettled(volume)) &&
+        (uint, string)[] bad = BadDisksOf(state);
+        bool MayChange(VolumeRecord volume) =>
+            (ReplicaUpkeep.MayBeDue(volume, lost, IsSettled(volume)) ||
+                ReplicaUpkeep.MayLeaveDisk(state, volume, bad)) &&
             Upkeep.Count(job => job.IsRunning && !IsScrub(job)) < Options.MaxRebuilds && IsFree(volume);
         if (!state.Volumes.Any(volume => MayChange(volume) || MayScrub(volume)) ||
             !await cluster.Node.Levels.AllowsAsync(ClusterRules.JobsLevel, ending))
@@ -67,7 +73,7 @@ internal sealed class UpkeepWatch(
         foreach (VolumeRecord volume in observed.State.Volumes.OrderBy(DueMsOf)
             .Where(volume => (MayChange(volume) || MayScrub(volume)) && MayWorkOn(volume, observed)))
         {
-            if (MayChange(volume) && await StepOfAsync(volume, observed, lost, ending) is { } step)
+            if (MayChange(volume) && await StepOfAsync(volume, observed, lost, bad, ending) is { } step)
             {
                 await BeginAsync(volume, replicas.JobOf(volume, step), ending);
             }
@@ -78,11 +84,22 @@ internal sealed class UpkeepWatch(
         }
     }
 
+    // Those that have not worked for the time of the setting 'rebuild'. A maintenance stops that clock.
+    private (uint, string)[] BadDisksOf(ClusterState state)
+    {
+        _badSince = state.Nodes.Where(node => node is { IsMember: true, Maintenance: null })
+            .SelectMany(node => cluster.Node.Control.BadDisksOf(node.Id), (node, disk) => (node.Id, disk))
+            .ToDictionary(key => key, key => _badSince.GetValueOrDefault(key, time.GetTimestamp()));
+        return [.. _badSince.Where(disk => Options.RebuildMs > 0 &&
+            time.GetElapsedTime(disk.Value).TotalMilliseconds >= Options.RebuildMs).Select(disk => disk.Key)];
+    }
+
     private static bool MayWorkOn(VolumeRecord volume, ObservedCluster observed) => volume.Attachment is null
         ? observed.LagOf(volume).MayAttach : observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving };
 
     private async Task<UpkeepStep?> StepOfAsync(
-        VolumeRecord volume, ObservedCluster observed, uint[] lost, CancellationToken ending)
+        VolumeRecord volume, ObservedCluster observed, uint[] lost, (uint, string)[] bad,
+        CancellationToken ending)
     {
         // After a scrub without a majority, nobody knows which replica has the right bytes.
         if (observed.AttachmentOf(volume)?.Scrub is { BlocksNotRepaired: > 0 })
@@ -93,7 +110,7 @@ internal sealed class UpkeepWatch(
         UpkeepStep? NextWith(uint[] withSnapshots) =>
             new ReplicaUpkeep(observed.State, observed.Rooms, volume, observed.ViewOf(volume))
             {
-                Lost = lost, IsSettled = IsSettled(volume), WithSnapshots = withSnapshots,
+                Lost = lost, BadDisks = bad, IsSettled = IsSettled(volume), WithSnapshots = withSnapshots,
             }.Next();
         if (NextWith([]) is var step &&
             (step?.Leaving is not { } leaving || observed.ReportOf(leaving.Node) is null))
@@ -130,12 +147,12 @@ internal sealed class UpkeepWatch(
     private long DueMsOf(VolumeRecord volume) =>
         volume.Policies.Scrub?.DueMs(volume.Id, NowMs) ?? long.MaxValue;
 
-    // A scrub reads all of a replica, so a node has one at a time.
+    // A scrub reads all of a replica, so a disk has one at a time.
     private bool MayScrub(VolumeRecord volume) =>
         DueMsOf(volume) <= NowMs && volume.WholeGroup.Replicas.Count > 1 && IsFree(volume) &&
         !jobs.All.Where(IsScrub).Any(job => cluster.Metadata.State.Volumes.Any(other =>
             other.Id == job.Steps[0].Volume &&
-            other.Replicas.Any(theirs => volume.Replicas.Any(own => own.Node == theirs.Node))));
+            other.Replicas.Any(theirs => volume.Replicas.Any(own => own.IsOn(theirs.Node, theirs.Disk)))));
 
     // The wait is that of a rebuild, because a former host that returns by then may get the volume back.
     private bool IsSettled(VolumeRecord volume) => volume.Attachment is { } attachment &&

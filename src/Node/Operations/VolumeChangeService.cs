@@ -52,6 +52,15 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             throw new CommandException(ExitCode.Usage, problem);
         }
 
+        if (settings.Class is { Length: > 0 } named && named != record.Policies.Class &&
+            !cluster.Metadata.State.Nodes.Any(
+                node => node.IsMember && node.Disks.Any(disk => disk.Class == named)))
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"nothing was changed: no disk has the class {named}; see 'qublk disk list'");
+        }
+
         await cluster.ChangePoliciesAsync(
             record,
             now => settings.ApplyTo(now.Policies, time.GetUtcNow().ToUnixTimeMilliseconds()) with

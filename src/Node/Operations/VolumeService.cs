@@ -61,10 +61,11 @@ internal sealed class VolumeService(
     public async Task<VolumeView> PlaceVolumeAsync(
         VolumeRequest request, string id, CancellationToken cancellationToken)
     {
-        ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
+        ObservedCluster observed = await cluster.ReadForAsync(request.Name, cancellationToken);
         ReplicaGoal goal = GoalOf(request, observed.State);
         DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
-        IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed);
+        DiskChoice disks = DisksFor(request, observed);
+        IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed.State, disks);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
             throw new CommandException(ExitCode.TimedOut,
@@ -82,7 +83,8 @@ internal sealed class VolumeService(
         _ = await cluster.ExecuteAsync(
             new CreateVolume(
                 request.Name, id, request.SizeBytes, request.BlockBytes, quorum,
-                [.. nodes.Select(node => new ReplicaSpecification(node, HexIds.NextText()))])
+                [.. nodes.Select(
+                    node => new ReplicaSpecification(node, HexIds.NextText()) { Disk = disks.On(node) })])
             {
                 HasChecksums = request.HasChecksums,
                 Acknowledges = request.Acknowledges,
@@ -212,7 +214,7 @@ internal sealed class VolumeService(
     private static ReplicaGoal GoalOf(VolumeRequest request, ClusterState state)
     {
         bool mayLack = request.AllowsDegraded == true;
-        int nodes = mayLack ? GoalRules.NodesOf(state) : state.Nodes.Count(node => node.TakesData);
+        int nodes = mayLack ? GoalRules.NodesOf(state) : state.Nodes.Count(node => node.TakesReplicas);
         int count = request.Nodes.Count > 0 ? request.Nodes.Count
             : request.Replicas > 0 ? request.Replicas : Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
         ReplicaGoal goal =
@@ -220,11 +222,19 @@ internal sealed class VolumeService(
         return mayLack ? GoalRules.Checked(goal, state) : goal;
     }
 
+    // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
+    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed) => new(
+        observed.State,
+        request.Name != DrillVolume.Name ? observed.Rooms : [.. observed.Rooms
+            .OrderBy(room => room.Obstacle is not null).DistinctBy(room => room.Node)],
+        request.SizeBytes, request.Class == "" ? null : request.Class);
+
     private static IReadOnlyList<uint> NodesFor(
-        VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ObservedCluster observed) =>
-        request.Nodes.Count > 0 ? [.. request.Nodes.Select(name => DataNodeIn(observed.State, name).Id)]
+        VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ClusterState state,
+        DiskChoice disks) =>
+        request.Nodes.Count > 0 ? [.. request.Nodes.Select(name => DataNodeIn(state, name).Id)]
         : Placement.Require(
-            observed.State, observed.Rooms, [], goal.Replicas,
+            state, disks.Best, [], goal.Replicas,
             request.AllowsDegraded == true ? GoalRules.LeastOf(goal, degrade) : goal.Replicas,
             request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer);
 

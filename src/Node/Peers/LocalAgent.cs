@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Wire.Ids;
 
@@ -32,11 +33,7 @@ internal sealed class LocalAgent : INodeAgent
         _volumes = volumes;
         _credentials = credentials;
         _control = control;
-        Disk = new ReplicaDisk(directory.ReplicasPath);
     }
-
-    /// <summary>Where this node's replicas lie.</summary>
-    public ReplicaDisk Disk { get; }
 
     /// <summary>Knows of another daemon with this node's identity.</summary>
     public required DuplicateGuard Guard { get; init; }
@@ -44,35 +41,36 @@ internal sealed class LocalAgent : INodeAgent
     /// <summary>The progress of the recorded jobs that this node carries out, by job.</summary>
     public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
 
-    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) =>
-        Task.Run(ReportAsync, cancellationToken); // A hung disk then blocks only this request.
+    // On another thread, so that a hung data directory blocks only this request.
+    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken, ReportScope? only = null) =>
+        Task.Run(() => ReportAsync(only), cancellationToken);
 
-    private async Task<NodeReport> ReportAsync()
+    private async Task<NodeReport> ReportAsync(ReportScope? only)
     {
-        ClusterState state = _metadata.State;
-        NodeCapacity room = _replicas.RoomIn(state);
-        IReadOnlyList<string> orphans = _replicas.OrphansOf(state);
-        IReadOnlyList<ReplicaStatus> replicas = await _replicas.ReportAsync(state);
+        StorageReport storage = await _replicas.ReportAsync(_metadata.State, only);
+        IReadOnlyList<DiskView> disks = storage.Disks;
         return new NodeReport
         {
             Node = _directory.Identity!.Node,
             Version = ProgramVersion.Text,
             Level = ClusterRules.Level,
-            FreeBytes = room.FreeBytes,
-            PromisedBytes = room.PromisedBytes,
-            TotalBytes = new DriveInfo(_directory.ReplicasPath).TotalSize,
+            FreeBytes = disks.Sum(disk => disk.FreeBytes),
+            PromisedBytes = disks.Sum(disk => disk.PromisedBytes),
+            TotalBytes = disks.Sum(disk => disk.TotalBytes),
             CertificateExpiresAt = _credentials.Life.EndsAt,
             CertificateProblem = _credentials.Problem,
             Disk = _directory.DiskFindings,
-            DiskProblem = Disk.Problem(),
+            Disks = disks,
+            DiskProblem = disks is [var first, ..] && disks.All(one => one.Problem is not null)
+                ? first.Problem : null,
             Duplicate = Guard.Met,
             HasDevices = _volumes.HasDevices,
-            Orphans = orphans,
-            OrphanBytes = orphans.Sum(SpaceReservations.AllocatedBytesOf),
+            Orphans = [.. storage.Orphans.Keys.Order(StringComparer.Ordinal)],
+            OrphanBytes = storage.Orphans.Values.Sum(),
+            MaxReplicas = NodeReplicas.Limit,
             DecidesRemovals = true,
             Jobs = [.. Jobs.Values],
-            Replicas = [.. replicas.Select(one => new FileInfo(one.Image) is { Exists: true } image
-                ? one with { WrittenAt = new DateTimeOffset(image.LastWriteTimeUtc) } : one)],
+            Replicas = storage.Replicas,
             Attachments = await _volumes.ReportAsync(),
             Lost = _volumes.Lost,
             Control = _control.Notes,
@@ -81,7 +79,7 @@ internal sealed class LocalAgent : INodeAgent
 
     public async Task MakeReplicaAsync(PeerReplicaRequest request, CancellationToken cancellationToken)
     {
-        (VolumeRecord volume, ReplicaRecord _) = await FindAsync(request.Name, cancellationToken);
+        (VolumeRecord volume, ReplicaRecord replica) = await FindAsync(request.Name, cancellationToken);
         bool decides = volume.IsWanted(request.Name.Replica);
 
         // A recreated voting replica would claim data that it has lost.
@@ -92,14 +90,17 @@ internal sealed class LocalAgent : INodeAgent
                 $"{request.Name.Replica}");
         }
 
+        NodeDisk disk = _replicas.Disks.Find(replica.Disk) ??
+            throw new CommandException(ExitCode.NotFound, $"disk {replica.Disk} was removed meanwhile");
         try
         {
-            await TellingAsync(() => _replicas.MakeAsync(request, _metadata));
+            await TellingAsync(() => _replicas.MakeAsync(request, disk));
         }
         catch (CommandException failure)
         {
-            // The next report has the disk's problem, so the next placement avoids this node.
-            bool isDisk = await Task.Run(Disk.Try, cancellationToken) is not null;
+            // The next report has the disk's problem, so the next placement avoids this disk.
+            await Task.Run(() => disk.Check(isDoubted: true), cancellationToken);
+            bool isDisk = disk.Health.Problem is not null;
             throw new CommandException(isDisk ? ExitCode.Failure : failure.Code,
                 $"node {_directory.Identity!.Name} cannot create replica {request.Name.Replica} of volume " +
                 $"{volume.Name}: {failure.Message}") { Reason = failure.Reason };
@@ -107,7 +108,7 @@ internal sealed class LocalAgent : INodeAgent
     }
 
     public Task MakeRoomAsync(PeerSpaceRequest request, CancellationToken cancellationToken) =>
-        TellingAsync(() => _replicas.MakeRoomAsync(request, _metadata));
+        TellingAsync(() => _replicas.MakeRoomAsync(request));
 
     public async Task<AttachmentReport> AttachAsync(
         PeerAttachRequest request, CancellationToken cancellationToken)

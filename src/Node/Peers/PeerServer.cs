@@ -173,7 +173,9 @@ internal sealed class PeerServer : IAsyncDisposable
             PeerRoutes.Dismiss => ToldAsync(
                 context, PeerJson.Default.VoterList, _ => metadata.DismissAsync(aborted)),
             PeerRoutes.Report => AnsweredAsync(
-                context, PeerJson.Default.NodeReport, () => agent.ReportAsync(aborted)),
+                context, PeerJson.Default.NodeReport, async () => await agent.ReportAsync(
+                    aborted, await BodyOfAsync(context) is [_, ..] body
+                        ? RpcRoutes.Read(body, PeerJson.Default.ReportScope) : null)),
             PeerRoutes.Heartbeat => ToldAsync(context, PeerJson.Default.Heartbeat, beat =>
             {
                 _services.Control.Hear(beat);

@@ -13,8 +13,11 @@ internal sealed class RemoteAgent(PeerHttp way, string name) : INodeAgent
     private static readonly TimeSpan s_shortLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_longLimit = TimeSpan.FromSeconds(90);
 
-    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken) => AskAsync(
-        PeerRoutes.Report, null, PeerJson.Default.NodeReport, s_shortLimit, cancellationToken);
+    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken, ReportScope? only = null) =>
+        AskAsync(
+            PeerRoutes.Report,
+            only is null ? null : JsonSerializer.SerializeToUtf8Bytes(only, PeerJson.Default.ReportScope),
+            PeerJson.Default.NodeReport, s_shortLimit, cancellationToken);
 
     public Task MakeReplicaAsync(PeerReplicaRequest request, CancellationToken cancellationToken) =>
         TellAsync(

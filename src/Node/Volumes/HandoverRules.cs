@@ -2,7 +2,7 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>Where a node is in its turns as the writer. An unshared volume is always serving.</summary>
+/// <summary>Where a node is in its turns as the writer. An unshared volume is never a standby.</summary>
 internal enum TurnStage
 {
     /// <summary>Requests pass to the writer.</summary>

@@ -23,6 +23,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     private PayloadPool? _pool;
     private ClusterVolumeTarget? _volume;
     private IoLimits _limits;
+    private ReplicaRecord? _local;
+    private bool _hadReplica;
     private volatile bool _isReleased;
 
     /// <summary>The writer of this turn; null between turns.</summary>
@@ -96,7 +98,10 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
 
             ClusterState state = host.Metadata.State;
             VolumeRecord volume = RecordIn(state);
-            ClusterVolumeOptions options = OptionsOf(volume, state);
+            _local = VolumePlaces.LocalOf(volume, host);
+            _hadReplica |= volume.Replicas.Any(replica => replica.Node == host.Node.Value);
+            ClusterVolumeOptions options = OptionsOf(
+                volume, VolumePlaces.Of(volume, _local, state, host, _seat!.Home));
             Replicas = volume.Replicas;
             _volume = await Loop.InvokeAsync(
                 () => ClusterVolumeTarget.Create(options, Loop, _pool!, host.Time));
@@ -143,6 +148,27 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         }
     }
 
+    /// <summary>
+    /// Whether a new writer should take over, because a replica has come to this node since this one began,
+    /// which it reaches only by address. It says so once for each such replica, when all are in sync.
+    /// </summary>
+    public async Task<bool> ShouldRestartAsync(ClusterVolumeTarget writer, VolumeRecord volume)
+    {
+        if (!(_hadReplica || volume.Policies.Local == LocalPolicy.Follow) ||
+            volume is not { IsChanging: false, Sharing: null, Attachment.IsTemporary: false } ||
+            !volume.Replicas.SequenceEqual(Replicas) ||
+            !volume.Replicas.All(one => volume.IsWanted(one.Id)) ||
+            VolumePlaces.LocalOf(volume, host) is not { } local || local == _local ||
+            !await Loop.InvokeAsync(
+                () => !writer.WaitsForLocal && writer.Status().All(one => one.Stage == ReplicaStage.InSync)))
+        {
+            return false;
+        }
+
+        _local = local;
+        return true;
+    }
+
     public async Task<string> ProblemAsync()
     {
         IReadOnlyList<VolumePlaceStatus> places = await Loop.InvokeAsync(_volume!.Status);
@@ -173,7 +199,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         ? volume
         : throw new CommandException(ExitCode.NotFound, $"volume {attachment.Name} was deleted meanwhile");
 
-    private ClusterVolumeOptions OptionsOf(VolumeRecord volume, ClusterState state) => new()
+    private ClusterVolumeOptions OptionsOf(VolumeRecord volume, IReadOnlyList<VolumePlace> places) => new()
     {
         Volume = VolumePlaces.IdOf(volume),
         Writer = new Writer(host.Node, host.Nonce),
@@ -181,7 +207,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         AcknowledgesDurable = volume.Acknowledges == Acknowledgement.Durable,
         OnQuorumLoss = volume.OnQuorumLoss == QuorumLossPolicy.Error ? QuorumLoss.Error : QuorumLoss.Suspend,
         Configuration = VolumeGroups.ConfigurationOf(volume),
-        Places = VolumePlaces.Of(volume, state, host, _seat!.Home),
+        Places = places,
         SizeBytes = volume.Configuration.SizeBytes,
         BlockBytes = volume.BlockBytes,
         HasChecksums = volume.HasChecksums,
@@ -189,7 +215,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         Log = attachment,
         DegradeTimes = attachment.Reason is null ? new DegradeTimes() : DegradeTimes.AfterFailover,
         MaxRequests = MaxRequests,
-        Contention = _seat.Home.Replicas.Contention,
+        Contention = places.FirstOrDefault(place => place.Local is not null)?.Local!.Contention ??
+            _seat!.Home.Replicas.Contention,
         BatchDelay = host.BatchDelay,
     };
 }

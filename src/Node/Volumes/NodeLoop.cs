@@ -11,8 +11,8 @@ namespace Ublk.Node.Volumes;
 /// <summary>One loop of a node: a thread that has replicas, their sessions, and attached volumes.</summary>
 internal sealed class NodeLoop
 {
-    // A replica needs 257 and a ublk device 128, so this is enough for several hundred volumes.
-    private const int MaxOperations = 1 << 18;
+    // A replica needs up to 513 and a ublk device 128: enough for the most replicas that a node takes.
+    private const int MaxOperations = 1 << 23;
 
     // One per remote replica of a volume attached here, and one per remote writer of a local replica.
     public const int MaxConnections = 8192;

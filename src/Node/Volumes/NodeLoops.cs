@@ -35,7 +35,7 @@ internal sealed record NodeLoopOptions
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public DirectMode Direct { get; init; }
 
-    /// <summary>Lets the bulk writes of each volume yield to the commits of all.</summary>
+    /// <summary>Paces the volumes that have no replica on this node.</summary>
     public Contention Contention { get; init; } = new();
 
     /// <summary>Processor of the first loop; the others use the following ones. Null for any.</summary>
@@ -63,7 +63,7 @@ internal sealed class NodeLoops
 
     private readonly NodeLoop[] _loops;
     private readonly Lock _lock = new();
-    private readonly List<LoopSeat> _seats = [];
+    private readonly Dictionary<VolumeId, List<LoopSeat>> _seats = [];
     private readonly IConnectionListener? _listener;
     private readonly SessionAcceptor? _acceptor;
     private Task _accepting = Task.CompletedTask;
@@ -75,15 +75,11 @@ internal sealed class NodeLoops
     {
         _loops = loops;
         _listener = listener;
-        Background = new BackgroundPace(options.Contention, time);
         TlsOptions tls = options.Tls with { HomeOf = MoveHomeAsync };
         _acceptor = new SessionAcceptor(
             new SessionAcceptorOptions { MaxSessions = NodeLoop.MaxConnections },
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
-
-    /// <summary>Lets other work on this node's disks yield to the commits of its volumes.</summary>
-    public BackgroundPace Background { get; } = new(new Contention(), TimeProvider.System);
 
     /// <summary>For a witness: no thread, no io_uring and no port.</summary>
     public static NodeLoops None() => new();
@@ -127,12 +123,11 @@ internal sealed class NodeLoops
     {
         lock (_lock)
         {
-            NodeLoop home = _seats.Find(seat => seat.Volume == volume)?.Home ??
-                _loops.MinBy(loop => _seats.Where(seat => seat.Home == loop).DistinctBy(seat => seat.Volume)
-                    .Count()) ??
+            NodeLoop home = _seats.GetValueOrDefault(volume)?[0].Home ??
+                _loops.MinBy(loop => _seats.Values.Count(held => held[0].Home == loop)) ??
                 throw new CommandException(ExitCode.Usage, "this node is a witness, and has no volumes");
             var seat = new LoopSeat(volume, home, Return);
-            _seats.Add(seat);
+            _seats[volume] = [.. _seats.GetValueOrDefault(volume, []), seat];
             return seat;
         }
     }
@@ -171,7 +166,7 @@ internal sealed class NodeLoops
 
         lock (_lock)
         {
-            return _seats.Find(seat => seat.Volume == new VolumeId(id))?.Home;
+            return _seats.GetValueOrDefault(new VolumeId(id))?[0].Home;
         }
     }
 
@@ -179,7 +174,11 @@ internal sealed class NodeLoops
     {
         lock (_lock)
         {
-            _ = _seats.Remove(seat);
+            if (_seats.TryGetValue(seat.Volume, out List<LoopSeat>? held) && held.Remove(seat) &&
+                held.Count == 0)
+            {
+                _ = _seats.Remove(seat.Volume);
+            }
         }
     }
 

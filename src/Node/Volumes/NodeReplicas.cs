@@ -2,6 +2,8 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
+using Ublk.Replication.Meters;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -13,7 +15,7 @@ namespace Ublk.Node.Volumes;
 /// Creates, serves and closes a node's replicas according to the metadata. Files that the metadata does not
 /// list are never touched, because the metadata may be wrong. Any thread.
 /// </summary>
-internal sealed class NodeReplicas
+internal sealed partial class NodeReplicas
 {
     /// <summary>Ends the name of an empty file beside an image whose number was given out again.</summary>
     public const string ForgottenMark = ".forgotten";
@@ -22,189 +24,104 @@ internal sealed class NodeReplicas
 
     private static readonly TimeSpan s_leaveLimit = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan s_checkPause = TimeSpan.FromSeconds(2);
+
     private readonly NodeDirectory _directory;
-    private readonly NodeId _node;
+    private readonly IClusterMetadata _metadata;
     private readonly NodeLoops _loops;
     private readonly TimeProvider _time;
     private readonly SpaceReservations _room;
-    private readonly SerialQueue _changes = new();
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, Served> _served = [];
 
     /// <summary>Starts with no replicas served.</summary>
-    public NodeReplicas(NodeDirectory directory, NodeId node, NodeLoops loops, TimeProvider time)
+    public NodeReplicas(
+        NodeDirectory directory, IClusterMetadata metadata, NodeDisks disks, NodeLoops loops,
+        TimeProvider time)
     {
-        _directory = directory;
-        _node = node;
-        _loops = loops;
-        _time = time;
-        _room = new SpaceReservations(
-            directory, node.Value, name => FindServed(name) is null ? null : ImageOf(name), time);
+        (_directory, _metadata, Disks, _loops, _time) = (directory, metadata, disks, loops, time);
+        _room = new SpaceReservations(directory, name => Find(name)?.Image, time);
     }
 
-    /// <summary>Serves the replicas that the metadata assigns to this node and that exist on disk.</summary>
-    public async Task ServeAsync(ClusterState state)
+    /// <summary>The most replicas that this node takes.</summary>
+    public static int Limit { get; } = ReplicaLimit.For(ProcessSetup.MaxOpenFiles());
+
+    public NodeDisks Disks { get; }
+
+    /// <summary>Serves the replicas of the disks that answer at once; the others follow later.</summary>
+    public async Task StartAsync()
     {
-        foreach (VolumeRecord volume in state.Volumes)
-        {
-            foreach (ReplicaRecord replica in volume.Replicas.Where(replica => replica.Node == _node.Value))
-            {
-                var name = new ReplicaName(volume.Id, replica.Id);
-                if (IsLeftOut(name))
-                {
-                    await _changes.RunAsync(() => IsLeftOut(name) ? ServeAsync(name) : Task.CompletedTask);
-                }
-            }
-        }
+        await Task.WhenAll(Disks.All.Select(disk => Task.Run(() => disk.Check(isDoubted: false))))
+            .WaitAsync(s_checkPause, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ServeAsync(_metadata.State);
     }
 
     /// <summary>
-    /// Serves newly listed replicas whenever the metadata changes. A node that was killed just after creating
-    /// a replica does not yet know of it when it restarts.
+    /// Checks the disks, and serves replicas when they are newly listed or their disk is back. A node that
+    /// was killed just after creating a replica does not yet know of it when it restarts.
     /// </summary>
     /// <param name="ending">Stops following.</param>
-    public async Task FollowAsync(IClusterMetadata metadata, CancellationToken ending)
-    {
-        while (!ending.IsCancellationRequested)
-        {
-            ClusterState state = metadata.State;
-            try
-            {
-                await ServeAsync(state);
-            }
-            catch (LoopFullException)
-            {
-                // The loop may have capacity after the next change.
-            }
-
-            _ = await metadata.ChangedAsync(state.Revision, ending);
-        }
-    }
+    public Task FollowAsync(CancellationToken ending) =>
+        Task.WhenAny(CheckDisksAsync(ending), ServeNewAsync(ending)).Unwrap();
 
     /// <summary>A replica that is served, on the loop of its volume; null for one that is not.</summary>
     public ServedReplica? Find(ReplicaName name) => FindServed(name)?.Replica;
 
     /// <summary>Creates a replica and serves it; a matching existing replica is kept.</summary>
-    /// <param name="metadata">The cluster metadata, which already lists the replica.</param>
     /// <exception cref="CommandException">
     /// There is not enough free space, or a different replica is at that path; nothing was changed.
     /// </exception>
-    public Task MakeAsync(PeerReplicaRequest request, IClusterMetadata metadata) =>
-        _changes.RunAsync(() => MakeInTurnAsync(request, metadata));
+    public Task MakeAsync(PeerReplicaRequest request, NodeDisk disk) => disk.IsReadable
+        ? disk.ChangeAsync(() => MakeInTurnAsync(request, disk))
+        : throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has just failed");
 
     /// <summary>Stops serving a replica, and then lets nothing else use its files for a while.</summary>
     /// <param name="name">The replica; it need not exist.</param>
     /// <param name="use">Gets the path of its image.</param>
     /// <exception cref="CommandException">Its volume is attached here, and needs it.</exception>
-    public Task<T> CloseAsync<T>(ReplicaName name, Func<string, Task<T>> use) => _changes.RunAsync(async () =>
-    {
-        if (FindServed(name) is var (seat, served))
+    public Task<T> CloseAsync<T>(ReplicaName name, NodeDisk disk, Func<string, Task<T>> use) =>
+        disk.ChangeAsync(async () =>
         {
-            // The volume may be attached here, and its writer may not have seen the removal yet.
-            if (await Polling.AskAsync(
-                () => seat.Home.Loop.InvokeAsync(() => served.IsOfHost), static isOfHost => isOfHost,
-                s_leaveLimit, _time))
-            {
-                throw new CommandException(ExitCode.Busy,
-                    $"the writer on node {_directory.Identity!.Name} still uses replica {name.Replica}");
-            }
-
-            await seat.Home.Replicas.RemoveAsync(served);
-            lock (_lock)
-            {
-                _ = _served.Remove(name);
-            }
-
-            seat.Dispose();
-        }
-
-        return await use(ImageOf(name));
-    });
+            await (FindServed(name) is { } served ? CloseAsync(name, served) : Task.CompletedTask);
+            return await use(ImageOn(disk, name));
+        });
 
     /// <summary>Reserves space for a replica to grow.</summary>
     /// <exception cref="CommandException">The free space is promised to other replicas.</exception>
     /// <exception cref="VolumeGrowthException">There is not enough space.</exception>
-    public async Task MakeRoomAsync(PeerSpaceRequest request, IClusterMetadata metadata)
+    public async Task MakeRoomAsync(PeerSpaceRequest request)
     {
-        (LoopSeat seat, ServedReplica served) = FindServed(request.Name) ??
+        (LoopSeat seat, ServedReplica served, NodeDisk disk) = FindServed(request.Name) ??
             throw new CommandException(ExitCode.NotFound, $"{request.Name} is not on this node");
-        await _changes.RunAsync(() => Task.Run(() => _room.RequireFor(metadata.State, request)));
+        if (!disk.IsReadable)
+        {
+            throw new VolumeGrowthException(
+                VolumeGrowthError.TooFew, disk.Health.Problem ?? "its disk has failed");
+        }
+
+        await disk.ChangeAsync(() => Task.Run(() => _room.RequireFor(_metadata.State, disk, request)));
         Task made = await seat.Home.Loop.InvokeAsync(() => served.MakeRoom(request.SizeBytes));
         await made;
     }
 
-    /// <summary>Free disk space, and how much is promised to replicas. Blocks.</summary>
-    public NodeCapacity RoomIn(ClusterState state) => _room.Read(state);
+    /// <summary>
+    /// The disk of a replica: the one that it is served from or listed on, or else one that has its files, or
+    /// else the first. May block for an orphan.
+    /// </summary>
+    public NodeDisk DiskOf(ReplicaName name) => FindServed(name)?.Disk ??
+        OwnIn(_metadata.State).Where(own => (own.Volume.Id, own.Replica.Id) == (name.Volume, name.Replica))
+            .Select(own => Disks.Find(own.Replica.Disk)).FirstOrDefault() ??
+        Disks.All.FirstOrDefault(disk => HasFiles(disk, name)) ?? Disks.First;
 
-    /// <summary>The counters of the replicas that are served.</summary>
-    public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>
-    [
-        .. state.Volumes.SelectMany(volume => volume.Replicas.Select(
-            replica => Find(new ReplicaName(volume.Id, replica.Id)) is { } served
-                ? MeterReadings.Of(volume.Name, replica.Id, served.Meter) : null)).OfType<ReplicaCounters>(),
-    ];
+    /// <summary>Path of a replica's image, on <see cref="DiskOf"/>.</summary>
+    public string ImageOf(ReplicaName name) => ImageOn(DiskOf(name), name);
 
-    /// <summary>The status of all replicas that are served or should be.</summary>
-    public async Task<IReadOnlyList<ReplicaStatus>> ReportAsync(ClusterState state)
-    {
-        KeyValuePair<ReplicaName, Served>[] served;
-        lock (_lock)
-        {
-            served = [.. _served];
-        }
+    private static string ImageOn(NodeDisk disk, ReplicaName name) =>
+        Path.Combine(disk.Folder, $"{VolumeOf(name)}-{name.Replica}.img");
 
-        ReplicaStatus[][] answers = await Task.WhenAll(served.GroupBy(pair => pair.Value.Seat.Home).Select(
-            group => group.Key.Loop.InvokeAsync(
-                () => group.Select(pair => ReportOf(pair.Key, pair.Value.Replica)).ToArray())));
-        List<ReplicaStatus> reports = [.. answers.SelectMany(each => each).Select(
-            one => one with { AllocatedBytes = SpaceReservations.AllocatedBytesOf(one.Image) })];
-        foreach (ReplicaName name in ExpectedIn(state))
-        {
-            if (Array.TrueForAll(served, pair => pair.Key != name))
-            {
-                bool isThere = IsLeftOut(name);
-                reports.Add(new ReplicaStatus
-                {
-                    Name = name, Image = ImageOf(name), IsOpen = false,
-                    Problem = isThere ? "it is about to be opened" : $"{ImageOf(name)} is missing",
-                    Fault = isThere ? ReplicaFault.None : ReplicaFault.FileMissing,
-                });
-            }
-        }
-
-        return reports;
-    }
-
-    /// <summary>Images that the metadata does not list.</summary>
-    public IReadOnlyList<string> OrphansOf(ClusterState state)
-    {
-        var known = ExpectedIn(state).Select(ImageOf).ToHashSet(StringComparer.Ordinal);
-        return [.. Directory.EnumerateFiles(_directory.ReplicasPath, "*.img")
-            .Where(path => !known.Contains(path)).Order(StringComparer.Ordinal)];
-    }
-
-    /// <summary>The status of a replica. On its loop.</summary>
-    public static ReplicaStatus ReportOf(ReplicaName name, ServedReplica served)
-    {
-        string? other = served.Identity is { } found &&
-            (found.Volume != VolumeOf(name) || found.Replica.Value != name.Replica)
-            ? $"it is replica {found.Replica} of volume {found.Volume}" : null;
-        bool isOpen = served.IsOpen && other is null;
-        return new ReplicaStatus
-        {
-            Name = name,
-            Image = served.Image,
-            IsOpen = isOpen,
-            Problem = isOpen ? null : other ?? served.Problem ?? "it is being opened",
-            Fault = other is null ? served.Fault : ReplicaFault.WrongReplica,
-            Damage = served.Damage,
-            MissingRegions = served.MissingRegions,
-            IsVoided = served.IsVoided,
-            Configuration = served.Configuration,
-            Epoch = served.Position?.Epoch,
-            Applied = served.Position?.Sequence,
-        };
-    }
+    private static bool HasFiles(NodeDisk disk, ReplicaName name) => disk.IsReadable &&
+        ImageOn(disk, name) is var image &&
+        (File.Exists(image) || File.Exists(ReplicaFormat.MetadataPath(image)));
 
     private static void Format(string image, PeerReplicaRequest request, ReplicaIdentity identity)
     {
@@ -228,24 +145,24 @@ internal sealed class NodeReplicas
     private static VolumeId VolumeOf(ReplicaName name) =>
         new(HexIds.Parse(name.Volume));
 
-    /// <summary>Path of a replica's image.</summary>
-    public string ImageOf(ReplicaName name) =>
-        _directory.ImagePath(VolumeOf(name), new ReplicaId(name.Replica));
+    private IEnumerable<(VolumeRecord Volume, ReplicaRecord Replica)> OwnIn(ClusterState state) =>
+        from volume in state.Volumes
+        from replica in volume.Replicas
+        where replica.Node == _directory.Identity!.Node
+        select (volume, replica);
 
-    private IEnumerable<ReplicaName> ExpectedIn(ClusterState state) => state.Volumes
-        .Where(volume => volume.Standing != VolumeStanding.Creating)
-        .SelectMany(volume => volume.Replicas.Where(replica => replica.Node == _node.Value)
-            .Select(replica => new ReplicaName(volume.Id, replica.Id)));
-
-    private async Task MakeInTurnAsync(PeerReplicaRequest request, IClusterMetadata metadata)
+    private async Task MakeInTurnAsync(PeerReplicaRequest request, NodeDisk disk)
     {
-        string image = ImageOf(request.Name);
-        ReplicaIdentity identity = IdentityOf(request, metadata.State);
+        // Files of that name on another disk are an earlier replica's too.
+        string image = ImageOn(
+            await Task.Run(() => Disks.All.FirstOrDefault(one => HasFiles(one, request.Name))) ?? disk,
+            request.Name);
+        ReplicaIdentity identity = IdentityOf(request, _metadata.State);
         Superblock? there = await Task.Run(() => ReplicaStore.TryReadSuperblock(image));
 
         // Recovered metadata may give out a number again. An interrupted format leaves an image without data.
-        if (there is { } other ? other.Identity != identity
-            : File.Exists(image) && SpaceReservations.AllocatedBytesOf(image) > 0)
+        if (image != ImageOn(disk, request.Name) ||
+            (there is { } other ? other.Identity != identity : DiskSurvey.AllocatedBytesOf(image) > 0))
         {
             DurableFile.Replace(image + ForgottenMark, [], UnixFileMode.UserRead);
             throw new CommandException(ExitCode.Busy,
@@ -255,14 +172,20 @@ internal sealed class NodeReplicas
 
         if (there is null)
         {
+            if (ServedOf(_ => true).Count >= Limit)
+            {
+                throw new CommandException(ExitCode.Failure, $"it {ReplicaLimit.RefusalAt(Limit)}");
+            }
+
             await Task.Run(() =>
             {
-                _room.RequireFor(metadata.State, request);
+                _room.RequireFor(_metadata.State, disk, request);
                 Format(image, request, identity);
             });
         }
 
-        (LoopSeat seat, ServedReplica served) = FindServed(request.Name) ?? await ServeAsync(request.Name);
+        (LoopSeat seat, ServedReplica served, _) =
+            FindServed(request.Name) ?? await ServeAsync(request.Name, disk);
         bool isOpen = await Polling.AskAsync(
             () => seat.Home.Loop.InvokeAsync(() => served.IsOpen), static isOpen => !isOpen, s_openLimit,
             _time);
@@ -273,21 +196,100 @@ internal sealed class NodeReplicas
         }
     }
 
-    private async Task<Served> ServeAsync(ReplicaName name)
+    // Serves the replicas that the metadata assigns to this node and that exist on disk.
+    private async Task ServeAsync(ClusterState state)
     {
-        LoopSeat seat = _loops.AssignLoop(VolumeOf(name));
-        var served = new Served(seat, await seat.Home.Loop.InvokeAsync(
-            () => seat.Home.Replicas.Add(ImageOf(name))));
-        lock (_lock)
+        try
         {
-            _served[name] = served;
+            foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state))
+            {
+                var name = new ReplicaName(volume.Id, replica.Id);
+                if (Find(name) is null && Disks.Find(replica.Disk) is { } disk && IsLeftOut(name, disk))
+                {
+                    await disk.ChangeAsync(
+                        () => IsLeftOut(name, disk) ? ServeAsync(name, disk) : Task.CompletedTask);
+                }
+            }
         }
-
-        return served;
+        catch (LoopFullException)
+        {
+            // The loop may have capacity after the next change.
+        }
     }
 
-    private bool IsLeftOut(ReplicaName name) =>
-        Find(name) is null && File.Exists(ReplicaFormat.MetadataPath(ImageOf(name)));
+    private async Task<Served> ServeAsync(ReplicaName name, NodeDisk disk)
+    {
+        LoopSeat seat = _loops.AssignLoop(VolumeOf(name));
+        ServedReplica replica = await seat.Home.Loop.InvokeAsync(
+            () => seat.Home.Replicas.Add(ImageOn(disk, name), disk.Contention));
+        lock (_lock)
+        {
+            return _served[name] = new Served(seat, replica, disk);
+        }
+    }
+
+    private async Task CloseAsync(ReplicaName name, Served served)
+    {
+        // The volume may be attached here, and its writer may not have seen the removal yet.
+        if (await Polling.AskAsync(
+            () => served.Seat.Home.Loop.InvokeAsync(() => served.Replica.IsOfHost),
+            static isOfHost => isOfHost,
+            s_leaveLimit, _time))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"the writer on node {_directory.Identity!.Name} still uses replica {name.Replica}");
+        }
+
+        await served.Seat.Home.Replicas.RemoveAsync(served.Replica);
+        lock (_lock)
+        {
+            _ = _served.Remove(name);
+        }
+
+        served.Seat.Dispose();
+    }
+
+    private async Task ServeNewAsync(CancellationToken ending)
+    {
+        while (true)
+        {
+            ClusterState state = _metadata.State;
+            bool isAnyAway = Disks.All.Any(disk => !disk.IsReadable);
+            await ServeAsync(state);
+            await (isAnyAway ? Task.Delay(s_checkPause / 4, _time, ending)
+                : _metadata.ChangedAsync(state.Revision, ending));
+            ending.ThrowIfCancellationRequested();
+        }
+    }
+
+    private async Task CheckDisksAsync(CancellationToken ending)
+    {
+        using var timer = new PeriodicTimer(s_checkPause, _time);
+        while (await timer.WaitForNextTickAsync(ending))
+        {
+            HashSet<NodeDisk> doubted;
+            lock (_lock)
+            {
+                doubted = [.. _served.Values.Where(one => one.HasTrouble()).Select(one => one.Disk)];
+            }
+
+            foreach (NodeDisk disk in Disks.All)
+            {
+                _ = Task.Run(() => disk.Check(doubted.Contains(disk)), ending);
+            }
+        }
+    }
+
+    private bool IsLeftOut(ReplicaName name, NodeDisk disk) =>
+        Find(name) is null && disk.IsReadable && File.Exists(ReplicaFormat.MetadataPath(ImageOn(disk, name)));
+
+    private Dictionary<ReplicaName, Served> ServedOf(Func<string, bool> isAsked)
+    {
+        lock (_lock)
+        {
+            return _served.Where(pair => isAsked(pair.Key.Volume)).ToDictionary();
+        }
+    }
 
     private Served? FindServed(ReplicaName name)
     {
@@ -297,5 +299,17 @@ internal sealed class NodeReplicas
         }
     }
 
-    private sealed record Served(LoopSeat Seat, ServedReplica Replica);
+    private sealed record Served(LoopSeat Seat, ServedReplica Replica, NodeDisk Disk)
+    {
+        private (bool WasBusy, long Ended, long Failed) _seen;
+
+        /// <summary>Whether, since the last call, a request has failed or none has been answered.</summary>
+        public bool HasTrouble()
+        {
+            DiskMeter meter = Replica.Meter;
+            (bool wasBusy, long ended, long failed) = _seen;
+            _seen = (meter.InFlightCount > 0, meter.EndedCount, meter.FailedCount);
+            return _seen.Failed != failed || (wasBusy && _seen.Ended == ended);
+        }
+    }
 }

@@ -268,6 +268,8 @@ internal sealed partial class ServedVolume
             if (state.Volume(Name) is { } volume)
             {
                 await _local.LimitAsync(volume.Policies.Limits);
+                await (Scrubber.State is { IsRunning: true } ? Task.CompletedTask
+                    : _handover.RestartIfDueAsync(volume));
                 turn = await _handover.TakeTurnsAsync(volume);
                 StartHookIfDue(state);
                 isPending = turn is { IsCompleted: true } || await _follower.ReconcileAsync(volume, state);

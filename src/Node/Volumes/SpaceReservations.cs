@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Uring;
 
 namespace Ublk.Node.Volumes;
@@ -9,11 +10,11 @@ namespace Ublk.Node.Volumes;
 /// <summary>
 /// The disk space promised to a node's replicas: how much more each may allocate. The node itself refuses to
 /// promise space twice, so concurrent requests from any node are safe. Calls that create or grow replicas
-/// must run one at a time.
+/// of one disk must run one at a time.
 /// </summary>
 /// <param name="imageOf">Path of a replica's image; null for one that is not served.</param>
 internal sealed class SpaceReservations(
-    NodeDirectory directory, uint node, Func<ReplicaName, string?> imageOf, TimeProvider time)
+    NodeDirectory directory, Func<ReplicaName, string?> imageOf, TimeProvider time)
 {
     // Longer than the metadata needs to record the new size after space was reserved.
     private static readonly TimeSpan s_growthLimit = TimeSpan.FromMinutes(1);
@@ -21,12 +22,13 @@ internal sealed class SpaceReservations(
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, (long SizeBytes, long At)> _growing = [];
 
-    /// <summary>The current free and promised space. Blocks.</summary>
-    public NodeCapacity Read(ClusterState state) => Read(state, _ => true);
+    /// <summary>The free and the promised space of a disk.</summary>
+    public NodeCapacity Read(ClusterState state, NodeDisk disk, DiskSurvey survey) =>
+        Read(state, disk, survey, _ => true);
 
     /// <summary>Throws if there is not enough space for a new replica. Blocks.</summary>
     /// <param name="state">The cluster metadata, which already lists the replica.</param>
-    public void RequireFor(ClusterState state, PeerReplicaRequest request)
+    public void RequireFor(ClusterState state, NodeDisk disk, PeerReplicaRequest request)
     {
         // Among volumes created concurrently, the first in the log has priority on all nodes. Otherwise each
         // could hold part of the space that the other needs.
@@ -34,11 +36,12 @@ internal sealed class SpaceReservations(
             0;
         Require(
             state, request.Name, request.SizeBytes,
-            Read(state, volume => !request.IsFirst || volume.Version < version));
+            Read(state, disk, disk.RecentSurvey(),
+                volume => !request.IsFirst || volume.Version < version));
     }
 
     /// <summary>Throws if there is not enough space for a replica to grow. Blocks.</summary>
-    public void RequireFor(ClusterState state, PeerSpaceRequest request)
+    public void RequireFor(ClusterState state, NodeDisk disk, PeerSpaceRequest request)
     {
         long now = state.Volumes.FirstOrDefault(volume => volume.Id == request.Name.Volume)?
             .Configuration.SizeBytes ?? 0;
@@ -47,23 +50,11 @@ internal sealed class SpaceReservations(
             _ = _growing.Remove(request.Name); // A repeated request replaces the earlier reservation.
         }
 
-        Require(state, request.Name, request.SizeBytes - now, Read(state));
+        Require(
+            state, request.Name, request.SizeBytes - now, Read(state, disk, disk.RecentSurvey()));
         lock (_lock)
         {
             _growing[request.Name] = (request.SizeBytes, time.GetTimestamp());
-        }
-    }
-
-    /// <summary>The disk space allocated to an image; null if the image is missing. Blocks.</summary>
-    public static long? AllocatedBytesOf(string image)
-    {
-        try
-        {
-            return BlockImage.AllocatedBytesOf(image);
-        }
-        catch (BlockImageException)
-        {
-            return null;
         }
     }
 
@@ -81,23 +72,24 @@ internal sealed class SpaceReservations(
         }
     }
 
-    private NodeCapacity Read(ClusterState state, Func<VolumeRecord, bool> comesFirst)
+    private NodeCapacity Read(
+        ClusterState state, NodeDisk disk, DiskSurvey survey, Func<VolumeRecord, bool> comesFirst)
     {
-        long promised = 0;
+        (uint node, long promised) = (directory.Identity!.Node, 0);
         foreach (VolumeRecord volume in state.Volumes.Where(
             volume => volume.Standing != VolumeStanding.Deleting))
         {
-            foreach (ReplicaRecord replica in volume.Replicas.Where(replica => replica.Node == node))
+            foreach (ReplicaRecord replica in volume.Replicas.Where(replica => replica.IsOn(node, disk.Name)))
             {
                 var name = new ReplicaName(volume.Id, replica.Id);
                 promised += imageOf(name) is { } image
-                    ? Math.Max(0, SizeOf(name, volume) - (AllocatedBytesOf(image) ?? long.MaxValue))
+                    ? Math.Max(0, SizeOf(name, volume) - survey.AllocatedBytes.GetValueOrDefault(image))
                     : volume.Standing == VolumeStanding.Creating && comesFirst(volume)
                     ? volume.Configuration.SizeBytes : 0;
             }
         }
 
-        return new NodeCapacity(node, new DriveInfo(directory.ReplicasPath).AvailableFreeSpace, promised);
+        return new NodeCapacity(node, survey.FreeBytes, promised);
     }
 
     private long SizeOf(ReplicaName name, VolumeRecord volume)

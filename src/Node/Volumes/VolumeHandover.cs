@@ -5,7 +5,8 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// Shares a volume with another node: carries out what <see cref="HandoverRules"/> decides.
+/// Passes a volume from one writer to the next while its frontends stay: to the node that shares it, as
+/// <see cref="HandoverRules"/> decides, or to a new writer on this node.
 /// </summary>
 internal sealed class VolumeHandover(VolumeServices host, AttachmentState attachment, LocalWriter local)
 {
@@ -62,6 +63,19 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
             ? Task.Delay(s_turnPause, host.Time, attachment.Ending) : null;
     }
 
+    /// <summary>Hands the volume to a new writer on this node, if that can read a local replica.</summary>
+    public async Task RestartIfDueAsync(VolumeRecord volume)
+    {
+        if (attachment.Stage == TurnStage.Serving && local.Target is { } writer &&
+            await local.ShouldRestartAsync(writer, volume) && await DrainAsync(writer, onDrained: () => { }))
+        {
+            await local.StopWriterAsync();
+            attachment.Stage = TurnStage.Claiming;
+            attachment.Tell(
+                "local-again", $"volume {attachment.Name} reads its replica on this node from now on");
+        }
+    }
+
     // Voters learn of a commit in the leader's next round. The partner waits, and a read starts one at once.
     private async Task AnnounceAsync(ClusterCommand command)
     {
@@ -108,13 +122,24 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
                 $"the turn of volume {attachment.Name} has changed meanwhile");
         }
 
+        if (await DrainAsync(writer, () => host.Run.KeepStandby(attachment.Name)))
+        {
+            await StandByAsync();
+            await PassAsync(own.Epoch);
+        }
+    }
+
+    // Holds new requests, and makes all writes durable. If that fails, the requests pass again.
+    private async Task<bool> DrainAsync(ClusterVolumeTarget writer, Action onDrained)
+    {
         bool isDrained = false;
         await local.Loop.InvokeAsync(local.Switch!.Hold);
         try
         {
             if (await WriterDrain.RunAsync(writer, local.Loop, host.Time, attachment.Ending))
             {
-                host.Run.KeepStandby(attachment.Name);
+                onDrained();
+                local.LastTurnEpoch = await local.Loop.InvokeAsync(() => writer.Epoch.Value);
                 isDrained = true;
             }
         }
@@ -123,12 +148,7 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
             await (isDrained || local.IsReleased ? Task.CompletedTask : local.OpenAsync(writer));
         }
 
-        if (isDrained)
-        {
-            local.LastTurnEpoch = await local.Loop.InvokeAsync(() => writer.Epoch.Value);
-            await StandByAsync();
-            await PassAsync(own.Epoch);
-        }
+        return isDrained;
     }
 
     // If the outcome is unknown, this node stays a standby until the metadata tells who has the turn.

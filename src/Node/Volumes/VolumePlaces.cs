@@ -40,20 +40,25 @@ internal static class VolumePlaces
             DegradingOf(volume, state));
     }
 
+    /// <summary>The replica that is served on this node, if any; of two, the one that stays.</summary>
+    public static ReplicaRecord? LocalOf(VolumeRecord volume, VolumeServices host) => volume.Replicas
+        .Where(replica => replica.Node == host.Node.Value && ServedOf(volume, replica, host) is not null)
+        .MaxBy(replica =>
+            (volume.Configuration.Next ?? volume.Configuration.Group).Replicas.Contains(replica.Id));
+
     /// <summary>
-    /// The replica in each place, up to the highest occupied place. A replica served on this node is accessed
-    /// directly, the others by their node's address.
+    /// The replica in each place, up to the highest occupied place. The local one is accessed directly, the
+    /// others by their node's address.
     /// </summary>
     public static IReadOnlyList<VolumePlace> Of(
-        VolumeRecord volume, ClusterState state, VolumeServices host, NodeLoop loop)
+        VolumeRecord volume, ReplicaRecord? local, ClusterState state, VolumeServices host, NodeLoop loop)
     {
         int count = volume.Replicas.Max(replica => replica.Place) + 1;
         var places = new VolumePlace[count];
         Array.Fill(places, new VolumePlace(null, null, null));
         foreach (ReplicaRecord replica in volume.Replicas)
         {
-            ServedReplica? served = replica.Node == host.Node.Value
-                ? host.Replicas.Find(new ReplicaName(volume.Id, replica.Id)) : null;
+            ServedReplica? served = replica == local ? ServedOf(volume, replica, host) : null;
             VolumePlace place = ByAddress(volume, replica, state, host.Addresses, loop);
             places[replica.Place] = served is null ? place : place with { Local = served, Peer = null };
         }
@@ -67,6 +72,9 @@ internal static class VolumePlaces
         NodeLoop loop) => new(
         MemberOf(replica), null,
         state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
+
+    private static ServedReplica? ServedOf(VolumeRecord volume, ReplicaRecord replica, VolumeServices host) =>
+        host.Replicas.Find(new ReplicaName(volume.Id, replica.Id));
 
     private static ReplicaMember MemberOf(ReplicaRecord replica) =>
         new(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation)));

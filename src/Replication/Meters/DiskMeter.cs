@@ -9,9 +9,25 @@ public sealed class DiskMeter
     /// <summary>How long each sync took.</summary>
     public DurationHistogram Syncs { get; } = new();
 
+    /// <summary>The operations that the disk has not answered yet, also those on the metadata.</summary>
+    public int InFlightCount { get; internal set; }
+
+    /// <summary>The operations that it has answered.</summary>
+    public long EndedCount { get; private set; }
+
+    /// <summary>The operations and openings that have failed because of the disk.</summary>
+    public long FailedCount { get; internal set; }
+
     /// <summary>The bytes read.</summary>
     public long ReadBytes { get; internal set; }
 
     /// <summary>The bytes written.</summary>
     public long WrittenBytes { get; internal set; }
+
+    internal void OnEnded(int result)
+    {
+        InFlightCount--;
+        EndedCount++;
+        FailedCount += result < 0 ? 1 : 0;
+    }
 }

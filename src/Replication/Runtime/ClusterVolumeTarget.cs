@@ -45,9 +45,11 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     /// <summary>The sequence of the last operation; 0 before the volume is served.</summary>
     public ulong LastSequence => (Volume?.Window.Next ?? 1) - 1;
 
-    // This node's replica stays open, and may still be writing what the host gave it.
-    private protected override bool IsQuiet => _arePeersClosed &&
-        (_local?.Replica.Driver is not { } driver || !driver.Holds(Memory.Host!) && !driver.IsReadByHost);
+    /// <summary>Whether a stop would wait for this node's replica, which has requests of the host.</summary>
+    public bool WaitsForLocal =>
+        _local?.Replica.Driver is { } driver && (driver.Holds(Memory.Host!) || driver.IsReadByHost);
+
+    private protected override bool IsQuiet => _arePeersClosed && !WaitsForLocal;
 
     /// <summary>Connects to all replicas and begins to claim the volume.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>

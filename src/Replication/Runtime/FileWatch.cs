@@ -1,13 +1,15 @@
+using System.Collections.Concurrent;
 using System.Text;
 using Ublk.Replication.Store;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
 /// Notices that a file of an open replica is deleted, replaced, shortened or emptied, or that its filesystem
-/// is gone: the replica's descriptors would go on working. One thread looks after all replicas of the
-/// process, because a look may block. It does not allocate, and reads only from an image that has changed.
+/// is gone: the replica's descriptors would go on working. A look may block, so each filesystem has a
+/// thread for its replicas. It does not allocate, and reads only from an image that has changed.
 /// </summary>
 internal sealed class FileWatch : IDisposable
 {
@@ -15,9 +17,10 @@ internal sealed class FileWatch : IDisposable
     private const int LooksPerSearch = 10;
 
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly List<FileWatch> s_all = [];
-    private static readonly Lazy<Thread> s_thread = new(StartThread);
+    private static readonly ConcurrentDictionary<string, Lazy<List<FileWatch>>> s_filesystems =
+        new(StringComparer.Ordinal);
 
+    private readonly List<FileWatch> _all;
     private readonly StampedImage _image;
     private readonly ImageGuard _guard;
     private readonly MetadataState _state;
@@ -52,6 +55,7 @@ internal sealed class FileWatch : IDisposable
         }
 
         _files = [.. files];
+        _all = s_filesystems.GetOrAdd(PathStatus.DeviceOf(path) ?? "", _ => new(StartThread)).Value;
 
         // The replica's own mapping ends when the volume grows.
         _live = ReplicaLiveFile.OpenExisting(path) ?? throw new IOException($"{path} has lost its live page");
@@ -65,13 +69,11 @@ internal sealed class FileWatch : IDisposable
     public void Start(Action onLoss)
     {
         _onLoss = onLoss;
-        lock (s_all)
+        lock (_all)
         {
-            s_all.Add(this);
-            Monitor.Pulse(s_all);
+            _all.Add(this);
+            Monitor.Pulse(_all);
         }
-
-        _ = s_thread.Value;
     }
 
     /// <summary>Looks at the paths now, and returns <see cref="Loss"/>. Blocks.</summary>
@@ -116,42 +118,42 @@ internal sealed class FileWatch : IDisposable
     /// <summary>Stops watching. A look that is under way closes the files when it ends.</summary>
     public void Dispose()
     {
-        lock (s_all)
+        lock (_all)
         {
             if (!_isDisposed)
             {
                 _isDisposed = true;
-                _ = s_all.Remove(this);
+                _ = _all.Remove(this);
                 Leave();
             }
         }
     }
 
-    private static Thread StartThread()
+    private static List<FileWatch> StartThread()
     {
-        var thread = new Thread(LookAtAll) { Name = "qublk-files", IsBackground = true };
-        thread.Start();
-        return thread;
+        List<FileWatch> all = [];
+        new Thread(() => LookAtAll(all)) { Name = "qublk-files", IsBackground = true }.Start();
+        return all;
     }
 
-    private static void LookAtAll()
+    private static void LookAtAll(List<FileWatch> all)
     {
         for (int at = 0; ; at++)
         {
             FileWatch watch;
-            lock (s_all)
+            lock (all)
             {
-                for (; at >= s_all.Count; at = 0)
+                for (; at >= all.Count; at = 0)
                 {
-                    _ = Monitor.Wait(s_all, s_all.Count == 0 ? Timeout.InfiniteTimeSpan : s_pause);
+                    _ = Monitor.Wait(all, all.Count == 0 ? Timeout.InfiniteTimeSpan : s_pause);
                 }
 
-                watch = s_all[at];
+                watch = all[at];
                 watch._users++;
             }
 
             watch.Look();
-            lock (s_all)
+            lock (all)
             {
                 watch.Leave();
             }

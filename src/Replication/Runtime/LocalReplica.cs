@@ -293,6 +293,7 @@ internal sealed class LocalReplica : IReplicaHome
     {
         _turn.Begin();
         IsOpening = false;
+        Meter.FailedCount += fault is ReplicaFault.DiskFailed or ReplicaFault.NoSpace ? 1 : 0;
         string? refusal = files is null ? problem : _owner.RefusalOf(this, files);
         if (refusal is not null || IsHeld)
         {

@@ -242,6 +242,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record)
     {
         _metadataInFlight++;
+        _home.Meter.InFlightCount++;
         IoBuffer bytes = _files.Unwritten.Padded(offsetBytes, record);
         _metadata.Write(bytes, offsetBytes, dataSync: true, new RecordEnding(this));
     }
@@ -338,6 +339,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _turn.Begin();
         NoteError(result);
         _metadataInFlight--;
+        _home.Meter.OnEnded(result);
         if (!IsStopped)
         {
             Machine.OnMetadataWritten(result, _loop.NowNs);

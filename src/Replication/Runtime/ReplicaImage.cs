@@ -62,7 +62,7 @@ internal sealed class ReplicaImage : IDisposable
     private readonly BlockFile<Ending> _file;
     private readonly Loop _loop;
     private readonly IReplicaImageOwner _owner;
-    private readonly Queue<ImageOperation> _waiting = new(MaxInFlight);
+    private readonly Queue<ImageOperation> _waiting = new();
     private readonly MemoryMapping _zeros = MemoryMapping.Allocate(FillBytes);
     private bool _canPunch;
     private bool _canZero = true;
@@ -113,6 +113,7 @@ internal sealed class ReplicaImage : IDisposable
     private void Begin(in ImageOperation operation)
     {
         InFlightCount++;
+        _owner.Meter.InFlightCount++;
         Issue(operation with { BeganAt = _loop.RoundNs });
     }
 
@@ -216,6 +217,7 @@ internal sealed class ReplicaImage : IDisposable
     private void Count(in ImageOperation operation, int result)
     {
         DiskMeter meter = _owner.Meter;
+        meter.OnEnded(result);
         long durationNs = _loop.RoundNs - operation.BeganAt, bytes = result == 0 ? operation.LengthBytes : 0;
         switch (operation.Action)
         {

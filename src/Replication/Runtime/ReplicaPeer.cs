@@ -15,7 +15,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 {
     private readonly ReplicaServer _server;
     private readonly Action _onOpened;
-    private readonly IncomingBulk _bulk;
+    private IncomingBulk? _bulk;
     private Epoch _epoch;
     private ServedReplica? _replica;
     private int _number;
@@ -29,7 +29,6 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     {
         _server = server;
         _onOpened = onOpened;
-        _bulk = new IncomingBulk(server.Contention);
         Session = new Session(connection, options, this, this);
     }
 
@@ -44,7 +43,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     void IReplicaSession.Answer<T>(in T message)
     {
         // First, so that the writer pauses before the reply lets it send more.
-        if (T.Kind == MessageKind.Applied && _bulk.OnApplied(Applied, _server.Now) is > 0 and long pauseNs)
+        if (T.Kind == MessageKind.Applied && _bulk!.OnApplied(Applied, _server.Now) is > 0 and long pauseNs)
         {
             Session.Send(new Congested(_epoch, (uint)pauseNs));
         }
@@ -81,7 +80,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         _isReceiving = true;
         if (head.Kind == MessageKind.Write && (Session.Features & (ulong)SessionFeatures.Congestion) != 0)
         {
-            _bulk.OnWrite(head.Read<Write>().Sequence.Value, head.PayloadBytes, Applied);
+            _bulk!.OnWrite(head.Read<Write>().Sequence.Value, head.PayloadBytes, Applied);
         }
 
         _replica.Replica.Driver!.OnMessage(_number, head, payload);
@@ -96,7 +95,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return;
         }
 
-        _bulk.End();
+        _bulk!.End();
         _replica.SessionCount--;
         _replica.Turn.Begin();
         _replica.Replica.Driver?.OnSessionEnded(_number);
@@ -151,6 +150,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         }
 
         _replica = found;
+        _bulk = new IncomingBulk(found.Contention);
         _epoch = open.Epoch;
         _replica.SessionCount++;
         _number = driver.Open(this);

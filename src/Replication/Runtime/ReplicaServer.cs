@@ -75,11 +75,15 @@ public sealed class ReplicaServer : ISessionHost
     public int SessionCount => _peers.Count;
 
     /// <summary>Serves a replica: it is opened as soon as its disk lets it.</summary>
-    public ServedReplica Add(string image)
+    /// <param name="contention">That of its disk; null for the server's.</param>
+    public ServedReplica Add(string image, Contention? contention = null)
     {
         var settings = new LocalReplicaSettings(
             _options.Direct, _options.LiveDirectory, new Writer(_options.Session.Node, _options.Nonce));
-        var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks);
+        var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks)
+        {
+            Contention = contention ?? Contention,
+        };
         _replicas.Add(replica);
         _ = replica.OnTick(); // Begins to open it, which is its first event.
         return replica;

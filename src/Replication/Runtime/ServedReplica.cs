@@ -1,4 +1,5 @@
 using Ublk.Replication.Meters;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -47,6 +48,9 @@ public sealed class ServedReplica : IReplicaOwner
 
     /// <summary>Path of its image.</summary>
     public string Image => Replica.Image;
+
+    /// <summary>Shared with the volumes on its disk, whose commits its incoming writes may delay.</summary>
+    public required Contention Contention { get; init; }
 
     /// <summary>Its identity; null until it has been opened.</summary>
     public ReplicaIdentity? Identity => _identity;

@@ -65,6 +65,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "mlockall", SetLastError = true)]
     public static partial int LockAll(int flags);
 
+    [LibraryImport("libc", EntryPoint = "getrlimit64", SetLastError = true)]
+    public static partial int GetLimit(int resource, long* softAndHard);
+
     [LibraryImport("libc", EntryPoint = "pread64", SetLastError = true)]
     public static partial nint PRead(int fd, void* buffer, nuint length, long offset);
 
@@ -118,6 +121,10 @@ internal static unsafe partial class Libc
     [LibraryImport(
         "libc", EntryPoint = "access", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Access(string path, int mode);
+
+    [LibraryImport(
+        "libc", EntryPoint = "mkdir", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int MakeDirectory(string path, uint mode);
 
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true)]
     public static partial int Statx(int fd, byte* path, int flags, uint mask, FileStatus* status);

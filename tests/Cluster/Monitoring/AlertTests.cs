@@ -56,6 +56,9 @@ public sealed class AlertTests
             await DataRotsAsync();
             await CauseAsync(() => Task.Run(cluster.Disks[3].Fill), ("QublkDiskNearlyFull", "node='delta'"));
             cluster.Disks[3].MakeRoom();
+            TestDisk added = await cluster.AddDiskAsync(cluster.Nodes[3], "more");
+            await CauseAsync(added.UnmountAsync, ("QublkDiskFailed", "node='delta', disk='more'"));
+            await cluster.Nodes[3].DoAsync("disk", "remove", "more");
             await ANodeDiesAsync();
             await ItReturnsDamagedAsync();
             await TheOthersDieAsync();

@@ -50,6 +50,8 @@ public sealed class AdminErrorTests
         ["POST /v1/logins"] = """{"name":"guest"}""",
         ["POST /v1/accesses"] = $$"""{"name":"guest","role":"read","keySha256":"{{new string('a', 64)}}"}""",
         ["POST /v1/nodes/a/drain"] = """{"dropSnapshots":true}""",
+        ["POST /v1/disks"] = """{"path":"/mnt/a","name":"a","class":"ssd","isDryRun":true}""",
+        ["POST /v1/nodes/a/disks/a/drain"] = """{"dropSnapshots":true}""",
         ["POST /v1/snapshots"] = """{"volumes":["web"],"name":"n","freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/readings"] = """{"volume":"web","snapshot":null,"freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/readings/r1/ranges"] = """{"since":null,"fromBytes":0}""",
@@ -91,7 +93,8 @@ public sealed class AdminErrorTests
             .Where(route => route.Method is "POST" or "PATCH" or "PUT" && route.RequestType != typeof(byte[]))
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
                 .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
-                .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web"));
+                .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web")
+                .Replace("{disk}", "a"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
             s_orders.Keys.Concat(s_plain).Order(StringComparer.Ordinal), StringComparer.Ordinal);
@@ -128,7 +131,7 @@ public sealed class AdminErrorTests
         await Refused("{", "LineNumber: 0");
         await Refused(good + "x", "the body is not a JSON object");
         await Refused("{\"a\":1e}", "not a JSON object");
-        await Refused(good.Replace("}", ",\"colour\":1}"), "there is no member 'colour'; expected ");
+        await Refused(good[..^1] + ",\"colour\":1}", "there is no member 'colour'; expected ");
         await Refused(good, "Content-Type: application/json", 415, "text/plain");
         await Refused($"{{\"a\":\"{new string('x', RequestReader.MaxBodyBytes)}\"}}", "too large", 413);
         await Refused(new string('[', 10_000), "not a JSON object");
@@ -151,7 +154,8 @@ public sealed class AdminErrorTests
             string right = good.RootElement.GetProperty(name).GetRawText();
             string[] values =
                 ["{}", "[[]]", "-1", "1e400", "99999999999999999999", "1.5", "\"\\u0000 \"", "[1]"];
-            foreach (string wrong in values.Where(value => value != right))
+            bool isMap = order.EndsWith("/labels", StringComparison.Ordinal);
+            foreach (string wrong in values.Where(value => value != right && !(isMap && value == "{}")))
             {
                 string body = "{" + string.Join(",", good.RootElement.EnumerateObject().Select(member =>
                     $"\"{member.Name}\":" + (member.Name == name ? wrong : member.Value.GetRawText()))) + "}";

@@ -66,6 +66,10 @@ internal sealed partial class FakeOperations
             (call, change) => DoAsync($"change {call.Node} {Text(change)}", Cluster.Nodes[0], call));
         routes.Map(NodeApi.DrainNode, (call, request) =>
             DoAsync($"drain {call.Node}{(request.DropSnapshots ? " dropping" : "")}", NextJob(), call));
+        routes.Map(DiskApi.AddDisk,
+            (call, request) => DoAsync($"disk {Text(request)}", Cluster.Nodes[0].AllDisks()[0], call));
+        routes.Map(DiskApi.DrainDisk, (call, _) => DoAsync($"drain {call[DiskName]}", NextJob(), call));
+        routes.Map(DiskApi.RemoveDisk, call => DoAsync($"remove {call[DiskName]}", true, call));
         routes.Map(NodeApi.BalancePlan, call => DoAsync<IReadOnlyList<ReplicaMoveView>>(
             "plan balance", [new ReplicaMoveView("web", 2, "a", "b", 1 << 30)], call));
         routes.Map(NodeApi.BalanceNodes, call => DoAsync("balance", NextJob(), call));

@@ -21,6 +21,7 @@ internal sealed class OpenApiDocument
         ("cluster", typeof(ClusterApi)), ("nodes", typeof(NodeApi)), ("tokens", typeof(TokenApi)),
         ("volumes", typeof(VolumeApi)), ("snapshots", typeof(SnapshotApi)), ("data", typeof(DataApi)),
         ("drills", typeof(DrillApi)), ("logins", typeof(LoginApi)), ("access", typeof(AccessApi)),
+        ("disks", typeof(DiskApi)),
     ];
 
     private readonly JsonObject _document =

@@ -22,7 +22,7 @@ public sealed class RepeatableCommandTests
         "drill report", "drill verify", "drill compare", "metadata show", "local list", "local show",
         "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
         "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff",
-        "snapshot schedule show", "backup schedule show", "backup list", "backup verify",
+        "snapshot schedule show", "backup schedule show", "backup list", "backup verify", "disk list",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =

@@ -91,7 +91,8 @@ public sealed class ConditionTests
     public void ADiskAtAMarkTellsOnce() => Assert.Equal(
         "disk-nearly-full disk-full disk-not-full disk-has-room",
         KindsOf([.. ((long[])[500, 99, 101, 99, 0, 2, 0, 50, 110, 130])
-            .Select(free => DiskConditions.OfSpace("a", free << 20, 1000 << 20, []))]));
+            .Select(free => DiskConditions.OfSpace(
+                new() { Node = "a", Name = "data", FreeBytes = free << 20, TotalBytes = 1000 << 20 }, []))]));
 
     [Fact]
     public void AReplicaThatFailsAgainAndAgainTellsOnce()

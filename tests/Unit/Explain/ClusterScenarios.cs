@@ -51,6 +51,7 @@ internal static class ClusterScenarios
         new("replicas-below-wanted-spare", "degraded",
             Policies(new() { Goal = new(4, 3) }).Joined("delta", 4)),
         new("replicas-above-wanted", "healthy", Policies(new() { Goal = new(2, 2) })),
+        new("wrong-class", "healthy", Policies(new() { Class = "nvme" })),
         new("scrub-overdue", "healthy",
             Policies(new() { Scrub = new(86_400, Now.AddDays(-5).ToUnixTimeMilliseconds(), null) })),
         new("limit-reached", "healthy", Policies(new() { Limits = new(500, 100 << 20, 0) })

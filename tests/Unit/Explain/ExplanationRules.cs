@@ -18,7 +18,7 @@ internal static partial class ExplanationRules
     private static readonly Regex[] s_commands =
     [
         Verb("systemctl (re)?start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
-        Verb("qublk status"), Verb("qublk token create"),
+        Verb("qublk status"), Verb("qublk token create"), Verb("qublk disk list"),
         Verb($"qublk node (show|rotate|drain|clean) {Name}"),
         Verb($"qublk node maintain {Name} --end"), Verb($"qublk backup schedule show {Name}"),
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),

@@ -57,6 +57,7 @@ internal sealed class RandomFacts(int[] choices)
                 {
                     Goal = Among<ReplicaGoal?>(null, new(2, 2), new(5, 3)), Local = LocalPolicy.Follow,
                     Scrub = new(3600, asked.ToUnixTimeMilliseconds(), null), Limits = new(100, 0, 0),
+                    Class = Among(null, "nvme"),
                 },
                 BackupSchedule = Since() is not { } set ? null : new BackupScheduleRecord
                 {

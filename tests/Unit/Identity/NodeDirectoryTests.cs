@@ -40,7 +40,7 @@ public sealed class NodeDirectoryTests : IDisposable
         Assert.True(certificate.HasPrivateKey);
         using var root = X509Certificate2.CreateFromPem(again.LoadAuthority());
         Assert.Contains("qublk cluster", root.Subject);
-        Assert.StartsWith(Root, again.ImagePath(new VolumeId(5), new ReplicaId(1)));
+        Assert.StartsWith(Root, again.ReplicasPath);
     }
 
     [Fact]

@@ -34,7 +34,7 @@ public sealed class RoleTests
     private static readonly string[] s_local =
     [
         "POST /v1/node", "GET /v1/volumes/{name}/survey", "POST /v1/volumes/{name}/reserve", "GET /v1/log",
-        "PATCH /v1/log", "PUT /v1/volumes/{name}/backup-schedule",
+        "PATCH /v1/log", "PUT /v1/volumes/{name}/backup-schedule", "POST /v1/disks",
     ];
 
     [Theory]

@@ -14,8 +14,9 @@ public sealed partial class ModuleTests
     [
         "ControlPlane.Raft", "ControlPlane.Metadata", "ControlPlane.Identity", "ControlPlane.Contracts",
         "ControlPlane.Control", "ControlPlane.Explain",
-        "Node.Audit", "Node.Logging", "Node.Volumes", "Node.Peers", "Node.Snapshots.Storage", "Node.Admin",
-        "Node.Hosting", "Node.Operations", "Node.Access", "Node.Snapshots", "Node.Drills", "Node.Monitoring",
+        "Node.Audit", "Node.Logging", "Node.Disks", "Node.Volumes", "Node.Peers", "Node.Snapshots.Storage",
+        "Node.Admin", "Node.Hosting", "Node.Operations", "Node.Access", "Node.Snapshots", "Node.Drills",
+        "Node.Monitoring",
         "Node",
     ];
 

@@ -116,19 +116,24 @@ internal sealed class ConditionMonitor(MonitoringContext services)
     {
         RunningNode node = Node;
         ClusterState state = node.Metadata.State;
-        IReadOnlyList<ReplicaStatus> replicas = await node.Services.Replicas.ReportAsync(state);
+        (IReadOnlyList<DiskView> disks, IReadOnlyList<ReplicaStatus> replicas, _) =
+            await node.Services.Replicas.ReportAsync(state);
         ILookup<string, ReplicaStatus> byVolume =
             replicas.ToLookup(replica => replica.Name.Volume, StringComparer.Ordinal);
 
-        // The replicas may have a filesystem of their own.
-        DriveInfo disk = ((string[])[node.Directory.ReplicasPath, node.Directory.Root])
-            .Select(path => new DriveInfo(path))
-            .MinBy(one => (double)one.AvailableFreeSpace / Math.Max(1, one.TotalSize))!;
+        // The metadata needs room too, also if the replicas have another filesystem, or the node has no disk.
+        var root = new DriveInfo(node.Directory.Root);
         string name = node.Identity.Name;
+        DiskView first = disks.FirstOrDefault(disk => disk.Name == DiskRecord.FirstName) ??
+            new() { Node = name, Name = DiskRecord.FirstName };
+        first = (double)first.FreeBytes / first.TotalBytes <= (double)root.AvailableFreeSpace / root.TotalSize
+            ? first : first with { FreeBytes = root.AvailableFreeSpace, TotalBytes = root.TotalSize };
         return
         [
-            .. DiskConditions.OfSpace(name, disk.AvailableFreeSpace, disk.TotalSize, replicas),
-            DiskConditions.OfNewFiles(name, node.Agent.Disk.Problem()),
+            .. disks.Where(disk => disk.Name != first.Name).Prepend(first).SelectMany(disk => DiskConditions
+                .OfSpace(disk, replicas.Where(
+                    one => one.Image.StartsWith($"{disk.Path}/", StringComparison.Ordinal)))
+                .Append(DiskConditions.OfNewFiles(disk))),
             .. from volume in state.Volumes.Where(IsWatched)
                from replica in byVolume[volume.Id]
                where VolumeConditions.IsNeeded(volume, replica.Name.Replica)

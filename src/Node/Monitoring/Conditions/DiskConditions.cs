@@ -12,26 +12,32 @@ internal static class DiskConditions
 
     /// <summary>A trouble ends at a higher mark than it begins, so a disk at the mark tells once.</summary>
     public static IEnumerable<ConditionObservation> OfSpace(
-        string node, long freeBytes, long totalBytes, IEnumerable<ReplicaStatus> replicas)
+        DiskView disk, IEnumerable<ReplicaStatus> replicas)
     {
+        (string node, long freeBytes, long totalBytes) = (SubjectOf(disk), disk.FreeBytes, disk.TotalBytes);
+        if (totalBytes == 0)
+        {
+            yield break;
+        }
+
         string left = $"{Sizes.Format(freeBytes)} of {Sizes.Format(totalBytes)} are free";
         bool isFull = freeBytes < FullBytes || replicas.Any(one => one.Fault == ReplicaFault.NoSpace);
         yield return new ConditionObservation(
             new Condition("disk-full", node), isFull ? true : freeBytes >= totalBytes / 100 ? false : null,
-            isFull ? $"the disk of node {node} is full, and its replicas fail writes: {left}; free some space"
-                : $"the disk of node {node} is no longer full: {left}");
+            isFull ? $"{disk.Title()} is full, and its replicas fail writes: {left}; free some space"
+                : $"{disk.Title()} is no longer full: {left}");
         bool isLow = freeBytes < totalBytes / 10;
         yield return new ConditionObservation(
             new Condition("disk-nearly-full", node),
             isFull ? null : isLow ? true : freeBytes >= totalBytes / 8 ? false : null,
-            isLow ? $"the disk of node {node} is nearly full: {left}; free some space"
-                : $"the disk of node {node} has room again: {left}");
+            isLow ? $"{disk.Title()} is nearly full: {left}; free some space"
+                : $"{disk.Title()} has room again: {left}");
     }
 
-    public static ConditionObservation OfNewFiles(string node, string? problem) => new(
-        new Condition("disk-unwritable", node), problem is not null,
-        problem is null ? $"the disk of node {node} takes new files again"
-            : $"the disk of node {node} takes no new files ({problem}), so the node gets no new replicas");
+    public static ConditionObservation OfNewFiles(DiskView disk) => new(
+        new Condition("disk-unwritable", SubjectOf(disk)), disk.Problem is not null,
+        disk.Problem is null ? $"{disk.Title()} takes new files again"
+            : $"{disk.Title()} takes no new files ({disk.Problem}), so it gets no new replicas");
 
     public static IEnumerable<ConditionObservation> OfReplica(
         string node, VolumeRecord volume, ReplicaStatus replica)
@@ -52,4 +58,7 @@ internal static class DiskConditions
                     VolumeConditions.Advice(volume)
                 : $"{label} can be used again");
     }
+
+    private static string SubjectOf(DiskView disk) =>
+        disk.Name == DiskRecord.FirstName ? disk.Node : $"{disk.Node}/{disk.Name}";
 }

@@ -27,13 +27,26 @@ internal static class MetricCatalog
         "qublk_disk_sync_duration_seconds", Histogram, "Time that a replica took to sync its image.", "node");
 
     public static Metric DiskSize { get; } = new(
-        "qublk_disk_size_bytes", Gauge, "Size of the filesystem that holds the replicas.", "node");
+        "qublk_disk_size_bytes", Gauge, "Size of the filesystems that hold the replicas.", "node");
 
     public static Metric DiskFree { get; } = new(
-        "qublk_disk_free_bytes", Gauge, "Free space of that filesystem.", "node");
+        "qublk_disk_free_bytes", Gauge, "Free space of those filesystems.", "node");
 
     public static Metric DiskPromised { get; } = new(
         "qublk_disk_promised_bytes", Gauge, "Bytes by which the node's replicas may still grow.", "node");
+
+    public static Metric NodeDiskSize { get; } =
+        new("qublk_node_disk_size_bytes", Gauge, "Size of one disk of the node.", "node", "disk");
+
+    public static Metric NodeDiskFree { get; } =
+        new("qublk_node_disk_free_bytes", Gauge, "Free space of that disk.", "node", "disk");
+
+    public static Metric NodeDiskPromised { get; } = new(
+        "qublk_node_disk_promised_bytes", Gauge, "Bytes by which the replicas on that disk may still grow.",
+        "node", "disk");
+
+    public static Metric NodeDiskState { get; } =
+        new("qublk_node_disk_state", Gauge, "1 for the state that the disk is in.", "node", "disk", "state");
 
     public static Metric CertificateExpiry { get; } = new(
         "qublk_certificate_expiry_timestamp_seconds", Gauge, "When the node's certificate expires.", "node");
@@ -108,8 +121,9 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
         Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, DiskSyncDuration, DiskSize,
-        DiskFree, DiskPromised, CertificateExpiry, HasLeader, IsLeader, FailoverDuration, ScrubSuccess,
-        DrillSuccess, Build,
+        DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState,
+        CertificateExpiry,
+        HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,
     ];
 
     /// <summary>What the metadata leader exports, and every node that knows no leader.</summary>

@@ -38,6 +38,13 @@ internal static class NodeSamples
         new(MetricCatalog.DiskSize, node, report.TotalBytes),
         new(MetricCatalog.DiskFree, node, report.FreeBytes),
         new(MetricCatalog.DiskPromised, node, report.PromisedBytes ?? 0),
+        .. (report.Disks ?? []).SelectMany(disk => (Sample[])
+        [
+            new(MetricCatalog.NodeDiskSize, [.. node, disk.Name], disk.TotalBytes),
+            new(MetricCatalog.NodeDiskFree, [.. node, disk.Name], disk.FreeBytes),
+            new(MetricCatalog.NodeDiskPromised, [.. node, disk.Name], disk.PromisedBytes),
+            new(MetricCatalog.NodeDiskState, [.. node, disk.Name, ValueWords.Of(disk.State)], 1),
+        ]),
     ];
 
     /// <summary>The drills, and the volumes whose scrub a node knows or of which it has a replica.</summary>

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Microsoft.Win32.SafeHandles;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -51,7 +52,7 @@ internal sealed record SnapshotFiles(string Folder, string Id)
         }
     }
 
-    public void MakeFolder() => Directory.CreateDirectory(Folder, Private | UnixFileMode.UserExecute);
+    public void MakeFolder() => Subdirectory.Make(Folder, Private | UnixFileMode.UserExecute);
 
     /// <summary>Reads the record; null if there is none.</summary>
     /// <exception cref="IOException">It is damaged, or of a newer release.</exception>

@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Disks;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 
@@ -11,6 +12,8 @@ internal sealed class SnapshotLease
 {
     private readonly Lock _lock = new();
     private (string? Since, Task<IReadOnlyList<ByteRange>?> Ranges)? _listed;
+
+    public required NodeDisk Disk { get; init; }
 
     public required SnapshotFiles Files { get; init; }
 

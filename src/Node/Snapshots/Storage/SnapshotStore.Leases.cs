@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 
@@ -37,14 +38,18 @@ internal sealed partial class SnapshotStore
                 ExitCode.Busy, $"node {NodeName} does not serve that replica of volume {request.Volume}");
         }
 
-        var files = new SnapshotFiles(FolderOf(request.Replica), request.Id);
+        LoadDisks();
+        var files = new SnapshotFiles(replica.Image + SnapshotFiles.Suffix, request.Id);
+        NodeDisk disk = host.Replicas.DiskOf(request.Replica);
+        SnapshotQuota quota = disk.IsReadable ? Quota(disk) : throw new CommandException(
+            ExitCode.Busy,
+            $"node {NodeName} cannot use its replica of volume {request.Volume}: {disk.Health.Problem}");
         files.MakeFolder();
-        SnapshotQuota quota = Quota();
         ReplicaCut cut = await replica.CutAsync(request.After, files.Side, quota.AvailableBytes);
         return await BeginAsync(new SnapshotLease
         {
-            Files = files, Volume = request.Volume, Replica = request.Replica, Name = request.Name,
-                Image = cut,
+            Disk = disk, Files = files, Volume = request.Volume, Replica = request.Replica,
+            Name = request.Name, Image = cut,
             Facts = FactsOf(request.Id, cut, cut.Point), Since = host.Time.GetUtcNow(),
             Shortage = request.Name is null ? quota.Shortage : null,
         });
@@ -56,6 +61,7 @@ internal sealed partial class SnapshotStore
         var image = SavedImage.Open(files.Image, files.Versions);
         return await BeginAsync(new SnapshotLease
         {
+            Disk = host.Replicas.DiskOf(record.Replica),
             Files = files, Volume = Current(record).Volume, Replica = record.Replica, Image = image,
             Facts = FactsOf(HexIds.NextText(), image, default), Since = host.Time.GetUtcNow(),
         });
@@ -141,7 +147,7 @@ internal sealed partial class SnapshotStore
                     $"within {sizeBytes} bytes");
             }
 
-            await host.Loops.Background.RunAsync(
+            await lease.Disk.Background.RunAsync(
                 () => lease.Image.ReadAsync(offsetBytes, buffer, ended), ended);
             return true;
         });
@@ -181,7 +187,7 @@ internal sealed partial class SnapshotStore
         {
             if (bytes > unused)
             {
-                SnapshotQuota quota = Quota();
+                SnapshotQuota quota = Quota(lease.Disk);
                 long granted = Math.Min(quota.AvailableBytes, Math.Max(bytes, GrantBytes));
                 lock (_lock)
                 {
@@ -199,7 +205,7 @@ internal sealed partial class SnapshotStore
         try
         {
             lease.Method = await cut.SaveAsync(
-                lease.Files.Image, lease.Files.Versions, HasRoom, host.Loops.Background,
+                lease.Files.Image, lease.Files.Versions, HasRoom, lease.Disk.Background,
                 CancellationToken.None);
         }
         catch (IOException) when (refusing is { } quota)
@@ -247,7 +253,7 @@ internal sealed partial class SnapshotStore
         await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool isKept = await _records.RunAsync(
             () => Task.FromResult(AllKept().Any(kept => kept.Files == lease.Files)));
-        await (isKept ? Task.CompletedTask : TidyAsync(lease.Files.Delete));
+        await (isKept ? Task.CompletedTask : _folders.TidyAsync(lease.Files.Delete));
     }
 
     // Ends the holds whose lease has run out, and those whose overlay has given up.

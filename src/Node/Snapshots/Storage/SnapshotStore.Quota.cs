@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -18,7 +19,9 @@ internal sealed partial class SnapshotStore
     public async Task RunAsync(CancellationToken ending)
     {
         // Two loops, so that counting never delays the rescue of a full disk.
-        await Task.WhenAll(RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending))
+        await Task.WhenAll(
+                RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending),
+                FindDisksAsync(ending))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Task leases;
         lock (_lock)
@@ -60,10 +63,27 @@ internal sealed partial class SnapshotStore
         }
     }
 
+    private async Task FindDisksAsync(CancellationToken ending)
+    {
+        using var timer = new PeriodicTimer(s_countPause, host.Time);
+        while (await timer.WaitForNextTickAsync(ending))
+        {
+            LoadDisks();
+        }
+    }
+
+    // A disk that takes no writes would not let a snapshot go either.
     private async Task<TimeSpan> WatchAsync()
     {
         EndLost();
-        SnapshotQuota quota = Quota();
+        TimeSpan[] pauses = await Task.WhenAll(host.Replicas.Disks.All
+            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full)
+            .Select(disk => WatchAsync(Quota(disk))));
+        return pauses.DefaultIfEmpty(TimeSpan.FromSeconds(1)).Min();
+    }
+
+    private async Task<TimeSpan> WatchAsync(SnapshotQuota quota)
+    {
         if (quota.Victim is not { } victim)
         {
             return quota.Pause;
@@ -118,19 +138,20 @@ internal sealed partial class SnapshotStore
         return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
     }
 
-    private SnapshotQuota Quota()
+    private SnapshotQuota Quota(NodeDisk disk)
     {
-        var disk = new DriveInfo(folder);
-        (long diskBytes, long freeBytes) = (disk.TotalSize, disk.AvailableFreeSpace);
+        var drive = new DriveInfo(disk.Folder);
+        (long diskBytes, long freeBytes) =
+            disk.IsReadable ? (drive.TotalSize, drive.AvailableFreeSpace) : (0, 0);
         lock (_lock)
         {
             return new SnapshotQuota(room, diskBytes, freeBytes,
             [
-                .. _kept.Values.Select(kept => new SpaceUser(
+                .. _kept.Values.Where(kept => IsOn(disk, kept.Files)).Select(kept => new SpaceUser(
                     kept.Files.Id, UseOf(kept), kept.Record.TakenAt, kept.OwnBytes ?? 0)),
 
                 // To drop a temporary cut that has saved nothing would free nothing.
-                .. Lasting.Where(
+                .. Lasting.Where(lease => lease.Disk == disk).Where(
                     lease => lease is { Cut.SavedBytes: > 0 } or { Cut: not null, Name: not null })
                     .Select(lease => new SpaceUser(
                         lease.Facts.Id, SpaceUse.Cut, lease.Since,

@@ -1,5 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
@@ -8,26 +10,22 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>The snapshots that this node keeps, its cuts and its readings. Any thread.</summary>
-/// <param name="folder">The directory of its replicas.</param>
-/// <param name="room">How much of that disk they may take.</param>
-internal sealed partial class SnapshotStore(VolumeServices host, string folder, SnapshotRoom room)
+/// <param name="room">How much of each disk they may take.</param>
+internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom room)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Kept> _kept = new(StringComparer.Ordinal);
+    private readonly SnapshotFolders _folders = new(host);
 
     // Orders the writing of a record and the end of its hold.
     private readonly SerialQueue _records = new();
 
-    private string NodeName => host.Metadata.State.Node(host.Node.Value)?.Name ?? $"{host.Node}";
+    private string NodeName => _folders.NodeName;
 
     /// <summary>Reads the records, and begins to answer questions. Blocks.</summary>
     public void Open(RpcRoutes routes)
     {
-        foreach (string snapshots in Directory.GetDirectories(folder, $"*.img{SnapshotFiles.Suffix}"))
-        {
-            Load(snapshots);
-        }
-
+        LoadDisks();
         routes.Map(SnapshotRpcs.List, (request, ended) => Task.Run(() => ReportOf(request.Volume), ended));
         routes.Map(SnapshotRpcs.Cut, (request, _) => CutAsync(request));
         routes.Map(SnapshotRpcs.Save, SaveAsync);
@@ -44,8 +42,10 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
 
     /// <summary>Deletes all snapshots of a closed replica; none if a manual one is to be spared.</summary>
     /// <returns>The snapshots for whose sake all stay; empty if all are gone.</returns>
-    public async Task<IReadOnlyList<SnapshotRecord>> RemoveAllAsync(ReplicaName replica, bool sparesManual)
+    public async Task<IReadOnlyList<SnapshotRecord>> RemoveAllAsync(
+        ReplicaName replica, string image, bool sparesManual)
     {
+        LoadDisks();
         SnapshotRecord[] Spared() => [.. AllKept().Select(one => one.Record)
             .Where(record => sparesManual && record.Replica == replica && !record.IsScheduled)];
 
@@ -69,7 +69,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
             await DropAsync(kept.Files.Id, "was deleted with its replica");
         }
 
-        await Task.Run(() => SnapshotFiles.DeleteAll(FolderOf(replica)));
+        await Task.Run(() => SnapshotFiles.DeleteAll(image + SnapshotFiles.Suffix));
         return [];
     }
 
@@ -86,55 +86,33 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
         }
     }
 
-    private void Load(string snapshots)
-    {
-        // An older release removes a replica without its snapshots. If only the image is lost, they stay.
-        string image = snapshots[..^SnapshotFiles.Suffix.Length];
-        if (!File.Exists(image) && !File.Exists(ReplicaFormat.MetadataPath(image)) &&
-            !host.Metadata.State.Volumes.Any(volume => volume.Replicas.Any(
-                replica => host.Replicas.ImageOf(new ReplicaName(volume.Id, replica.Id)) == image)))
+    private void LoadDisks() => _folders.Load(
+        onFound: (files, record) =>
         {
-            _ = TidyAsync(() => SnapshotFiles.DeleteAll(snapshots));
-            return;
-        }
-
-        foreach (SnapshotFiles files in SnapshotFiles.In(snapshots))
-        {
-            try
+            lock (_lock)
             {
-                if (files.Read() is { } record)
-                {
-                    _kept[files.Id] = new Kept(files, record);
-                }
-                else
-                {
-                    _ = TidyAsync(files.Delete);
-                }
+                _kept[files.Id] = new Kept(files, record);
+                Wake();
             }
-            catch (IOException failure)
+        },
+        onRemoved: disk =>
+        {
+            lock (_lock)
             {
-                host.Tell(NodeName, "snapshot-unreadable",
-                    $"{failure.Message}; the snapshot is not shown, and its files stay");
+                Kept[] gone = [.. _kept.Values.Where(one => IsOn(disk, one.Files))];
+                Array.ForEach(gone, one => _kept.Remove(one.Files.Id));
             }
-        }
-    }
+        });
 
-    // What cannot be deleted now has no record, and is deleted at the next start.
-    private Task TidyAsync(Action delete) => Task.Run(() =>
-    {
-        try
-        {
-            delete();
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            VolumeLog.Warned(host.Log, "-", $"files of a snapshot were not deleted: {failure.Message}");
-        }
-    });
+    private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
+        files.Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
 
     private SnapshotStoreReport ReportOf(string? volume)
     {
-        SnapshotQuota quota = Quota();
+        LoadDisks();
+        VolumeRecord? asked = host.Metadata.State.Volumes.FirstOrDefault(one => one.Id == volume);
+        SnapshotQuota quota = Quota(asked is not null && VolumePlaces.LocalOf(asked, host) is { } own
+            ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
         lock (_lock)
         {
             return new SnapshotStoreReport(
@@ -157,8 +135,8 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
         var record = new SnapshotRecord
         {
             Format = SnapshotRecord.CurrentFormat, Volume = lease.Volume, Replica = lease.Replica,
-                Name = name,
-            TakenAt = request.TakenAt, SizeBytes = lease.Facts.SizeBytes, Mark = lease.Facts.Mark,
+            Name = name, TakenAt = request.TakenAt, SizeBytes = lease.Facts.SizeBytes,
+            Mark = lease.Facts.Mark,
             Method = method == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
             Consistency = request.Consistency, IsScheduled = request.IsScheduled, Group = request.Group,
         };
@@ -216,8 +194,6 @@ internal sealed partial class SnapshotStore(VolumeServices host, string folder, 
 
     private SnapshotRecord Current(SnapshotRecord record) =>
         record.Of(host.Metadata.State.Volumes.FirstOrDefault(volume => volume.Id == record.Replica.Volume));
-
-    private string FolderOf(ReplicaName replica) => host.Replicas.ImageOf(replica) + SnapshotFiles.Suffix;
 
     private Kept[] AllKept()
     {

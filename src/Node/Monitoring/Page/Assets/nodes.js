@@ -6,12 +6,17 @@ import { button, icon, prose, status } from './parts.js';
 const mostCards = 8;
 const soonMs = 14 * 86400e3;
 
+/** The disks of a node that has more than its data directory. */
+const addedDisks = ({ disks }) => (disks?.some(disk => disk.name !== 'data') ? disks : []);
+
 /** What is wrong with a node, most severe first. The limits are those of the volumes' findings. */
 function troublesOf(node) {
   return [
     !node.isReachable && ['critical', 'does not answer'],
     node.freeBytes < node.totalBytes / 10 && ['warning', 'disk nearly full'],
     node.diskProblem && ['warning', 'disk takes no new files'],
+    ...addedDisks(node).filter(disk => disk.problem || disk.freeBytes < disk.totalBytes / 10)
+      .map(disk => ['warning', `disk ${disk.name} ${disk.problem ? disk.state : 'nearly full'}`]),
     node.duplicate && ['warning', 'a second daemon had its identity'],
     node.certificateProblem && ['warning', 'certificate not renewed'],
     new Date(node.certificateExpiresAt) - Date.now() < soonMs &&
@@ -71,6 +76,9 @@ function card(node, loss) {
       }),
       h('p', { key: 'disk', class: 'dim' }, `${bytes(node.freeBytes)} free of ${bytes(node.totalBytes)}`,
         node.promisedBytes > 0 && `, ${bytes(node.promisedBytes)} promised`),
+      ...addedDisks(node).map(disk => h('p', { key: `disk ${disk.name}`, class: 'dim' },
+        [disk.name, disk.class, disk.isDraining && 'draining', `${bytes(disk.freeBytes)} free`,
+          count(disk.replicas, 'replica')].filter(Boolean).join(' · '))),
       h('p', { key: 'loss' }, h('span', { class: 'dim' }, 'If lost: '), lossText(loss)),
     ] : node.problem && h('p', { key: 'problem' }, prose(node.problem)));
 }

@@ -126,6 +126,7 @@ function details(volume, findings) {
     ['Failover', volume.failover], ['Degrade', volume.degrade],
     ['Checksums', volume.hasChecksums ? 'on' : 'off'],
     ['Wanted replicas', volume.wantedReplicas && `${volume.wantedReplicas}`], ['Local replica', volume.local],
+    ['Disk class', volume.class],
     ['Scrub', volume.scrubSeconds && `every ${duration(volume.scrubSeconds)}`],
     ['Request limit', volume.limitIops && `${volume.limitIops.toLocaleString('en')}/s`],
     ['Bandwidth limit', volume.limitBytesPerSecond && `${bytes(volume.limitBytesPerSecond)}/s`],

@@ -1,0 +1,72 @@
+using Ublk.Common;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>
+/// Chooses among the disks of a node. <see cref="Placement"/> then chooses among the nodes, each with its
+/// best disk.
+/// </summary>
+/// <param name="rooms">The disks of the nodes that answer.</param>
+/// <param name="diskClass">The class that the volume asks for; null for any.</param>
+internal sealed class DiskChoice(
+    ClusterState state, IReadOnlyList<NodeCapacity> rooms, long sizeBytes, string? diskClass)
+{
+    /// <summary>The best disk of each node; if none will do, the one that comes closest.</summary>
+    public IReadOnlyList<NodeCapacity> Best =>
+        field ??= [.. rooms.GroupBy(room => room.Node).Select(disks => BestOf([.. disks]))];
+
+    public static DiskChoice For(
+        ClusterState state, IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
+        new(state, rooms, volume.Configuration.SizeBytes, volume.Policies.Class);
+
+    /// <summary>Whether a replica lies on a disk that is not of its volume's class.</summary>
+    public static bool HasWrongClass(ClusterState state, VolumeRecord volume, ReplicaRecord replica) =>
+        volume.Policies.Class is { } wanted && state.Node(replica.Node)?.Disk(replica.Disk) is { } disk &&
+        disk.Class != wanted;
+
+    /// <summary>Whether there is nothing to choose, so that the node need not be asked.</summary>
+    public static bool IsPlain(ClusterState state, uint node, string? diskClass) =>
+        diskClass is null && state.Node(node)?.StoredDisks is null;
+
+    /// <summary>The disk of a chosen or named node. The node itself refuses if it lacks room.</summary>
+    /// <param name="leaving">The replica that the new one replaces; null for none.</param>
+    /// <exception cref="CommandException">None of its disks will do.</exception>
+    public string On(uint node, ReplicaRecord? leaving = null)
+    {
+        if (IsPlain(state, node, diskClass))
+        {
+            return DiskRecord.FirstName;
+        }
+
+        NodeCapacity? room = BestOn(node, leaving);
+        string? problem = room is not null ? room.Value.Obstacle
+            : rooms.Any(one => one.Node == node) ? "has no other disk" : "does not answer";
+        return problem is null ? room!.Value.Disk : throw new CommandException(ExitCode.Failure,
+            $"node {state.Node(node)?.Name} cannot take the replica: it {problem}; see 'qublk disk list'")
+        {
+            Reason = Reasons.TooFewNodes,
+        };
+    }
+
+    /// <summary>Whether another disk of a replica's node can take its place.</summary>
+    public bool HasRoomBeside(VolumeRecord volume, ReplicaRecord leaving) =>
+        BestOn(leaving.Node, leaving) is { } room && Placement.Choose(
+            state, [room], [.. volume.Replicas.Where(one => one != leaving).Select(one => one.Node)], 1,
+            sizeBytes, DomainSpread.Prefer, out _) is null;
+
+    private NodeCapacity? BestOn(uint node, ReplicaRecord? leaving) =>
+        rooms.Where(room => room.Node == node && leaving?.IsOn(node, room.Disk) != true).ToArray()
+            is [_, ..] disks ? BestOf(disks) : null;
+
+    private NodeCapacity BestOf(NodeCapacity[] disks)
+    {
+        NodeCapacity[] ofClass = Array.FindAll(disks, disk => diskClass is null || disk.Class == diskClass);
+        NodeCapacity[] fit = Array.FindAll(
+            ofClass, disk => disk.Obstacle is null && disk.LeftBytes(state.Overcommit) >= sizeBytes);
+        return ofClass.Length == 0 ? disks[0] with { Refusal = $"has no disk of class {diskClass}" }
+            : fit.Length > 1
+                ? Placement.Lightest([.. NodeLoad.Of(state, fit).Select(load => load.With(sizeBytes))]).Room
+            : ofClass.OrderBy(disk => disk.Obstacle is not null)
+                .ThenByDescending(disk => disk.LeftBytes(state.Overcommit)).First();
+    }
+}

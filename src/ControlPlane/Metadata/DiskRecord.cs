@@ -1,0 +1,37 @@
+using System.Text.Json.Serialization;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>A filesystem on which a node stores replicas.</summary>
+/// <param name="Name">Unique within its node.</param>
+/// <param name="Path">Where it is mounted; null for the first disk, which is the data directory.</param>
+internal sealed record DiskRecord(string Name, string? Path)
+{
+    public const string FirstName = "data";
+
+    public const int MaxOfNode = 64;
+
+    /// <summary>What a node has until its disks are changed.</summary>
+    public static IReadOnlyList<DiskRecord> Usual { get; } = [new(FirstName, null)];
+
+    /// <summary>The kind of disk, which a volume may ask for; null for none.</summary>
+    public string? Class { get; init; }
+
+    /// <summary>Whether it gets no new replicas, and those that it has are to move.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsDraining { get; init; }
+
+    /// <summary>Results of its check when it was added.</summary>
+    public string? Findings { get; init; }
+
+    /// <summary>A disk's name as a replica stores it, so that older programs know the first.</summary>
+    public static string? ToStore(string? name) => name == FirstName ? null : name;
+
+    public static string? ProblemOfClass(string? name) => name is null ? null
+        : name is "any" or "none" ? $"'{name}' cannot be the name of a class"
+        : ClusterRules.ProblemOfName(name);
+}
+
+/// <summary>Replaces a node's disks. Requires <see cref="ClusterRules.PoliciesLevel"/>.</summary>
+/// <param name="Version">The expected version of the node's record.</param>
+internal sealed record SetDisks(uint Node, ulong Version, IReadOnlyList<DiskRecord> Disks) : ClusterCommand;

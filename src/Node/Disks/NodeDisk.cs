@@ -1,0 +1,189 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Replication.Pacing;
+using Ublk.Uring;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Disks;
+
+/// <summary>Whether a disk works, and if not, why.</summary>
+internal sealed record DiskHealth(DiskState State, string? Problem = null);
+
+/// <summary>
+/// One disk of this node. It may hang at any time, so each kind of work on it takes at most one thread, and
+/// nothing waits for that on behalf of another disk. Any thread.
+/// </summary>
+/// <param name="folder">The directory of its replicas.</param>
+/// <param name="isFirst">Whether it is the data directory, without which the node cannot work anyway.</param>
+internal sealed class NodeDisk(string name, string folder, bool isFirst, bool isPaced, TimeProvider time)
+{
+    // As many as a replica has: a filesystem may have just one inode left.
+    private const int TrialFiles = 3;
+
+    // A busy spinning disk needs a few seconds for a flush.
+    private static readonly TimeSpan s_hangLimit = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(2);
+
+    // A report has to be there within a third of a second.
+    private static readonly TimeSpan s_surveyLimit = TimeSpan.FromMilliseconds(200);
+
+    private readonly Lock _checking = new();
+    private readonly SerialQueue _changes = new();
+    private volatile DiskHealth _health =
+        isFirst ? new(DiskState.Ok) : new(DiskState.Missing, $"{folder} has not been looked at yet");
+
+    private volatile DiskSurvey _last = DiskSurvey.Empty;
+    private volatile Reading? _read;
+    private volatile Pending? _check, _change, _lateSurvey;
+
+    public string Name => name;
+
+    public string Folder => folder;
+
+    /// <summary>Lets the bulk writes to it yield to the commits of its replicas.</summary>
+    public Contention Contention { get; } = new(isPaced);
+
+    /// <summary>Lets other work on it yield likewise.</summary>
+    public BackgroundPace Background => new(Contention, time);
+
+    public bool IsHung => Outlasts(_check, s_hangLimit) || Outlasts(_lateSurvey, s_hangLimit);
+
+    public DiskHealth Health => IsHung
+        ? new(DiskState.Failing, $"{folder} has not answered for {s_hangLimit.TotalSeconds} s") : _health;
+
+    /// <summary>Whether its files can be read.</summary>
+    public bool IsReadable => Health.State is not (DiskState.Missing or DiskState.Failing);
+
+    /// <summary>Creates, opens, grows or deletes a replica, after all earlier such work here.</summary>
+    public Task<T> ChangeAsync<T>(Func<Task<T>> work) => _changes.RunAsync(async () =>
+    {
+        _change = new Pending(time.GetTimestamp());
+        try
+        {
+            return await work();
+        }
+        finally
+        {
+            _change = null;
+        }
+    });
+
+    /// <summary>The same, for work without a result.</summary>
+    public Task ChangeAsync(Func<Task> work) => ChangeAsync(async () =>
+    {
+        await work();
+        return true;
+    });
+
+    /// <summary>
+    /// Updates its health, unless another check is under way. It writes only if there is a doubt, so that a
+    /// sound disk may rest. Blocks.
+    /// </summary>
+    /// <param name="isDoubted">Whether a request has failed or hangs.</param>
+    public void Check(bool isDoubted)
+    {
+        if (_checking.TryEnter())
+        {
+            _check = new Pending(time.GetTimestamp());
+            _health = HealthNow(
+                isDoubted || _health.State != DiskState.Ok || Outlasts(_change, s_changeLimit));
+            _check = null;
+            _checking.Exit();
+        }
+    }
+
+    /// <summary>What it holds now; or what it held before, if it is slow to tell.</summary>
+    /// <param name="isBrief">Whether <see cref="RecentSurvey"/> will do.</param>
+    public async Task<DiskSurvey> SurveyAsync(bool isBrief)
+    {
+        if (IsHung || _lateSurvey is not null)
+        {
+            return _last;
+        }
+
+        var began = new Pending(time.GetTimestamp());
+        Task survey = Task.Run(() => _last = Survey(isBrief));
+        await survey.WaitAsync(isFirst ? Timeout.InfiniteTimeSpan : s_surveyLimit, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!survey.IsCompleted)
+        {
+            _lateSurvey = began;
+            _ = survey.ContinueWith(_ => _lateSurvey = null, TaskScheduler.Default);
+        }
+
+        return _last;
+    }
+
+    /// <summary>
+    /// Its room now, and its files as they were a moment ago: a millisecond for each image. So the creation
+    /// of a volume does not read thousands of them several times. Blocks.
+    /// </summary>
+    public DiskSurvey RecentSurvey() =>
+        _read is var (at, survey) && time.GetElapsedTime(at).TotalMilliseconds < survey.AllocatedBytes.Count
+            ? survey.WithRoomOf(folder) : Read();
+
+    private DiskSurvey Read() => (_read = new Reading(time.GetTimestamp(), DiskSurvey.Read(folder))).Survey;
+
+    private bool Outlasts(Pending? work, TimeSpan limit) =>
+        work is not null && time.GetElapsedTime(work.Since) > limit;
+
+    private DiskSurvey Survey(bool isBrief)
+    {
+        Check(isDoubted: false);
+        try
+        {
+            return isBrief ? RecentSurvey() : Read();
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            Check(isDoubted: true);
+            return DiskSurvey.Empty;
+        }
+    }
+
+    private DiskHealth HealthNow(bool isDoubted)
+    {
+        var files = new List<FileStream>();
+        try
+        {
+            while (files.Count < TrialFiles && (isDoubted || PathStatus.WriteRefusalOf(folder) is not null))
+            {
+                files.Add(new FileStream(
+                    Path.Combine(folder, $".trial-{files.Count}"), FileMode.Create, FileAccess.Write,
+                    FileShare.ReadWrite, bufferSize: 0, FileOptions.DeleteOnClose));
+                files[^1].WriteByte(1);
+            }
+
+            // FileStream ignores some errors of a flush.
+            using FileHandle? last =
+                files is [.., var file] ? FileHandle.Open(file.Name, FileAccess.Write) : null;
+            return last?.Sync() is < 0 and int error ? Of(-error, $"{folder}: {Errno.Describe(error)}")
+                : new(DiskState.Ok);
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return new(DiskState.Missing, $"{folder} does not exist; is its disk mounted?");
+        }
+        catch (UnauthorizedAccessException refusal)
+        {
+            return new(DiskState.ReadOnly, refusal.Message);
+        }
+        catch (IOException failure)
+        {
+            return Of(failure.HResult, failure.Message);
+        }
+        finally
+        {
+            files.ForEach(file => file.Dispose());
+        }
+
+        static DiskHealth Of(int error, string problem) => new(
+            error is Errno.ENOSPC or Errno.EDQUOT ? DiskState.Full
+                : error == Errno.EROFS ? DiskState.ReadOnly : DiskState.Failing,
+            problem);
+    }
+
+    private sealed record Reading(long At, DiskSurvey Survey);
+
+    private sealed record Pending(long Since);
+}

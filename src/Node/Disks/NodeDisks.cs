@@ -1,0 +1,34 @@
+using System.Collections.Concurrent;
+using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.Node.Disks;
+
+/// <summary>The disks that the metadata lists for this node. Any thread.</summary>
+internal sealed class NodeDisks(
+    NodeDirectory directory, Func<ClusterState> state, bool isPaced, TimeProvider time)
+{
+    /// <summary>Begins the name of the folder that an added disk has for its replicas.</summary>
+    public const string FolderPrefix = "qublk-";
+
+    private readonly ConcurrentDictionary<string, NodeDisk> _known = new(StringComparer.Ordinal);
+
+    public IReadOnlyList<NodeDisk> All =>
+        [.. (state().Node(directory.Identity!.Node)?.Disks ?? DiskRecord.Usual).Select(Of)];
+
+    /// <summary>The data directory, also if it was removed from the disks.</summary>
+    public NodeDisk First => Of(DiskRecord.Usual[0]);
+
+    /// <summary>Null if the node has no such disk.</summary>
+    public NodeDisk? Find(string name) => All.FirstOrDefault(disk => disk.Name == name);
+
+    /// <summary>
+    /// The folder of a disk's replicas. Its name is the disk's marker, and only 'disk add' makes it. So
+    /// nothing can be written to an empty mount point, or to another disk that is mounted there.
+    /// </summary>
+    public string FolderOf(DiskRecord disk) => disk.Path is null ? directory.ReplicasPath : Path.Combine(
+        disk.Path, $"{FolderPrefix}{directory.Identity!.Cluster[..8]}-{directory.Identity.Node}-{disk.Name}");
+
+    private NodeDisk Of(DiskRecord disk) => _known.GetOrAdd(
+        FolderOf(disk), folder => new NodeDisk(disk.Name, folder, disk.Path is null, isPaced, time));
+}

@@ -1,0 +1,97 @@
+using System.Collections.Concurrent;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Disks;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Store;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>Finds the snapshots on a node's disks, and deletes what a crash has left. Any thread.</summary>
+internal sealed class SnapshotFolders(VolumeServices host)
+{
+    private readonly ConcurrentDictionary<NodeDisk, Lazy<bool>> _loaded = [];
+
+    public string NodeName => host.Metadata.State.Node(host.Node.Value)?.Name ?? $"{host.Node}";
+
+    /// <summary>
+    /// Reads each disk once, which must be before any cut is made on it. A disk may be mounted long after the
+    /// start. Blocks.
+    /// </summary>
+    public void Load(Action<SnapshotFiles, SnapshotRecord> onFound, Action<NodeDisk> onRemoved)
+    {
+        IReadOnlyList<NodeDisk> disks = host.Replicas.Disks.All;
+        foreach (NodeDisk disk in disks.Where(one => one.IsReadable))
+        {
+            _ = _loaded.GetOrAdd(disk, _ => new(() => TryLoad(disk, onFound))).Value ||
+                _loaded.TryRemove(disk, out _);
+        }
+
+        foreach (NodeDisk removed in _loaded.Keys.Except(disks).Where(disk => _loaded.TryRemove(disk, out _)))
+        {
+            onRemoved(removed);
+        }
+    }
+
+    /// <summary>What cannot be deleted now has no record, and is deleted at the next start.</summary>
+    public Task TidyAsync(Action delete) => Task.Run(() =>
+    {
+        try
+        {
+            delete();
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            VolumeLog.Warned(host.Log, "-", $"files of a snapshot were not deleted: {failure.Message}");
+        }
+    });
+
+    private bool TryLoad(NodeDisk disk, Action<SnapshotFiles, SnapshotRecord> onFound)
+    {
+        try
+        {
+            Array.ForEach(
+                Directory.GetDirectories(disk.Folder, $"*.img{SnapshotFiles.Suffix}"),
+                snapshots => Load(snapshots, onFound));
+            return true;
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
+    private void Load(string snapshots, Action<SnapshotFiles, SnapshotRecord> onFound)
+    {
+        // An older release removes a replica without its snapshots. If only the image is lost, they stay.
+        string image = snapshots[..^SnapshotFiles.Suffix.Length];
+        if (!File.Exists(image) && !File.Exists(ReplicaFormat.MetadataPath(image)) &&
+            !host.Metadata.State.Volumes.Any(volume => volume.Replicas.Any(replica =>
+                replica.Node == host.Node.Value &&
+                host.Replicas.ImageOf(new ReplicaName(volume.Id, replica.Id)) == image)))
+        {
+            _ = TidyAsync(() => SnapshotFiles.DeleteAll(snapshots));
+            return;
+        }
+
+        foreach (SnapshotFiles files in SnapshotFiles.In(snapshots))
+        {
+            try
+            {
+                if (files.Read() is { } record)
+                {
+                    onFound(files, record);
+                }
+                else
+                {
+                    _ = TidyAsync(files.Delete);
+                }
+            }
+            catch (IOException failure)
+            {
+                host.Tell(NodeName, "snapshot-unreadable",
+                    $"{failure.Message}; the snapshot is not shown, and its files stay");
+            }
+        }
+    }
+}
