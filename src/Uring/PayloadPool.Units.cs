@@ -72,9 +72,13 @@ public sealed partial class PayloadPool
     /// <summary>Frees the pool's own memory until the next rent, if no block is rented.</summary>
     public void Trim()
     {
-        if (_arena is not null && FreeBytes == CapacityBytes)
+        if (FreeBytes == CapacityBytes && _order.Length > 0)
         {
             FreeArena();
+            if (_loans is { Timer.IsScheduled: false })
+            {
+                MakeTables(0);
+            }
         }
     }
 
@@ -140,7 +144,7 @@ public sealed partial class PayloadPool
     private int ReturnFreeUnits(Loans loans)
     {
         int kept = 0;
-        for (int unit = 0; unit < _units.Length; unit++)
+        for (int unit = 0; unit < _order.Length >> MaxOrder; unit++)
         {
             int page = unit << MaxOrder;
             if (!_isFree[page] || _order[page] != MaxOrder)
@@ -165,6 +169,11 @@ public sealed partial class PayloadPool
 
     private void MakeArena()
     {
+        if (_order.Length == 0)
+        {
+            MakeTables(PageCount);
+        }
+
         _arena = MemoryMapping.Allocate((long)_ownUnits * MaxBlockBytes, populate: true);
         LockResult = _arena.Lock();
         Register(_arena);

@@ -25,14 +25,16 @@ public sealed partial class PayloadPool : IDisposable
     private const int MaxOrder = 8;
     private const int None = -1;
 
-    private readonly int[] _next;
-    private readonly int[] _previous;
-    private readonly sbyte[] _order;
-    private readonly bool[] _isFree;
-    private readonly ushort[] _shares;
     private readonly int[] _heads = new int[MaxOrder + 1];
     private readonly Queue<IPayloadWaiter> _waiters = new(64);
     private bool _isNotifying;
+
+    // Empty in a pool that is not used: a node may have thousands of those.
+    private int[] _next = [];
+    private int[] _previous = [];
+    private sbyte[] _order = [];
+    private bool[] _isFree = [];
+    private ushort[] _shares = [];
 
     private PayloadPool(long arenaBytes)
     {
@@ -41,19 +43,7 @@ public sealed partial class PayloadPool : IDisposable
         int units = (int)((arenaBytes + MaxBlockBytes - 1) / MaxBlockBytes);
         CapacityBytes = (long)units * MaxBlockBytes;
         _units = new IoBuffer[units];
-        int pages = (int)(CapacityBytes / MinBlockBytes);
-        _next = new int[pages];
-        _previous = new int[pages];
-        _order = new sbyte[pages];
-        _isFree = new bool[pages];
-        _shares = new ushort[pages];
-        Array.Fill(_order, (sbyte)None);
         Array.Fill(_heads, None);
-        for (int unit = units - 1; unit >= 0; unit--)
-        {
-            Push(unit << MaxOrder, MaxOrder);
-        }
-
         FreeBytes = CapacityBytes;
     }
 
@@ -75,6 +65,11 @@ public sealed partial class PayloadPool : IDisposable
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(lengthBytes);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lengthBytes, MaxBlockBytes);
+        if (_order.Length == 0)
+        {
+            MakeTables(PageCount);
+        }
+
         int order = OrderOf(lengthBytes);
         int found = order;
         while (found <= MaxOrder && _heads[found] == None)
@@ -126,7 +121,7 @@ public sealed partial class PayloadPool : IDisposable
     public void Return(in IoBuffer buffer) => ReturnPage(RentedPageOf(buffer));
 
     /// <summary>Blocks of the smallest size in the pool.</summary>
-    internal int PageCount => _order.Length;
+    internal int PageCount => _units.Length << MaxOrder;
 
     /// <summary>First page of a rented block.</summary>
     internal int RentedPageOf(in IoBuffer buffer)
@@ -214,6 +209,18 @@ public sealed partial class PayloadPool : IDisposable
     private int PageOf(in IoBuffer buffer) => Owns(buffer) && buffer.Address % MinBlockBytes == 0
         ? (buffer.Unit << MaxOrder) + (int)((buffer.Address - _units[buffer.Unit].Address) / MinBlockBytes)
         : throw new ArgumentException("not a block of this pool", nameof(buffer));
+
+    private void MakeTables(int pages)
+    {
+        (_next, _previous) = (new int[pages], new int[pages]);
+        (_order, _isFree, _shares) = (new sbyte[pages], new bool[pages], new ushort[pages]);
+        Array.Fill(_order, (sbyte)None);
+        Array.Fill(_heads, None);
+        for (int unit = (pages >> MaxOrder) - 1; unit >= 0; unit--)
+        {
+            Push(unit << MaxOrder, MaxOrder);
+        }
+    }
 
     private bool HasMemory(int unit) => _units[unit].LengthBytes > 0 || TryProvide(unit);
 

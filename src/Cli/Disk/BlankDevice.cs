@@ -98,7 +98,7 @@ internal sealed class BlankDevice(string path, DirectoryInfo entry, TimeProvider
 
             // Without -f it opens the device exclusively, and looks for signatures once more.
             _ = Required(await RunAsync("mkfs.xfs", "-q", "-m", $"reflink=1,uuid={uuid}", path));
-            fstab.Write(System.Text.Encoding.UTF8.GetBytes(
+            await fstab.WriteAsync(System.Text.Encoding.UTF8.GetBytes(
                 $"\nUUID={uuid} {directory} xfs {MountOptions} 0 0\n"));
             fstab.Flush(flushToDisk: true);
         }

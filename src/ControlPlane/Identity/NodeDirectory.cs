@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Identity;
 

@@ -6,7 +6,7 @@ internal static class ReplicaLimit
     // Each has a connection and several memory mappings, of which Linux allows 65,530 by default.
     private const int Most = 8000;
 
-    // Its files, one of checksums, and its writer's connection.
+    // Five files, and one of checksums or its writer's connection.
     private const int FilesOfReplica = 6;
     private const int OtherFiles = 256;
 

@@ -8,7 +8,6 @@ using Ublk.Node.Operations;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Uring.Native;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Drills;
 

@@ -12,7 +12,6 @@ using Ublk.Node.Logging;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
-using Ublk.Replication.Pacing;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 

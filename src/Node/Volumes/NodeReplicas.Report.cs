@@ -52,19 +52,21 @@ internal sealed partial class NodeReplicas
         IReadOnlyList<NodeDisk> disks = Disks.All;
         var surveys = disks.Zip(await Task.WhenAll(disks.Select(disk => disk.SurveyAsync(only is not null))))
             .ToDictionary();
-        bool IsAsked(string volume) => only is null || only.Volume == volume;
 
         Dictionary<ReplicaName, NodeDisk> listed = [];
-        foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state))
+        foreach ((VolumeRecord volume, ReplicaRecord replica) in
+            OwnIn(state.Volumes.Where(volume => only is null || volume.Id == only.Volume)))
         {
-            if (IsAsked(volume.Id) && volume.Standing != VolumeStanding.Creating &&
+            if (volume.Standing != VolumeStanding.Creating &&
                 disks.FirstOrDefault(one => one.Name == replica.Disk) is { } disk)
             {
                 listed[new ReplicaName(volume.Id, replica.Id)] = disk;
             }
         }
 
-        Dictionary<ReplicaName, Served> served = ServedOf(IsAsked);
+        Dictionary<ReplicaName, Served> served = only is null ? AllServed()
+            : listed.Keys.Select(name => (name, FindServed(name)!)).Where(pair => pair.Item2 is not null)
+                .ToDictionary();
         ReplicaStatus[][] open = await Task.WhenAll(served.GroupBy(pair => pair.Value.Seat.Home).Select(
             group => group.Key.Loop.InvokeAsync(
                 () => group.Select(pair => ReportOf(pair.Key, pair.Value.Replica)).ToArray())));

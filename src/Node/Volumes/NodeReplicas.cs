@@ -109,7 +109,8 @@ internal sealed partial class NodeReplicas
     /// else the first. May block for an orphan.
     /// </summary>
     public NodeDisk DiskOf(ReplicaName name) => FindServed(name)?.Disk ??
-        OwnIn(_metadata.State).Where(own => (own.Volume.Id, own.Replica.Id) == (name.Volume, name.Replica))
+        OwnIn(_metadata.State.Volumes.Where(volume => volume.Id == name.Volume))
+            .Where(own => own.Replica.Id == name.Replica)
             .Select(own => Disks.Find(own.Replica.Disk)).FirstOrDefault() ??
         Disks.All.FirstOrDefault(disk => HasFiles(disk, name)) ?? Disks.First;
 
@@ -145,8 +146,9 @@ internal sealed partial class NodeReplicas
     private static VolumeId VolumeOf(ReplicaName name) =>
         new(HexIds.Parse(name.Volume));
 
-    private IEnumerable<(VolumeRecord Volume, ReplicaRecord Replica)> OwnIn(ClusterState state) =>
-        from volume in state.Volumes
+    private IEnumerable<(VolumeRecord Volume, ReplicaRecord Replica)> OwnIn(
+        IEnumerable<VolumeRecord> volumes) =>
+        from volume in volumes
         from replica in volume.Replicas
         where replica.Node == _directory.Identity!.Node
         select (volume, replica);
@@ -172,9 +174,12 @@ internal sealed partial class NodeReplicas
 
         if (there is null)
         {
-            if (ServedOf(_ => true).Count >= Limit)
+            lock (_lock)
             {
-                throw new CommandException(ExitCode.Failure, $"it {ReplicaLimit.RefusalAt(Limit)}");
+                if (_served.Count >= Limit)
+                {
+                    throw new CommandException(ExitCode.Failure, $"it {ReplicaLimit.RefusalAt(Limit)}");
+                }
             }
 
             await Task.Run(() =>
@@ -201,7 +206,9 @@ internal sealed partial class NodeReplicas
     {
         try
         {
-            foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state))
+            // They are opened in this order, and somebody waits for those of attached volumes.
+            foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state.Volumes)
+                .OrderBy(own => own.Volume.Attachment is null))
             {
                 var name = new ReplicaName(volume.Id, replica.Id);
                 if (Find(name) is null && Disks.Find(replica.Disk) is { } disk && IsLeftOut(name, disk))
@@ -256,8 +263,8 @@ internal sealed partial class NodeReplicas
             ClusterState state = _metadata.State;
             bool isAnyAway = Disks.All.Any(disk => !disk.IsReadable);
             await ServeAsync(state);
-            await (isAnyAway ? Task.Delay(s_checkPause / 4, _time, ending)
-                : _metadata.ChangedAsync(state.Revision, ending));
+            await Task.Delay(s_checkPause / 4, _time, ending);
+            await (isAnyAway ? Task.CompletedTask : _metadata.ChangedAsync(state.Revision, ending));
             ending.ThrowIfCancellationRequested();
         }
     }
@@ -283,11 +290,11 @@ internal sealed partial class NodeReplicas
     private bool IsLeftOut(ReplicaName name, NodeDisk disk) =>
         Find(name) is null && disk.IsReadable && File.Exists(ReplicaFormat.MetadataPath(ImageOn(disk, name)));
 
-    private Dictionary<ReplicaName, Served> ServedOf(Func<string, bool> isAsked)
+    private Dictionary<ReplicaName, Served> AllServed()
     {
         lock (_lock)
         {
-            return _served.Where(pair => isAsked(pair.Key.Volume)).ToDictionary();
+            return new(_served);
         }
     }
 

@@ -1,9 +1,9 @@
+using System.Runtime.CompilerServices;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
-using Ublk.Uring;
 
 namespace Ublk.Node.Volumes;
 
@@ -21,6 +21,7 @@ internal sealed class SpaceReservations(
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, (long SizeBytes, long At)> _growing = [];
+    private readonly ConditionalWeakTable<object, Dictionary<object, long>> _terms = [];
 
     /// <summary>The free and the promised space of a disk.</summary>
     public NodeCapacity Read(ClusterState state, NodeDisk disk, DiskSurvey survey) =>
@@ -48,6 +49,7 @@ internal sealed class SpaceReservations(
         lock (_lock)
         {
             _ = _growing.Remove(request.Name); // A repeated request replaces the earlier reservation.
+            _terms.Clear();
         }
 
         Require(
@@ -55,6 +57,7 @@ internal sealed class SpaceReservations(
         lock (_lock)
         {
             _growing[request.Name] = (request.SizeBytes, time.GetTimestamp());
+            _terms.Clear();
         }
     }
 
@@ -75,30 +78,47 @@ internal sealed class SpaceReservations(
     private NodeCapacity Read(
         ClusterState state, NodeDisk disk, DiskSurvey survey, Func<VolumeRecord, bool> comesFirst)
     {
-        (uint node, long promised) = (directory.Identity!.Node, 0);
-        foreach (VolumeRecord volume in state.Volumes.Where(
-            volume => volume.Standing != VolumeStanding.Deleting))
+        uint node = directory.Identity!.Node;
+        long promised = 0;
+        lock (_lock)
         {
-            foreach (ReplicaRecord replica in volume.Replicas.Where(replica => replica.IsOn(node, disk.Name)))
+            // Among thousands of volumes, nearly all terms are as they were in the last sum for this survey.
+            Dictionary<object, long> terms = _terms.GetValue(
+                survey == DiskSurvey.Empty ? new object() : survey.AllocatedBytes,
+                _ => new(ReferenceEqualityComparer.Instance));
+            foreach (VolumeRecord volume in state.Volumes)
             {
-                var name = new ReplicaName(volume.Id, replica.Id);
-                promised += imageOf(name) is { } image
-                    ? Math.Max(0, SizeOf(name, volume) - survey.AllocatedBytes.GetValueOrDefault(image))
-                    : volume.Standing == VolumeStanding.Creating && comesFirst(volume)
-                    ? volume.Configuration.SizeBytes : 0;
+                if (!terms.TryGetValue(volume, out long bytes))
+                {
+                    // A replica that is not served yet changes its term without a new record.
+                    bool isServed = volume.Replicas.All(
+                        one => one.Node != node || imageOf(new(volume.Id, one.Id)) is not null);
+                    bytes = volume.Standing == VolumeStanding.Deleting ? 0 : volume.Replicas
+                        .Where(replica => replica.IsOn(node, disk.Name))
+                        .Sum(replica => PromisedTo(volume, replica, survey, comesFirst));
+                    _ = isServed && terms.TryAdd(volume, bytes);
+                }
+
+                promised += bytes;
             }
         }
 
         return new NodeCapacity(node, survey.FreeBytes, promised);
     }
 
-    private long SizeOf(ReplicaName name, VolumeRecord volume)
+    private long PromisedTo(
+        VolumeRecord volume, ReplicaRecord replica, DiskSurvey survey, Func<VolumeRecord, bool> comesFirst)
     {
-        lock (_lock)
-        {
-            return _growing.TryGetValue(name, out (long SizeBytes, long At) room) &&
-                time.GetElapsedTime(room.At) < s_growthLimit
-                ? Math.Max(room.SizeBytes, volume.Configuration.SizeBytes) : volume.Configuration.SizeBytes;
-        }
+        var name = new ReplicaName(volume.Id, replica.Id);
+        return imageOf(name) is { } image
+            ? Math.Max(0, SizeOf(name, volume) - survey.AllocatedBytes.GetValueOrDefault(image))
+            : volume.Standing == VolumeStanding.Creating && comesFirst(volume)
+            ? volume.Configuration.SizeBytes : 0;
     }
+
+    // Under the lock.
+    private long SizeOf(ReplicaName name, VolumeRecord volume) =>
+        _growing.TryGetValue(name, out (long SizeBytes, long At) room) &&
+        time.GetElapsedTime(room.At) < s_growthLimit
+            ? Math.Max(room.SizeBytes, volume.Configuration.SizeBytes) : volume.Configuration.SizeBytes;
 }

@@ -16,6 +16,9 @@ internal sealed class FileWatch : IDisposable
     // A search for a sample makes ZFS write what it has cached.
     private const int LooksPerSearch = 10;
 
+    // In each round, about so many of the replicas that nobody uses are looked at.
+    private const int UnusedPerRound = 100;
+
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
     private static readonly ConcurrentDictionary<string, Lazy<List<FileWatch>>> s_filesystems =
         new(StringComparer.Ordinal);
@@ -63,6 +66,9 @@ internal sealed class FileWatch : IDisposable
 
     /// <summary>What has happened to a file; null if nothing has. Any thread.</summary>
     public string? Loss => _loss;
+
+    /// <summary>Whether the replica has a session, and so is looked at in every round. Any thread.</summary>
+    public bool IsInUse { get; set; }
 
     /// <summary>Begins to watch, once the replica's machine has set up the live page.</summary>
     /// <param name="onLoss">Called on the watching thread when it finds a loss.</param>
@@ -138,17 +144,22 @@ internal sealed class FileWatch : IDisposable
 
     private static void LookAtAll(List<FileWatch> all)
     {
-        for (int at = 0; ; at++)
+        for (int at = 0, round = 0; ; at++)
         {
             FileWatch watch;
             lock (all)
             {
-                for (; at >= all.Count; at = 0)
+                for (; at >= all.Count; at = 0, round++)
                 {
                     _ = Monitor.Wait(all, all.Count == 0 ? Timeout.InfiniteTimeSpan : s_pause);
                 }
 
                 watch = all[at];
+                if (!watch.IsInUse && (at + round) % (1 + all.Count / UnusedPerRound) != 0)
+                {
+                    continue;
+                }
+
                 watch._users++;
             }
 

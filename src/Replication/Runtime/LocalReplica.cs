@@ -197,6 +197,10 @@ internal sealed class LocalReplica : IReplicaHome
             {
                 Lose(hasFailed: true, loss);
             }
+            else if (Driver.Files.Live.Problem is { } full)
+            {
+                Lose(hasFailed: false, full);
+            }
             else if (Driver.IsLost || MustReopen)
             {
                 string problem = Driver.IsLost || Problem is null
@@ -266,7 +270,7 @@ internal sealed class LocalReplica : IReplicaHome
     {
         IsOpening = true;
         LocalReplicaSettings settings = _settings;
-        _ = Task.Run(() =>
+        _ = OpeningQueue.RunAsync(Image, () =>
         {
             ReplicaFiles? files = null;
             string problem = "";

@@ -14,6 +14,12 @@ internal sealed partial class ReplicaDriver
     /// <summary>Frees the cached checksums if the disk has not been used for a while.</summary>
     public void TrimIfIdle(long now)
     {
+        _files.Watch.IsInUse = _sessions.Count > 0;
+        if (_sessions.Count == 0 && !Machine.NeedsTicks)
+        {
+            _files.Live.Trim();
+        }
+
         if (_hasUsedDisk)
         {
             (_hasUsedDisk, _usedDiskAt) = (false, now);

@@ -90,6 +90,8 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     public int Open(IReplicaSession session)
     {
         _sessions.Add(++_lastSession, session);
+        _files.Watch.IsInUse = true;
+        _files.Live.Allocate();
         return _lastSession;
     }
 
@@ -107,7 +109,10 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     public void OnMessage(int session, scoped in MessageHead head, in IoBuffer payload)
     {
         _payloads.Hold(payload);
-        Machine.OnMessage(session, head, payload, _loop.NowNs);
+        if (_files.Live.Problem is null) // Otherwise the replica is closed at its next tick.
+        {
+            Machine.OnMessage(session, head, payload, _loop.NowNs);
+        }
     }
 
     /// <summary>Reads for the host, bypassing the machine; the caller has checked that it may.</summary>

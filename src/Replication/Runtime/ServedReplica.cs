@@ -175,6 +175,7 @@ public sealed class ServedReplica : IReplicaOwner
         else if (now - _usedAt > KeepsMemoryNs)
         {
             Memory.Incoming!.Trim();
+            (IsOfHost ? null : Memory.Answers)?.Trim();
         }
 
         return isReplying || !IsOpen || Problem is not null || Replica.Driver!.Machine.NeedsTicks ||

@@ -8,6 +8,8 @@ public sealed class ReplicaLiveFile : IDisposable
 {
     private readonly string _path;
     private MemoryMapping _mapping;
+    private FileHandle? _inMemory; // Null on a disk, where the page takes no memory that counts.
+    private bool _isTrimmed;
 
     private ReplicaLiveFile(string path, MemoryMapping mapping)
     {
@@ -19,6 +21,9 @@ public sealed class ReplicaLiveFile : IDisposable
     /// <summary>The page; replaced by <see cref="Grow"/>.</summary>
     public LivePage<MappedLiveMemory> Page { get; private set; }
 
+    /// <summary>Why <see cref="Allocate"/> has failed; no operation may be applied then.</summary>
+    internal string? Problem { get; private set; }
+
     /// <summary>Opens the live page of an image for writing; creates or extends the file.</summary>
     /// <param name="image">Path of the image; the caller holds its exclusive lock.</param>
     /// <param name="regions">Regions of the volume.</param>
@@ -26,7 +31,11 @@ public sealed class ReplicaLiveFile : IDisposable
     public static ReplicaLiveFile Open(string image, int regions)
     {
         string path = ReplicaFormat.LivePath(image);
-        return new ReplicaLiveFile(path, Map(path, LivePageLayout.BytesOf(regions)));
+        return new ReplicaLiveFile(path, Map(path, LivePageLayout.BytesOf(regions)))
+        {
+            _inMemory = new DriveInfo(TargetOf(path)).DriveFormat == "tmpfs"
+                ? FileHandle.Open(path, FileAccess.ReadWrite) : null,
+        };
     }
 
     /// <summary>Opens the live page of an image for reading; null when there is none.</summary>
@@ -53,11 +62,7 @@ public sealed class ReplicaLiveFile : IDisposable
 
     /// <summary>Removes the page, as a reboot does.</summary>
     /// <param name="image">Path of an image that has a live page.</param>
-    public static void Forget(string image)
-    {
-        string path = ReplicaFormat.LivePath(image);
-        File.Delete(File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path);
-    }
+    public static void Forget(string image) => File.Delete(TargetOf(ReplicaFormat.LivePath(image)));
 
     /// <summary>
     /// Makes room for a volume that is about to grow: after the image was extended, before the ring has the
@@ -74,15 +79,50 @@ public sealed class ReplicaLiveFile : IDisposable
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _mapping.Dispose();
+    public void Dispose()
+    {
+        _mapping.Dispose();
+        _inMemory?.Dispose();
+    }
+
+    /// <summary>
+    /// Frees the memory of the lists, nearly all of a small page, if they hold nothing. No operation may be
+    /// applied before <see cref="Allocate"/>.
+    /// </summary>
+    internal void Trim()
+    {
+        if (_inMemory is not null && !_isTrimmed && Page.Progress().OutOfOrder.Count == 0)
+        {
+            _isTrimmed = true;
+            Page.BeginHistory(Page.Applied); // Each call empties one area.
+            Page.BeginHistory(Page.Applied);
+            _ = ChangeLists((file, at, bytes) => file.Zero(at, bytes));
+        }
+    }
+
+    /// <summary>Undoes <see cref="Trim"/>, or sets <see cref="Problem"/>.</summary>
+    internal void Allocate()
+    {
+        Problem ??= _isTrimmed ? ChangeLists((file, at, bytes) => file.Reserve(at, bytes)) : null;
+        _isTrimmed = false;
+    }
+
+    // Each area keeps its first page, which has A.
+    private string? ChangeLists(Func<FileHandle, long, long, int> change)
+    {
+        const long Kept = LivePageLayout.FirstAreaAt, Bytes = LivePageLayout.SecondAreaAt - 2 * Kept;
+        int result = Math.Min(
+            change(_inMemory!, LivePageLayout.FirstAreaAt + Kept, Bytes),
+            change(_inMemory!, LivePageLayout.SecondAreaAt + Kept, Bytes));
+        return result < 0 ? $"no space for {_path}: {Errno.Describe(result)}" : null;
+    }
+
+    private static string TargetOf(string path) =>
+        File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? Path.GetFullPath(path);
 
     // The path may be a symlink: its own length is irrelevant, and it may dangle after a reboot.
-    private static long LengthOf(string path)
-    {
-        var target = (FileInfo?)File.ResolveLinkTarget(path, returnFinalTarget: true);
-        FileInfo file = target ?? new FileInfo(path);
-        return file.Exists ? file.Length : 0;
-    }
+    private static long LengthOf(string path) =>
+        new FileInfo(TargetOf(path)) is { Exists: true } file ? file.Length : 0;
 
     private static int MaxRegions => MetadataState.RegionsOf(StoreFormat.MaxVolumeBytes);
 

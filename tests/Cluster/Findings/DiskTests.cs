@@ -1,6 +1,4 @@
-using System.Text.Json;
 using Ublk.ControlPlane.Explain;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 

@@ -52,7 +52,8 @@ internal sealed class ScriptedNodes : INodeAgents
 
     private sealed class Agent(ScriptedNodes nodes, NodeRecord node) : INodeAgent
     {
-        public async Task<NodeReport> ReportAsync(CancellationToken cancellationToken, ReportScope? only)
+        public async Task<NodeReport> ReportAsync(
+            CancellationToken cancellationToken, ReportScope? only = null)
         {
             _ = nodes._asked.AddOrUpdate(node.Name, 1, (_, count) => count + 1);
             if (nodes._frozen.TryGetValue(node.Name, out TaskCompletionSource? frozen))

@@ -11,7 +11,7 @@
 
 export DM_DISABLE_UDEV=1 LIBMOUNT_FSTAB=/tmp/fstab QUBLK_NO_NETNS=1 QUBLK_REBUILD=1m
 modprobe dm-flakey || fail 'this kernel has no dm-flakey'
-make_store
+make_store ext4
 nodes=3
 cluster=$store/cluster
 mkdir "$cluster"

@@ -4,7 +4,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
-using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;

@@ -2,6 +2,7 @@ using Ublk.Replication.Store;
 using Ublk.Testing.Replicas;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 using Ublk.Wire.Ids;
 using Xunit;
 
@@ -299,6 +300,30 @@ public sealed class ReplicaStoreTests : IDisposable
         Assert.Equal(2000, grown.State.Versions.Regions);
         Assert.Equal(5ul, live.Page.Version(39));
         Refuse(ReplicaStoreError.WrongSize, () => Load(), "it was truncated");
+    }
+
+    [Fact]
+    public void ALivePageInMemoryFreesItsListsOnlyWhileTheyAreEmpty()
+    {
+        Format(ImageContent.New);
+        OpenedReplica first = Load();
+        using var memory = new TempDirectory("/dev/shm");
+        _ = File.CreateSymbolicLink(ReplicaFormat.LivePath(_image), memory.File("page"));
+        using ReplicaLiveFile live = ReplicaLiveFile.Open(_image, 40);
+        ulong Kibibytes() => FileFacts.At(memory.File("page"))!.Value.Sectors / 2;
+        live.Page.Initialize(s_identity.Incarnation, s_boot, first.State, 1, first.Applied);
+        for (ulong sequence = 2; sequence <= 1000; sequence++)
+        {
+            Assert.True(live.Page.TryAddOutOfOrder(new(sequence, 1, 0, 4096)));
+        }
+
+        live.Trim();
+        Assert.Equal((400ul, 999), (Kibibytes(), live.Page.Progress().OutOfOrder.Count));
+        live.Page.SetApplied(1000);
+        live.Trim();
+        Assert.Equal((16ul, 1000ul), (Kibibytes(), live.Page.Progress().Applied.Sequence));
+        live.Allocate();
+        Assert.Equal((400ul, null), (Kibibytes(), live.Problem));
     }
 
     [Fact]
