@@ -85,7 +85,18 @@ internal sealed class BlankDevice(string path, DirectoryInfo entry, TimeProvider
                 .LastLines(99).Distinct(StringComparer.Ordinal).ToArray() is [_, ..] found
                 ? $"has a signature: {Phrase.And(found)}; name a blank device, or see what it holds: " +
                     $"wipefs {path}"
+            : !BeginsWithZeros() ? "holds data of an unknown kind; name a blank device, or make and " +
+                "mount a filesystem yourself, and add its directory"
             : null;
+    }
+
+    // Plain dm-crypt and raw databases have no signature.
+    private bool BeginsWithZeros()
+    {
+        using var device = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        byte[] bytes = new byte[1 << 20];
+        _ = device.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+        return !bytes.AsSpan().ContainsAnyExcept((byte)0);
     }
 
     // Ctrl-C does not end this half way.

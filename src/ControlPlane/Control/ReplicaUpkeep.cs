@@ -11,7 +11,7 @@ internal sealed record UpkeepStep(string What, ReplicaRecord? Leaving, uint? Nod
 
 /// <summary>
 /// Decides the next step towards the replicas that a volume should have. It never takes a replica with
-/// snapshots from a node that answers, and never leaves fewer sound replicas than are wanted. No I/O.
+/// snapshots from a disk that works, and never leaves fewer sound replicas than are wanted. No I/O.
 /// </summary>
 /// <param name="rooms">The disks of the nodes that answer.</param>
 internal sealed class ReplicaUpkeep(

@@ -123,7 +123,12 @@ internal sealed class DiskService(
             other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
         {
             throw Refusal(
-                $"{foreign} holds the replicas of another disk; delete it if nobody needs that data");
+                Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
+                    is { } moved
+                    ? $"{path} is disk {moved.Name} of this node; mount it at " +
+                        Path.GetDirectoryName(moved.Folder)
+                    : $"{foreign} holds replicas of another node or disk, which may be the last copies; " +
+                        "add another disk, or move that folder away");
         }
 
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, time);

@@ -31,12 +31,17 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
 
         NodeReplicas replicas = cluster.Node.Services.Replicas;
         NodeDisk disk = replicas.DiskOf(name);
+        if (disk.IsReadable && replicas.Find(name) is null && !File.Exists(replicas.ImageOf(name)))
+        {
+            // Files that are not found may lie on a disk that cannot be read.
+            disk = replicas.Disks.All.FirstOrDefault(one => !one.IsReadable) ?? disk;
+        }
+
         if (!disk.IsReadable)
         {
-            // To close the replica would wait for a disk that hangs.
             string reason = $"its disk cannot be used ({disk.Health.Problem})";
-            return new(
-                disk.IsHung ? reason : await replicas.CloseAsync(name, disk, _ => Task.FromResult(reason)));
+            Task<string> closed = replicas.CloseAsync(name, disk, _ => Task.FromResult(reason));
+            return new(disk.IsHung ? reason : await closed);
         }
 
         // The files are looked at again when they are closed. If the health matters only then, they stay.

@@ -133,9 +133,10 @@ internal sealed class VolumeService(
             record = NewestOf(record, cluster.Metadata.State);
         }
 
+        string?[] kept;
         try
         {
-            await Task.WhenAll(record.Replicas
+            kept = await Task.WhenAll(record.Replicas
                 .Where(
                     replica => cluster.Metadata.State.Node(replica.Node) is not null) // Skip removed nodes.
                 .Select(replica => cluster.RemoveFilesAsync(
@@ -154,7 +155,9 @@ internal sealed class VolumeService(
             state => Task.FromResult<ClusterCommand?>(state.Volume(volume) is { } now && now.Id == record.Id
                 ? new DeleteVolume(volume, now.Version) : null),
             cancellationToken);
-        events.Add("volume-deleted", volume, $"volume {volume} and its replicas were deleted");
+        events.Add("volume-deleted", volume, kept.OfType<string>().FirstOrDefault() is { } reason
+            ? $"volume {volume} was deleted, but files of a replica may stay as an orphan: {reason}"
+            : $"volume {volume} and its replicas were deleted");
     }
 
     private async Task<VolumeView> LabelAsync(

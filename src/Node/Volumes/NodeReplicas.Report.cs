@@ -64,9 +64,7 @@ internal sealed partial class NodeReplicas
             }
         }
 
-        Dictionary<ReplicaName, Served> served = only is null ? AllServed()
-            : listed.Keys.Select(name => (name, FindServed(name)!)).Where(pair => pair.Item2 is not null)
-                .ToDictionary();
+        Dictionary<ReplicaName, Served> served = ServedOf(only);
         ReplicaStatus[][] open = await Task.WhenAll(served.GroupBy(pair => pair.Value.Seat.Home).Select(
             group => group.Key.Loop.InvokeAsync(
                 () => group.Select(pair => ReportOf(pair.Key, pair.Value.Replica)).ToArray())));

@@ -33,6 +33,7 @@ internal sealed partial class NodeReplicas
     private readonly SpaceReservations _room;
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, Served> _served = [];
+    private Dictionary<NodeDisk, Task> _serving = [];
 
     /// <summary>Starts with no replicas served.</summary>
     public NodeReplicas(
@@ -53,7 +54,7 @@ internal sealed partial class NodeReplicas
     {
         await Task.WhenAll(Disks.All.Select(disk => Task.Run(() => disk.Check(isDoubted: false))))
             .WaitAsync(s_checkPause, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await ServeAsync(_metadata.State);
+        _ = await TryServeAsync(_metadata.State, s_openLimit);
     }
 
     /// <summary>
@@ -71,9 +72,14 @@ internal sealed partial class NodeReplicas
     /// <exception cref="CommandException">
     /// There is not enough free space, or a different replica is at that path; nothing was changed.
     /// </exception>
-    public Task MakeAsync(PeerReplicaRequest request, NodeDisk disk) => disk.IsReadable
-        ? disk.ChangeAsync(() => MakeInTurnAsync(request, disk))
-        : throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has just failed");
+    public async Task MakeAsync(PeerReplicaRequest request, NodeDisk disk)
+    {
+        // Files of that name on another disk are an earlier replica's too.
+        NodeDisk? holder = await Task.Run(() => Disks.All.FirstOrDefault(one => HasFiles(one, request.Name)));
+        await (disk.IsReadable
+            ? disk.ChangeAsync(() => MakeInTurnAsync(request, disk, ImageOn(holder ?? disk, request.Name)))
+            : throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has failed"));
+    }
 
     /// <summary>Stops serving a replica, and then lets nothing else use its files for a while.</summary>
     /// <param name="name">The replica; it need not exist.</param>
@@ -153,12 +159,8 @@ internal sealed partial class NodeReplicas
         where replica.Node == _directory.Identity!.Node
         select (volume, replica);
 
-    private async Task MakeInTurnAsync(PeerReplicaRequest request, NodeDisk disk)
+    private async Task MakeInTurnAsync(PeerReplicaRequest request, NodeDisk disk, string image)
     {
-        // Files of that name on another disk are an earlier replica's too.
-        string image = ImageOn(
-            await Task.Run(() => Disks.All.FirstOrDefault(one => HasFiles(one, request.Name))) ?? disk,
-            request.Name);
         ReplicaIdentity identity = IdentityOf(request, _metadata.State);
         Superblock? there = await Task.Run(() => ReplicaStore.TryReadSuperblock(image));
 
@@ -201,17 +203,35 @@ internal sealed partial class NodeReplicas
         }
     }
 
-    // Serves the replicas that the metadata assigns to this node and that exist on disk.
-    private async Task ServeAsync(ClusterState state)
+    // Returns whether all disks were done in time. A disk that hangs holds up no other.
+    private async Task<bool> TryServeAsync(ClusterState state, TimeSpan limit)
+    {
+        bool isAnyLate = _serving.Values.Any(task => !task.IsCompleted);
+        _serving = Disks.All.ToDictionary(disk => disk, disk =>
+            _serving.GetValueOrDefault(disk) is { IsCompletedSuccessfully: false } late ? late
+            : Task.Run(() => ServeAsync(state, disk)));
+        try
+        {
+            await Task.WhenAll(_serving.Values).WaitAsync(limit, _time);
+            return !isAnyLate;
+        }
+        catch (TimeoutException)
+        {
+            return false;
+        }
+    }
+
+    // Serves the replicas that the metadata assigns to a disk and that exist there.
+    private async Task ServeAsync(ClusterState state, NodeDisk disk)
     {
         try
         {
             // They are opened in this order, and somebody waits for those of attached volumes.
             foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state.Volumes)
-                .OrderBy(own => own.Volume.Attachment is null))
+                .Where(own => own.Replica.Disk == disk.Name).OrderBy(own => own.Volume.Attachment is null))
             {
                 var name = new ReplicaName(volume.Id, replica.Id);
-                if (Find(name) is null && Disks.Find(replica.Disk) is { } disk && IsLeftOut(name, disk))
+                if (IsLeftOut(name, disk))
                 {
                     await disk.ChangeAsync(
                         () => IsLeftOut(name, disk) ? ServeAsync(name, disk) : Task.CompletedTask);
@@ -262,7 +282,7 @@ internal sealed partial class NodeReplicas
         {
             ClusterState state = _metadata.State;
             bool isAnyAway = Disks.All.Any(disk => !disk.IsReadable);
-            await ServeAsync(state);
+            isAnyAway |= !await TryServeAsync(state, s_checkPause);
             await Task.Delay(s_checkPause / 4, _time, ending);
             await (isAnyAway ? Task.CompletedTask : _metadata.ChangedAsync(state.Revision, ending));
             ending.ThrowIfCancellationRequested();
@@ -290,11 +310,11 @@ internal sealed partial class NodeReplicas
     private bool IsLeftOut(ReplicaName name, NodeDisk disk) =>
         Find(name) is null && disk.IsReadable && File.Exists(ReplicaFormat.MetadataPath(ImageOn(disk, name)));
 
-    private Dictionary<ReplicaName, Served> AllServed()
+    private Dictionary<ReplicaName, Served> ServedOf(ReportScope? only)
     {
         lock (_lock)
         {
-            return new(_served);
+            return _served.Where(pair => only is null || pair.Key.Volume == only.Volume).ToDictionary();
         }
     }
 

@@ -136,7 +136,9 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
         await local.Loop.InvokeAsync(local.Switch!.Hold);
         try
         {
-            if (await WriterDrain.RunAsync(writer, local.Loop, host.Time, attachment.Ending))
+            // A writer cannot stop while a local disk that hangs has its memory.
+            if (await WriterDrain.RunAsync(writer, local.Loop, host.Time, attachment.Ending) &&
+                !await local.Loop.InvokeAsync(() => writer.WaitsForLocal))
             {
                 onDrained();
                 local.LastTurnEpoch = await local.Loop.InvokeAsync(() => writer.Epoch.Value);

@@ -105,7 +105,9 @@ internal sealed partial class VolumeWrites
         }
 
         ulong oldest = PositionFor(0) + 1;
-        if (oldest < Window.Next && _clock.Now - Window[oldest].SequencedAt > _options.LocalLimit &&
+        long limit = _clock.Now - _options.LocalLimit;
+        if (oldest < Window.Next &&
+            Math.Max(Window[oldest].SequencedAt, _lags[_local].AnsweredAt) < limit &&
             _replicas.Configuration.HasWriteQuorum(
                 Window[oldest].AppliedBy & _replicas.Counting.Without(_local)))
         {

@@ -37,6 +37,8 @@ say 'a device with a signature, a partition or a holder is refused'
 mkswap /dev/vdb >/dev/null
 is_refused /dev/vdb 'has a signature: swap'
 wipefs --all --quiet /dev/vdb
+is_refused /dev/vdb 'holds data of an unknown kind'
+dd if=/dev/zero of=/dev/vdb bs=1M count=1 oflag=direct status=none
 addpart /dev/vdb 1 2048 2048
 is_refused /dev/vdb 'has partitions: vdb1'
 delpart /dev/vdb 1

@@ -11,6 +11,7 @@ namespace Ublk.Node.Snapshots.Storage;
 internal sealed class SnapshotFolders(VolumeServices host)
 {
     private readonly ConcurrentDictionary<NodeDisk, Lazy<bool>> _loaded = [];
+    private readonly ConcurrentDictionary<string, string> _unread = new(StringComparer.Ordinal);
 
     public string NodeName => host.Metadata.State.Node(host.Node.Value)?.Name ?? $"{host.Node}";
 
@@ -33,6 +34,19 @@ internal sealed class SnapshotFolders(VolumeServices host)
         }
     }
 
+    /// <summary>Refuses to change the snapshots beside an image unless all of them are known.</summary>
+    public void RequireRead(string image)
+    {
+        string snapshots = image + SnapshotFiles.Suffix;
+        bool isListed = _loaded.Keys.Any(disk => disk.Folder == Path.GetDirectoryName(image));
+        if ((isListed ? _unread.GetValueOrDefault(snapshots)
+            : Directory.Exists(snapshots) ? "its disk was not read" : null) is { } problem)
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"node {NodeName} does not know the snapshots in {snapshots}: {problem}");
+        }
+    }
+
     /// <summary>What cannot be deleted now has no record, and is deleted at the next start.</summary>
     public Task TidyAsync(Action delete) => Task.Run(() =>
     {
@@ -46,18 +60,33 @@ internal sealed class SnapshotFolders(VolumeServices host)
         }
     });
 
+    // No folder is read twice: the files of a snapshot that is being saved have no record yet.
     private bool TryLoad(NodeDisk disk, Action<SnapshotFiles, SnapshotRecord> onFound)
+    {
+        string[]? folders = null;
+        _ = ProblemOf(() => folders = Directory.GetDirectories(disk.Folder, $"*.img{SnapshotFiles.Suffix}"));
+        foreach (string snapshots in folders ?? [])
+        {
+            if (ProblemOf(() => Load(snapshots, onFound)) is { } problem)
+            {
+                _unread[snapshots] = $"{problem}; mend that, and restart the daemon";
+                host.Tell(NodeName, "snapshot-unreadable", _unread[snapshots]);
+            }
+        }
+
+        return folders is not null;
+    }
+
+    private static string? ProblemOf(Action read)
     {
         try
         {
-            Array.ForEach(
-                Directory.GetDirectories(disk.Folder, $"*.img{SnapshotFiles.Suffix}"),
-                snapshots => Load(snapshots, onFound));
-            return true;
+            read();
+            return null;
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
-            return false;
+            return failure.Message;
         }
     }
 

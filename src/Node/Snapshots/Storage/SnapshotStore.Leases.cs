@@ -44,6 +44,7 @@ internal sealed partial class SnapshotStore
         SnapshotQuota quota = disk.IsReadable ? Quota(disk) : throw new CommandException(
             ExitCode.Busy,
             $"node {NodeName} cannot use its replica of volume {request.Volume}: {disk.Health.Problem}");
+        _folders.RequireRead(replica.Image);
         files.MakeFolder();
         ReplicaCut cut = await replica.CutAsync(request.After, files.Side, quota.AvailableBytes);
         return await BeginAsync(new SnapshotLease
@@ -251,7 +252,7 @@ internal sealed partial class SnapshotStore
 
         lease.Cut!.Drop(why);
         await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool isKept = await _records.RunAsync(
+        bool isKept = await RecordsOf(lease).RunAsync(
             () => Task.FromResult(AllKept().Any(kept => kept.Files == lease.Files)));
         await (isKept ? Task.CompletedTask : _folders.TidyAsync(lease.Files.Delete));
     }

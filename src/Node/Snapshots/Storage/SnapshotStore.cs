@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -16,8 +17,8 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
     private readonly Dictionary<string, Kept> _kept = new(StringComparer.Ordinal);
     private readonly SnapshotFolders _folders = new(host);
 
-    // Orders the writing of a record and the end of its hold.
-    private readonly SerialQueue _records = new();
+    // For each disk: orders the writing of a record and the end of its hold.
+    private readonly ConcurrentDictionary<NodeDisk, SerialQueue> _records = [];
 
     private string NodeName => _folders.NodeName;
 
@@ -29,7 +30,8 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         routes.Map(SnapshotRpcs.Cut, (request, _) => CutAsync(request));
         routes.Map(SnapshotRpcs.Save, SaveAsync);
         routes.Map(
-            SnapshotRpcs.Keep, (request, _) => _records.RunAsync(() => Task.Run(() => Keep(request))));
+            SnapshotRpcs.Keep,
+            (request, _) => RecordsOf(Renewed(request.Id)).RunAsync(() => Task.Run(() => Keep(request))));
         routes.MapOrder(SnapshotRpcs.Discard, DiscardAsync);
         routes.MapOrder(SnapshotRpcs.Delete, DeleteAsync);
         routes.Map(SnapshotRpcs.Open, (id, ended) => Task.Run(() => OpenAsync(id), ended));
@@ -45,6 +47,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         ReplicaName replica, string image, bool sparesManual)
     {
         LoadDisks();
+        _folders.RequireRead(image);
         SnapshotRecord[] Spared() => [.. AllKept().Select(one => one.Record)
             .Where(record => sparesManual && record.Replica == replica && !record.IsScheduled)];
 
@@ -84,6 +87,8 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
             return 0; // It is being deleted; or its next reader learns what is wrong.
         }
     }
+
+    private SerialQueue RecordsOf(SnapshotLease lease) => _records.GetOrAdd(lease.Disk, _ => new());
 
     private void LoadDisks() => _folders.Load(
         onFound: (files, record) =>
