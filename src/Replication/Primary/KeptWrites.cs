@@ -34,8 +34,9 @@ internal readonly record struct KeptWrites(HistoryPoint Through, bool HasAllOfTh
         }
 
         // The local replica is in every quorum while it is in the stream, and leaving that raises the view.
-        bool isLocalCurrent = options.Local >= 0 &&
-            claims[options.Local] is { IsVoid: false, Missing.Count: 0 } local &&
+        // If its disk had no room, it has writes that it has not applied, and claims their intents.
+        bool isLocalCurrent = options.Local >= 0 && options.Configuration.Members.Has(options.Local) &&
+            claims[options.Local] is { IsVoid: false, Missing.Count: 0, Intents.Count: 0 } local &&
             (local.LastHistory.Epoch, local.View) == ClaimRules.NewestView(claims);
         return new KeptWrites(through, isLocalCurrent || through == All.Through);
     }

@@ -99,7 +99,7 @@ internal sealed partial class VolumeWrites
     /// <summary>Goes on without the local replica if its disk hangs, and the others are enough.</summary>
     public void LeaveHungLocal()
     {
-        if (!_replicas.Votes(_local) || !_replicas.InStream.Has(_local))
+        if (!IsLocalWaitedFor)
         {
             return;
         }

@@ -20,6 +20,7 @@ internal sealed partial class VolumeWrites
     private readonly ReplicaLag[] _lags = new ReplicaLag[ReplicaMask.Places];
     private readonly VolumeClock _clock;
     private readonly int _local;
+    private ulong _lastForLocal;
     private ReplicaMask _kept;
 
     /// <summary>Nothing written yet.</summary>
@@ -258,6 +259,7 @@ internal sealed partial class VolumeWrites
 
         ref WindowOperation operation = ref Window.Append(wanted);
         operation.SequencedAt = _clock.Now;
+        _lastForLocal = IsLocalWaitedFor ? operation.Sequence : _lastForLocal;
         _replicas.Touched.Add(operation.OffsetBytes, operation.LengthBytes, operation.Sequence);
         Absences.Add(operation);
         _open.Add(Window.SlotOf(operation.Sequence), operation.Sequence, operation.OffsetBytes,
@@ -306,14 +308,15 @@ internal sealed partial class VolumeWrites
         return HasQuorumFor(wanted) && Window.HasRoom(payload);
     }
 
+    private bool IsLocalWaitedFor => _replicas.Votes(_local) && _replicas.InStream.Has(_local);
+
     private bool MustBeDurable(in WindowOperation operation) => _options.AcknowledgesDurable ||
         (operation.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
 
     private void TryAcknowledge(ref WindowOperation operation)
     {
         // Reads go straight to the local image as long as it has answered everything.
-        bool isLocalDone = !_replicas.Votes(_local) || !_replicas.InStream.Has(_local) || LacksRoom(_local) ||
-            operation.AnsweredBy.Has(_local);
+        bool isLocalDone = !IsLocalWaitedFor || LacksRoom(_local) || operation.AnsweredBy.Has(_local);
         if (!isLocalDone || !_replicas.Configuration.HasWriteQuorum(operation.AppliedBy))
         {
             return;
@@ -334,7 +337,10 @@ internal sealed partial class VolumeWrites
         operation.FirstWaiter = 0;
         if (_requests.TryFind(request, out int slot))
         {
-            bool isDurable = MustBeDurable(operation);
+            // Rule 25: nothing would show a new process that the local replica left without this write.
+            bool isDurable = MustBeDurable(operation) ||
+                (operation.Sequence <= _lastForLocal && !IsLocalWaitedFor &&
+                    !operation.AnsweredBy.Has(_local));
             if (isDurable)
             {
                 _flushes.Start(request, Acknowledged);

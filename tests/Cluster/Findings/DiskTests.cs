@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Explain;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
@@ -19,7 +18,7 @@ public sealed class DiskTests
             await alpha.ServeAsync("db");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
             (await alpha.AskAsync("disk", "drain", "data")).Refused(1, "still draining", "qublk disk add");
-            await alpha.TellsAsync("db", FindingCode.Misplaced);
+            await alpha.TellsAsync("db", "replica-misplaced");
             (await alpha.AskAsync("disk", "remove", "data")).Refused(6, "has a replica of volume db");
             (await alpha.AskAsync("disk", "add", alpha.Run)).Refused(6, "same filesystem");
             await cluster.AddDiskAsync(alpha, "one");
@@ -85,7 +84,7 @@ public sealed class DiskTests
             await disk.UnmountAsync();
             await beta.StartAsync();
 
-            await alpha.TellsAsync("db", FindingCode.DiskUnwritable, FindingCode.ReplicaFileMissing);
+            await alpha.TellsAsync("db", "node-disk-unwritable", "replica-file-missing");
             _ = await alpha.FillAsync("db", 2, seed: 2);
             (await alpha.AskAsync("volume", "create", "web", "--size", "1M")).Refused(1, "disk mounted?");
             (await beta.AskAsync("disk", "add", disk.Mount)).Refused(6, "is not mounted");
@@ -95,7 +94,7 @@ public sealed class DiskTests
             await disk.MountAgainAsync();
             await TestCluster.UntilInSyncAsync(alpha, "db");
             AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db@first"))[..bytes.Length]);
-            await alpha.TellsAsync("db", FindingCode.Orphans);
+            await alpha.TellsAsync("db", "node-orphan-files");
             await cluster.DetachAndCompareAsync(alpha, "db");
         });
     }

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Ublk.ControlPlane.Explain;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -25,14 +24,14 @@ public sealed class UpkeepTests
                 "3")).Refused(1, "gamma");
             await alpha.ServeAsync("db", "--allow-degraded");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
-            await alpha.TellsAsync("db", FindingCode.ReplicasMissing);
+            await alpha.TellsAsync("db", "replicas-below-wanted");
             Assert.Matches("degraded +2 of 3", (await alpha.DoAsync("volume", "list")).Output);
             await cluster.Gamma.StartAsync();
             await UntilOnAsync(alpha, 2, "alpha", "beta", "gamma");
 
             (await alpha.AskAsync("volume", "set", "db", "--replicas", "4")).Refused(1, "the cluster has 3");
             await alpha.DoAsync("volume", "set", "db", "--replicas", "1");
-            await alpha.TellsAsync("db", FindingCode.ReplicasSurplus);
+            await alpha.TellsAsync("db", "replicas-above-wanted");
             await UntilOnAsync(alpha, 1, "alpha");
             await load.FinishAsync();
             await alpha.DoAsync("volume", "detach", "db");
@@ -61,7 +60,7 @@ public sealed class UpkeepTests
             await alpha.DoAsync("volume", "detach", "cold");
             await delta.ServeAsync("db", "--node", "alpha", "--node", "beta", "--local", "follow");
             await using BlockLoad load = await BlockLoad.StartAsync(delta.SocketOf("db"), "db");
-            await alpha.TellsAsync("db", FindingCode.LocalPending);
+            await alpha.TellsAsync("db", "local-replica-pending");
             await cluster.Gamma.KillAsync();
             await UntilOnAsync(alpha, 2, "alpha", "delta");
             await load.FinishAsync();
@@ -93,7 +92,7 @@ public sealed class UpkeepTests
             await TestCluster.UntilVolumeAsync(alpha, "db", db => DueOf(db) > DueOf(set), "was scrubbed");
             AdminRequests.AreSame(bytes, ImageFile.BytesOf(image)[..bytes.Length]);
             await cluster.Gamma.TerminateAsync();
-            await alpha.TellsAsync("db", FindingCode.ScrubOverdue);
+            await alpha.TellsAsync("db", "scheduled-scrub-overdue");
             Assert.Contains("scrub of volume db is overdue", (await alpha.DoAsync("status")).Output);
         });
     }
@@ -108,10 +107,10 @@ public sealed class UpkeepTests
             await alpha.ServeAsync("db");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
             await alpha.DoAsync("volume", "set", "db", "--limit-iops", "20", "--limit-bandwidth", "10M");
-            await alpha.TellsAsync("db", FindingCode.LimitReached);
+            await alpha.TellsAsync("db", "limit-reached");
             await alpha.TerminateAsync();
             await alpha.StartAsync();
-            await alpha.TellsAsync("db", FindingCode.LimitReached);
+            await alpha.TellsAsync("db", "limit-reached");
             await Wait.UntilAsync(
                 async () => (await alpha.GetAsync("load")).GetProperty("nodes")[0]
                     .GetProperty("volumes")[0].GetProperty("waiting").EnumerateArray().Any(one =>

@@ -39,6 +39,12 @@ public sealed class ClusterHistoryTests : IDisposable
     public void RegressionSeedsPass(ulong seed) =>
         _ = SimulatedHistory.Run(HistoryKind.Mixed, seed, _pools);
 
+    [Theory]
+    [InlineData(909300538)]
+    [InlineData(996682013)]
+    public void RegressionSeedsWithGrowthPass(ulong seed) =>
+        _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
+
     [Fact]
     public void HistoriesThatAimAtASecondLossHaveOne()
     {

@@ -43,7 +43,7 @@ public sealed class LargeScrapeTests(ITestOutputHelper output)
         output.WriteLine($"{volumes} volumes: {series.Length} series, {text.Length >> 10} KiB, " +
             $"{leastNs / 1_000_000} ms of a processor, {bytes >> 20} MiB allocated");
         Assert.InRange(bytes / volumes, 1, 60_000);
-        Assert.InRange(series.Length, 7 * volumes, 9 * volumes);
+        Assert.InRange(series.Length, 8 * volumes, 10 * volumes);
         string[] expected =
         [
             $"qublk_node_reachable{{node=\"{LargeCluster.DeadNode}\"}} 0",
