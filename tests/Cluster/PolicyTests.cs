@@ -18,7 +18,7 @@ public sealed class PolicyTests
             await alpha.ServeAsync("db");
             byte[] bytes = await alpha.FillAsync("db", 4, seed: 1);
             await alpha.DoAsync("snapshot", "create", "db", "--name", "first", "--local");
-            await alpha.DoAsync("backup", "init", repository, "--no-encryption");
+            await alpha.DoAsync("backup", "init", repository);
             JsonElement first =
                 (await alpha.DoAsync("backup", "run", repository, "db", "--local", "--json")).Json;
             Assert.Equal((409, "attached"),

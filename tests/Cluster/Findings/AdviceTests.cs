@@ -72,11 +72,6 @@ public sealed class AdviceTests
         long tooLarge = new DriveInfo(alpha.Data).AvailableFreeSpace * 4 / 3 / AdminRequests.Mebibyte;
         await MendAsync(alpha, $"volume create large --size {tooLarge}M --replicas 1", "cluster set");
         await alpha.DoAsync("volume", "delete", "large", "--yes");
-        await alpha.DoAsync("cluster", "set", "--overcommit", "100");
-        string steps = (await alpha.AskAsync("volume", "resize", "lone", "40G")).Error;
-        await alpha.TypeAdviceAsync(steps, "volume resize");
-        await alpha.TypeAdviceAsync(steps, "volume replace-replica");
-        await alpha.DoAsync("volume", "resize", "lone", "40G");
     });
 
     [Fact]

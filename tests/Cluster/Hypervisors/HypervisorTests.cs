@@ -63,7 +63,7 @@ public sealed class HypervisorTests : IDisposable
     }
 
     [Fact]
-    public async Task ACloudImageHasRoomToGrowAndProxmoxIsToldItsLimit()
+    public async Task ProxmoxGrowsACloudImageToATebibyte()
     {
         // The images are sparse, so the disk only has to promise the room.
         Assert.SkipUnless(Signals.IsRoot, "disks in memory need root");
@@ -72,17 +72,17 @@ public sealed class HypervisorTests : IDisposable
         {
             await cluster.Alpha.DoAsync("volume", "create", "fast.vm-100-disk-0", "--size", "3584M");
             await cluster.Alpha.DoAsync("volume", "resize", "fast.vm-100-disk-0", "32G");
-            string said = await RunAsync(
+            _ = await RunAsync(
             [
                 "env", $"QUBLK_RUN_DIR={cluster.Alpha.Run}", "perl", $"-I{s_scripts}",
                 $"-I{Checkout.Root}/deploy/proxmox", "-mProxmoxStandIn", "-mQublkPlugin", "-e",
                 """
                 my $plugin = 'PVE::Storage::Custom::QublkPlugin';
-                eval { $plugin->volume_resize({}, 'fast', 'vm-100-disk-0', 1 << 40) };
-                print $@;
+                $plugin->volume_resize({}, 'fast', 'vm-100-disk-0', 1 << 40);
                 """,
             ]);
-            Assert.Matches(@"fast:vm-100-disk-0 can grow to 5\d\d GiB at most.*move it back", said);
+            Assert.Equal(1L << 40, (await cluster.Alpha.VolumeAsync("fast.vm-100-disk-0"))!.Value
+                .GetProperty("sizeBytes").GetInt64());
         });
     }
 

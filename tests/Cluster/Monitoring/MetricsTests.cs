@@ -29,7 +29,8 @@ public sealed class MetricsTests : IDisposable
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
-            await alpha.ServeAsync("db");
+            await alpha.ServeAsync("db", "--label", "tier=gold", "--limit-iops", "100000");
+            await alpha.DoAsync("volume", "set", "db", "--replicas", "3");
             await RequestsAreCountedAsync(alpha);
             double before = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
             await UntilAsync(alpha, series => series[Scrubbed] == 0 && !series.ContainsKey(Drilled));

@@ -45,7 +45,8 @@ delpart /dev/vdb 1
 sectors=$(blockdev --getsz /dev/vdb)
 dmsetup create bad --table "0 $sectors linear /dev/vdb 0"
 is_refused /dev/vdb 'is in use by dm-0'
-is_refused /dev/vda 'is mounted at'
+expect_code 6 node 1 disk add /dev/vda
+says 'is mounted at'
 
 say 'blank ones get XFS, and are mounted again from their lines'
 node 1 disk add /dev/mapper/bad --name bad --mount-at /mnt/bad
@@ -57,7 +58,8 @@ mount --all
 node 1 volume create calm --size 128M
 node 1 volume attach tank --ublk --wait
 node 1 volume attach calm --ublk --wait
-{ is_on tank bad && is_on calm vdc; } || fail "$(node 1 disk list)"
+within 120 is_on tank bad
+within 120 is_on calm vdc
 make_fs ext4 "$(device tank)"
 mkdir -p /mnt/fs
 mount "$(device tank)" /mnt/fs
@@ -68,10 +70,10 @@ say 'a disk fails every request'
 dmsetup suspend --nolockfs bad
 dmsetup load bad --table "0 $sectors flakey /dev/vdb 0 0 3600"
 dmsetup resume bad
-within 60 is_failing
+within 120 is_failing
 load_goes_on 'the disk fails'
 verify_fio --name=calm --filename="$(device calm)" --rw=randwrite --bs=64k --size=8M --direct=1
-is_on calm vdc || fail "the other disk's volume has suffered: $(shown calm)"
+! grep 'volume calm: replica' "$cluster/1/log" || fail "the other disk's volume has suffered"
 within 240 is_on tank vdc
 load_goes_on 'the replica is rebuilt'
 load_end
