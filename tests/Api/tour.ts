@@ -215,11 +215,6 @@ async function nodes() {
   assert.deepEqual([domain, standing], ["rack-2", "cordoned"]);
   await finish(() => api.POST("/v1/nodes/{name}/drain", node));
   await ok(() => api.POST("/v1/nodes/{name}/uncordon", node));
-  const disk = { params: { path: { name: alpha.name, disk: "data" } } };
-  const path = (await ok(() => api.GET("/v1/nodes/{name}", of(alpha.name)))).disks![0].path!;
-  await finish(() => api.POST("/v1/nodes/{name}/disks/{disk}/drain", { ...disk, body: {} }));
-  await ok(() => api.DELETE("/v1/nodes/{name}/disks/{disk}", disk));
-  assert.equal((await ok(() => api.POST("/v1/disks", { body: { path, class: "ssd" } }))).name, "data");
 }
 
 async function loseDelta() {
@@ -237,6 +232,11 @@ async function loseDelta() {
 async function leave() {
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...db, body: {} }));
   await ok(() => api.DELETE("/v1/volumes/{name}", db));
+  const disk = { params: { path: { name: alpha.name, disk: "data" } } };
+  const path = (await ok(() => api.GET("/v1/nodes/{name}", of(alpha.name)))).disks![0].path!;
+  await finish(() => api.POST("/v1/nodes/{name}/disks/{disk}/drain", { ...disk, body: {} }));
+  await ok(() => api.DELETE("/v1/nodes/{name}/disks/{disk}", disk));
+  assert.equal((await ok(() => api.POST("/v1/disks", { body: { path, class: "ssd" } }))).name, "data");
   await ok(() => api.POST("/v1/nodes/{name}/rotate", of(gamma.name)));
   assert((await ok(() => api.GET("/v1/events", { params: { query: { after: 0 } } }))).id > 0);
   const { records } = await ok(() => api.POST("/v1/nodes/{name}/audit", { ...of(alpha.name), body: {} }));
