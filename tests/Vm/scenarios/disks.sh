@@ -77,6 +77,7 @@ verify_fio --name=calm --filename="$(device calm)" --rw=randwrite --bs=64k --siz
 within 240 is_on tank vdc
 load_goes_on 'the replica is rebuilt'
 load_end
+sha256sum /mnt/fs/load >/tmp/sum
 umount /mnt/fs
 check_fs ext4 "$(device tank)"
 node 1 volume scrub tank | grep -q 'found no difference' || fail "$(shown tank)"
@@ -88,7 +89,7 @@ node 1 volume set tank --limit-iops 200
 node 1 volume attach tank --ublk --read-only
 [[ $(blockdev --getro "$(device tank)") == 1 ]] || fail 'the device is writable'
 mount -o ro "$(device tank)" /mnt/fs
-load_check /mnt/fs
+sha256sum --check --quiet /tmp/sum || fail 'the read-only device has other bytes'
 umount /mnt/fs
 node 1 volume detach tank
 node 1 volume detach calm
