@@ -204,7 +204,7 @@ internal static class AdminTables
                 volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
                 : volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
             }));
-        foreach (VolumeView volume in volumes.Where(volume => volume.Filling is not null))
+        foreach (VolumeView volume in volumes.Where(volume => Filling(volume) is not null))
         {
             output.Say($"volume {volume.Name} is {Filling(volume)}");
         }
@@ -235,9 +235,9 @@ internal static class AdminTables
             output.Row("until in sync", $"it {Exclusion(volume)}");
         }
 
-        if (volume.Filling is not null)
+        if (Filling(volume) is { } filling)
         {
-            output.Row("contents", Filling(volume));
+            output.Row("contents", filling);
         }
 
         output.Row("size", $"{Sizes.Format(volume.SizeBytes)} ({volume.SizeBytes} bytes)");
@@ -270,7 +270,7 @@ internal static class AdminTables
         else
         {
             output.Row("attached", "nowhere" +
-                (volume.Filling is null ? $"; attach it with 'qublk volume attach {volume.Name}'" : ""));
+                (Filling(volume) is null ? $"; attach it with 'qublk volume attach {volume.Name}'" : ""));
         }
 
         if (volume.Sharing is { } sharing)
@@ -330,8 +330,14 @@ internal static class AdminTables
         : Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
 
-    private static string Filling(VolumeView volume) =>
-        $"not yet filled from {volume.Filling}; if its 'volume create' was cut off, repeat it, or " +
+    private static string Written(VolumeView volume) =>
+        volume.FilledBytes is { } bytes ? $" ({Sizes.Format(bytes)} are written)" : "";
+
+    private static string? Filling(VolumeView volume) => volume.Restore is { } restore
+        ? restore.Problem is null ? $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}"
+            : $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'"
+        : volume.Filling is null ? null
+        : $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, repeat it, or " +
         $"give up: qublk volume delete {volume.Name}";
 
     private static string Exclusion(VolumeView volume) =>

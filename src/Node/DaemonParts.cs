@@ -50,6 +50,8 @@ internal sealed class DaemonParts(
         operations.Map(services.Routes);
         drills.Map(services.Routes);
         snapshots.Map(services.Routes);
+        new RollbackService(operations, snapshots, time).Map(services.Routes);
+        new RestoreWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
         new ScheduleService(operations.Cluster, time).Map(services.Routes);
         new FillService(operations, time).Map(services.Routes);
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);

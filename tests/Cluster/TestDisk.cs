@@ -24,14 +24,16 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         _isMounted = true;
     }
 
-    /// <summary>Mounts XFS with reflinks instead, on a loop device that goes with the mount.</summary>
-    /// <param name="mebibytes">Its size, at least 300.</param>
-    public async Task MountXfsAsync(int mebibytes)
+    /// <summary>Mounts a new filesystem instead, on a loop device that goes with the mount.</summary>
+    /// <param name="kind">xfs, which gets reflinks, btrfs or ext4.</param>
+    /// <param name="mebibytes">Its size; at least 300 for XFS.</param>
+    public async Task MountAsync(string kind, int mebibytes)
     {
         _ = Directory.CreateDirectory(mount);
-        string image = mount + ".xfs";
+        string image = $"{mount}.{kind}";
+        File.Delete(image);
         await RunAsync("truncate", "-s", $"{mebibytes}M", image);
-        await RunAsync("mkfs.xfs", "-q", "-m", "reflink=1", image);
+        await RunAsync([$"mkfs.{kind}", "-q", .. kind == "xfs" ? (string[])["-m", "reflink=1"] : [], image]);
         await RunAsync("mount", "-o", "loop", image, mount);
         _isMounted = true;
         await RunAsync("chmod", "700", mount);

@@ -48,9 +48,14 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             return (Existing(found), false);
         }
 
+        if (found is null or { Restore.Problem: null } && (found ?? await TryCloneAsync()) is { } clone)
+        {
+            return (await AwaitAsync(clone), true);
+        }
+
         IFrozenImage image = await source.OpenAsync();
         await using var owned = image;
-        VolumeRequest request = RequestFor(image);
+        VolumeRequest request = RequestFor(image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
         if (found is not null)
         {
             Remark($"an earlier run has left volume {Name} unfinished; starting anew");
@@ -104,6 +109,51 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
     }
 
+    // Null if this command must copy: the source is no snapshot, or one that the metadata does not record.
+    private async Task<VolumeView?> TryCloneAsync()
+    {
+        if (source.Snapshot is not { } title)
+        {
+            return null;
+        }
+
+        (string volume, string name) = SnapshotRules.Snapshot(title);
+        SnapshotView snapshot = await session.Cluster.CallAsync(SnapshotApi.Snapshot.For(volume, name), session.Ended);
+        VolumeView original = await session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended);
+        try
+        {
+            return original.Snapshots is null ? null : await session.Cluster.CallAsync(
+                VolumeApi.CreateVolume, RequestFor(snapshot.SizeBytes, original.BlockBytes) with { From = title },
+                session.Ended);
+        }
+        catch (CommandException unrecorded) when (unrecorded.Reason == Reasons.OldProgram)
+        {
+            return null;
+        }
+    }
+
+    private async Task<VolumeView> AwaitAsync(VolumeView clone)
+    {
+        if (clone.Restore is null || wait.IsWaived)
+        {
+            return clone;
+        }
+
+        Remark($"the cluster copies {source.Name} to volume {Name}, also if this command ends");
+        clone = await wait.BrieflyAsync(ReadAsync, one => one.Restore is { Job: null, Problem: null }, TimeSpan.MaxValue);
+        if (clone.Restore?.Job is { } id)
+        {
+            _ = await session.WatchAsync(wait, await session.Cluster.CallAsync(ClusterApi.Job.For(id), session.Ended));
+            clone = await ReadAsync();
+        }
+
+        return clone.Restore is not { } restore ? clone : throw new CommandException(ExitCode.Failure,
+            $"{restore.Problem ?? "its job has failed"}; {await AbandonAsync(clone.Id)}");
+
+        async Task<VolumeView> ReadAsync() => await session.NewestAsync(Name) is { } now && now.Id == clone.Id
+            ? now : throw new CommandException(ExitCode.NotFound, $"volume {Name} was deleted meanwhile");
+    }
+
     private VolumeView Existing(VolumeView found)
     {
         RequireFilled(found);
@@ -118,10 +168,10 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         return found;
     }
 
-    private VolumeRequest RequestFor(IFrozenImage image)
+    private VolumeRequest RequestFor(long sizeBytes, int blockBytes)
     {
-        int block = wanted.BlockBytes ?? image.BlockBytes;
-        long needed = ImagePieces.RoundUp(image.SizeBytes, block);
+        int block = wanted.BlockBytes ?? blockBytes;
+        long needed = ImagePieces.RoundUp(sizeBytes, block);
         if (wanted.SizeBytes < needed)
         {
             throw new CommandException(ExitCode.Usage,
@@ -129,14 +179,14 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 $"{ByteSize.Exact(wanted.SizeBytes.Value)}; leave it out, or give more");
         }
 
-        if (block != image.BlockBytes)
+        if (block != blockBytes)
         {
             Remark($"the volume gets blocks of {block} bytes; a partition table or filesystem that was " +
-                $"made for {image.BlockBytes} may not work on it");
+                $"made for {blockBytes} may not work on it");
         }
 
         VolumeSpec spec = wanted with { SizeBytes = wanted.SizeBytes ?? needed, BlockBytes = block };
-        return RequestRules.Checked(spec.ToRequest() with { Filling = source.Name });
+        return RequestRules.Checked(spec.ToRequest());
     }
 
     private async Task<VolumeView> FillAsync(IFrozenImage image, string id)

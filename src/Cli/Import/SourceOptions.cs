@@ -13,14 +13,18 @@ namespace Ublk.Cli.Import;
 
 /// <summary>What a new volume is filled from.</summary>
 /// <param name="Name">Names it in the metadata and in messages; a repeated command gives the same.</param>
-internal sealed record FillSource(string Name, Func<Task<IFrozenImage>> OpenAsync);
+internal sealed record FillSource(string Name, Func<Task<IFrozenImage>> OpenAsync)
+{
+    /// <summary>The snapshot that the cluster can clone by itself, as VOLUME@NAME; null for none.</summary>
+    public string? Snapshot { get; init; }
+}
 
 /// <summary>The options that give a new volume its contents.</summary>
 internal sealed class SourceOptions(CompletionNames names)
 {
     private readonly Option<string?> _snapshot = new("--from")
     {
-        Description = "Fill it with a copy of a snapshot", HelpName = "VOLUME@NAME",
+        Description = "Make it a clone of a snapshot", HelpName = "VOLUME@NAME",
     };
 
     private readonly Option<string?> _image = new("--from-image")
@@ -74,7 +78,7 @@ internal sealed class SourceOptions(CompletionNames names)
             (string volume, string name) = SnapshotRules.Snapshot(snapshot);
             return Source($"snapshot {snapshot}", async () => await SnapshotReading.OpenAsync(
                 session.Cluster, new ReadingRequest { Volume = volume, Snapshot = name }, time,
-                session.Ended));
+                session.Ended)) with { Snapshot = snapshot };
         }
 
         if (session.Value(_image) is { } file)

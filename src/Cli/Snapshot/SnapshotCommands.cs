@@ -9,12 +9,13 @@ internal sealed class SnapshotCommands(CompletionNames names)
 {
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new Command("snapshot", "Snapshots of volumes; each lies on one node, and is no backup")
+        new Command("snapshot", "Snapshots of volumes; they lie beside the replicas, and are no backup")
         {
             Create(),
             List(),
             Show(),
             Delete(),
+            RollbackCommand.Build(names),
             SnapshotExportCommand.Build(names),
             new SnapshotScheduleCommands(names).Build(),
         }.AsksDaemon();
@@ -38,17 +39,21 @@ internal sealed class SnapshotCommands(CompletionNames names)
         };
         var local = new Option<bool>("--local")
         {
-            Description = "Allow the replica on the volume's own host to take it",
+            Description = "While older nodes allow only one copy: let the volume's own host keep it",
         };
-        Option<string?> node = names.NodeOption("Node whose replica takes it (default: the cluster chooses)");
+        Option<string?> node = names.NodeOption("A node whose replica takes it (default: the cluster chooses)");
+        var copies = new Option<int?>("--copies")
+        {
+            Description = "How many replicas keep a copy (default: all that have room)", HelpName = "N",
+        };
         return new Command("create", "Take a snapshot; the volume stays in use")
         {
-            volumes, name, freeze, local, node, Idempotency.IfNotExists,
+            volumes, name, freeze, local, node, copies, Idempotency.IfNotExists,
         }.Runs(session => CreateAsync(session, SnapshotRules.Checked(new SnapshotRequest
         {
             Volumes = [.. session.Value(volumes).SelectMany(VolumesOf)],
             Name = session.Value(name), Freeze = session.Value(freeze), Local = session.Value(local),
-            Node = session.Value(node),
+            Node = session.Value(node), Copies = session.Value(copies),
         })));
     }
 
@@ -125,7 +130,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
         static string Set(IEnumerable<string> volumes) =>
             string.Join(',', volumes.Order(StringComparer.Ordinal));
         return Difference.Among(
-            ("node", found.Node, request.Node),
+            ("node", found.Copies?.FirstOrDefault(copy => copy.Node == request.Node)?.Node ?? found.Node, request.Node),
             ("consistency", ValueWords.Of(found.Consistency),
                 request.Freeze ? ValueWords.Of(SnapshotConsistency.Frozen) : null),
             ("group", Set(found.Group ?? []), request.Volumes.Count > 1 ? Set(request.Volumes) : null));

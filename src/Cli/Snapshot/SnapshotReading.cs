@@ -99,30 +99,15 @@ internal sealed class SnapshotReading : IFrozenImage
     private async Task<IReadOnlyList<ByteRange>?> RangesAsync(
         string? since, CancellationToken cancellationToken)
     {
-        List<ByteRange> all = [];
-        for (long? next = 0; next is { } from;)
+        try
         {
-            RangePage page;
-            try
-            {
-                page = await _cluster.CallAsync(
-                    DataApi.ReadingRanges.For(View.Id), new RangeRequest(since, from), cancellationToken);
-            }
-            catch (CommandException failure)
-            {
-                throw Unreadable(failure.Message, failure);
-            }
-
-            if (!page.IsKnown)
-            {
-                return null;
-            }
-
-            next = page.TryAppendTo(all, from) ? page.NextBytes
-                : throw Unreadable("the daemon's list of ranges is out of order");
+            return await RangePage.CollectAsync(from => _cluster.CallAsync(
+                DataApi.ReadingRanges.For(View.Id), new RangeRequest(since, from), cancellationToken));
         }
-
-        return all;
+        catch (CommandException failure)
+        {
+            throw Unreadable(failure.Message, failure);
+        }
     }
 
     private IOException Unreadable(string why, Exception? cause = null) => new(

@@ -8,7 +8,7 @@ namespace Ublk.Cli.Snapshot;
 internal static class SnapshotTables
 {
     private const string NoBackup =
-        "a snapshot is no backup: it lies on one node, and is lost with it; see 'qublk backup --help'";
+        "a snapshot is no backup: it is lost with its volume; see 'qublk backup --help'";
 
     /// <summary>VOLUME@NAME.</summary>
     public static string NameOf(SnapshotView snapshot) => $"{snapshot.Volume}@{snapshot.Name}";
@@ -18,8 +18,13 @@ internal static class SnapshotTables
     {
         foreach (SnapshotView one in snapshots)
         {
-            output.Say($"snapshot {NameOf(one)} is stored on node {one.Node}; it is {Consistency(one)}" +
+            output.Say($"snapshot {NameOf(one)} is stored on {Places(one)}; it is {Consistency(one)}" +
                 (isNew ? "" : $"; it exists already, since {one.TakenAt:u}"));
+            if (one.State == SnapshotState.AtRisk)
+            {
+                output.Remark($"warning: snapshot {NameOf(one)} has fewer copies than a write has. The other " +
+                    "replicas copy it when they are upgraded and in sync, and have room");
+            }
         }
     }
 
@@ -33,19 +38,20 @@ internal static class SnapshotTables
         else
         {
             output.Table(
-                ["SNAPSHOT", "TAKEN", "NODE", "SIZE", "OWN ROOM", "CONSISTENCY", "KIND"],
+                ["SNAPSHOT", "TAKEN", "NODE", "SIZE", "OWN ROOM", "CONSISTENCY", "KIND", "STATE"],
                 all.Snapshots.Select(one => new[]
                 {
-                    NameOf(one), $"{one.TakenAt:u}", one.Node, Sizes.Format(one.SizeBytes),
+                    NameOf(one), $"{one.TakenAt:u}", string.Join(',', NodesOf(one).DefaultIfEmpty("-")),
+                    Sizes.Format(one.SizeBytes),
                     Sizes.Format(one.OwnBytes), ValueWords.Of(one.Consistency),
-                    one.IsScheduled ? "scheduled" : "manual",
+                    one.IsScheduled ? "scheduled" : "manual", one.State is { } state ? ValueWords.Of(state) : "-",
                 }));
             output.Remark(NoBackup);
         }
 
         foreach (string node in all.Unanswered)
         {
-            output.Remark($"node {node} did not answer, so its snapshots are not listed; see 'qublk status'");
+            output.Remark($"node {node} did not answer, so snapshots that only it knows of are not listed; see 'qublk status'");
         }
     }
 
@@ -60,16 +66,33 @@ internal static class SnapshotTables
         }
 
         output.Row("consistency", Consistency(one));
-        output.Row("node", one.Node);
+        output.Row("node", string.Join(", ", one.Copies?.Select(
+            copy => copy.Node + (copy.OwnBytes is null ? " (does not answer)" : "")).DefaultIfEmpty("none") ?? [one.Node]));
+        if (one.State is { } state)
+        {
+            output.Row("state", ValueWords.Of(state));
+        }
+
         output.Row("size", $"{Sizes.Format(one.SizeBytes)} ({one.SizeBytes} bytes)");
         output.Row("own room", $"{Sizes.Format(one.OwnBytes)}, " + (one.Method == SnapshotMethod.Reflink
             ? "a reflink: it shares unchanged blocks with the replica" : "a sparse copy"));
         output.Row("mark", one.Mark);
+        if (one.Digest is { } digest)
+        {
+            output.Row("digest", digest);
+        }
     }
 
     /// <summary>The rows of 'volume show' about snapshots and backups.</summary>
     public static void Protection(VolumeView volume, Output output)
     {
+        if (volume.Snapshots is { } kept)
+        {
+            output.Row("kept snapshots", $"{kept.Count}, which take {Sizes.Format(kept.OwnBytes)}; the newest " +
+                $"is of {kept.NewestAt:u}" + (kept.AtRisk > 0 ? $"; {kept.AtRisk} at risk" : "") +
+                (kept.Lost > 0 ? $"; {kept.Lost} lost" : ""));
+        }
+
         if (volume.SnapshotSchedule is { } snapshots)
         {
             output.Row("snapshots", Describe(snapshots));
@@ -163,4 +186,9 @@ internal static class SnapshotTables
 
     private static string Consistency(SnapshotView one) => one.Consistency == SnapshotConsistency.Frozen
         ? "consistent, as its filesystem was frozen" : "crash-consistent";
+
+    private static string[] NodesOf(SnapshotView one) => [.. one.Copies?.Select(copy => copy.Node) ?? [one.Node]];
+
+    private static string Places(SnapshotView one) =>
+        NodesOf(one) switch { [] => "no node", [var only] => $"node {only}", var all => $"nodes {Phrase.And(all)}" };
 }

@@ -88,6 +88,12 @@ internal sealed record VolumeRequest : PolicySettings
     public string? Filling { get; init; }
 
     /// <summary>
+    /// The snapshot that it is a clone of, as VOLUME@NAME; null for none. Unless the reply has a restore, the
+    /// clone can be used at once.
+    /// </summary>
+    public string? From { get; init; }
+
+    /// <summary>
     /// Whether it may begin with fewer replicas, if they make its write quorum; the cluster adds the others
     /// when it can. Not with named nodes.
     /// </summary>

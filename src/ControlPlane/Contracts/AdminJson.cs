@@ -27,6 +27,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
         typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
+        typeof(WordConverter<SnapshotState>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
         typeof(WordConverter<LocalPolicy>), typeof(WordConverter<DiskState>),
     ])]
@@ -80,6 +81,7 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(LogChange))]
 [JsonSerializable(typeof(LogView))]
 [JsonSerializable(typeof(SnapshotRequest))]
+[JsonSerializable(typeof(RollbackRequest))]
 [JsonSerializable(typeof(SnapshotsView))]
 [JsonSerializable(typeof(ReadingRequest))]
 [JsonSerializable(typeof(ReadingView))]

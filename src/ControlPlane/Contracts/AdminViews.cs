@@ -173,6 +173,15 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The source from which it is being filled; null once it can be used.</summary>
     public string? Filling { get; init; }
 
+    /// <summary>How much of that its writer has written; null if that is unknown.</summary>
+    public long? FilledBytes { get; init; }
+
+    /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>
+    public RestoreView? Restore { get; init; }
+
+    /// <summary>The snapshots that the cluster has recorded; null for none.</summary>
+    public SnapshotSummary? Snapshots { get; init; }
+
     /// <summary>Its snapshot schedule; null for none.</summary>
     public SnapshotScheduleSettings? SnapshotSchedule { get; init; }
 

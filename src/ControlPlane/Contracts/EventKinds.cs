@@ -10,7 +10,7 @@ internal static class EventKinds
     private static readonly string[] s_critical =
     [
         "quorum-lost", "host-silent", "failover-waits", "resume-failed", "scrub-not-repaired",
-        "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck",
+        "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck", "snapshot-lost",
     ];
 
     // Less safe than configured, or something that was asked for has failed.
@@ -22,7 +22,7 @@ internal static class EventKinds
         "detach-not-recorded", "volume-left", "drill-inconclusive", "audit-dropped", "notify-failed",
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
         "snapshot-missed", "backup-failed", "backup-overdue", "backup-stranded", "trial-failed", "excluded",
-        "node-duplicated", "disk-unwritable",
+        "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
     ];
 
     private static readonly string[] s_notes =
@@ -34,7 +34,8 @@ internal static class EventKinds
         "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
         "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
-        "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed",
+        "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed", "snapshot-copied",
+        "snapshot-adopted",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.

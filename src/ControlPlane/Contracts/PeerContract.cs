@@ -33,6 +33,9 @@ internal sealed record PeerReplicaRequest
     /// full resync.
     /// </summary>
     public bool IsFirst { get; init; }
+
+    /// <summary>The snapshot whose copy on the same disk it is a clone of; null for none.</summary>
+    public SnapshotKey? CloneOf { get; init; }
 }
 
 /// <summary>A request to make space for a replica before its volume grows.</summary>
@@ -78,6 +81,9 @@ internal sealed record ReplicaStatus
 
     /// <summary>Corruption found on its disk; null if none is known.</summary>
     public string? Damage { get; init; }
+
+    /// <summary>The room that its snapshots take; null if it has none.</summary>
+    public long? SnapshotBytes { get; init; }
 
     /// <summary>Number of 1 MiB regions that it is missing; 0 while it is closed.</summary>
     public long MissingRegions { get; init; }
@@ -198,6 +204,9 @@ internal sealed record AttachmentReport
 
     /// <summary>Whether its limits have held a request back in the last seconds.</summary>
     public bool IsLimited { get; init; }
+
+    /// <summary>What the daemon itself has written in this attachment; null for nothing.</summary>
+    public long? FilledBytes { get; init; }
 }
 
 /// <summary>A volume that a node lost without detaching it: its device may still exist.</summary>

@@ -135,6 +135,12 @@ internal static class RequestRules
         Volume(request.Name);
         Refuse("size", ClusterRules.ProblemOfSize(request.SizeBytes, request.BlockBytes));
         Refuse("filling", ScheduleRules.ProblemOfFilling(request.Filling));
+        if (request.From is { } from)
+        {
+            _ = SnapshotRules.Snapshot(from);
+            Refuse("from", request.Filling is null ? null : "a clone is filled by the cluster; omit filling");
+        }
+
         foreach (string node in request.Nodes)
         {
             Node(node);

@@ -30,6 +30,14 @@ internal static class SnapshotApi
     public static Endpoint<Nothing, Nothing> DeleteSnapshot { get; } =
         new($"DELETE /v1/volumes/{VolumeName}/snapshots/{SnapshotName}");
 
+    /// <summary>Give detached volumes the contents of their snapshots</summary>
+    /// <remarks>
+    /// It first takes a snapshot of the present. The volumes cannot be attached until the job has ended.
+    /// </remarks>
+    /// <value>The job</value>
+    public static Endpoint<RollbackRequest, JobView> RollBack { get; } =
+        new($"POST /v1/rollbacks", SnapshotRules.Checked);
+
     /// <summary>Replace a volume's snapshot schedule</summary>
     /// <value>The volume</value>
     public static Endpoint<SnapshotScheduleSettings, VolumeView> ScheduleSnapshots { get; } =

@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Contracts;
 
@@ -41,14 +43,40 @@ internal sealed record SnapshotRequest
     /// <summary>Whether the volume hook freezes the filesystem around the cut.</summary>
     public bool Freeze { get; init; }
 
-    /// <summary>Whether the replica on the volume's own host may take it.</summary>
+    /// <summary>
+    /// Whether the replica on the volume's own host may take it while older nodes allow only one copy.
+    /// </summary>
     public bool Local { get; init; }
 
-    /// <summary>The node whose replica takes it; null lets the cluster choose.</summary>
+    /// <summary>A node whose replica takes it; null lets the cluster choose.</summary>
     public string? Node { get; init; }
+
+    /// <summary>How many replicas keep a copy; null for all.</summary>
+    public int? Copies { get; init; }
 }
 
-/// <summary>A kept snapshot of one volume. It lies on one node, and is lost with it.</summary>
+/// <summary>What a snapshot's copies promise.</summary>
+internal enum SnapshotState
+{
+    /// <summary>As many replicas have it as a write needs, or as were asked for.</summary>
+    Safe,
+
+    /// <summary>It has fewer copies.</summary>
+    AtRisk,
+
+    /// <summary>No node has a copy.</summary>
+    Lost,
+}
+
+/// <summary>One copy of a snapshot.</summary>
+/// <param name="Node">The node that has it.</param>
+/// <param name="Replica">The replica beside which it lies.</param>
+/// <param name="OwnBytes">
+/// Room that neither the volume nor a newer snapshot has; null if the node does not answer.
+/// </param>
+internal sealed record SnapshotCopyView(string Node, uint Replica, long? OwnBytes = null);
+
+/// <summary>A kept snapshot of one volume.</summary>
 internal sealed record SnapshotView
 {
     /// <summary>Name of the volume.</summary>
@@ -57,7 +85,7 @@ internal sealed record SnapshotView
     /// <summary>Name of the snapshot.</summary>
     public required string Name { get; init; }
 
-    /// <summary>The node that has it.</summary>
+    /// <summary>The node of its first copy, if possible one that answers; empty if it is lost.</summary>
     public required string Node { get; init; }
 
     /// <summary>When it was taken.</summary>
@@ -69,7 +97,7 @@ internal sealed record SnapshotView
     /// <summary>Names its moment, to ask a later reading what has changed: 80 hexadecimal digits.</summary>
     public required string Mark { get; init; }
 
-    /// <summary>How it holds its bytes.</summary>
+    /// <summary>How that copy holds its bytes.</summary>
     public required SnapshotMethod Method { get; init; }
 
     /// <summary>The state of its filesystem.</summary>
@@ -83,6 +111,15 @@ internal sealed record SnapshotView
 
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
+
+    /// <summary>Whether it has enough copies; null from an older release.</summary>
+    public SnapshotState? State { get; init; }
+
+    /// <summary>All its copies; null from an older release.</summary>
+    public IReadOnlyList<SnapshotCopyView>? Copies { get; init; }
+
+    /// <summary>The digest of its checksums, which all copies have; null if it has none yet.</summary>
+    public string? Digest { get; init; }
 }
 
 /// <summary>Snapshots, as far as their nodes have answered.</summary>
@@ -188,6 +225,27 @@ internal sealed record RangePage(bool IsKnown, IReadOnlyList<long> Ranges, long?
             IsKnown: true, numbers, first + count < all.Count ? all[first + count].OffsetBytes : null);
     }
 
+    /// <summary>The ranges of all pages; null if the mark is not known.</summary>
+    /// <param name="ask">Asks for the page that begins at an offset.</param>
+    /// <exception cref="CommandException">The pages do not continue each other.</exception>
+    public static async Task<IReadOnlyList<ByteRange>?> CollectAsync(Func<long, Task<RangePage>> ask)
+    {
+        List<ByteRange> all = [];
+        for (long? next = 0; next is { } from;)
+        {
+            RangePage page = await ask(from);
+            if (!page.IsKnown)
+            {
+                return null;
+            }
+
+            next = page.TryAppendTo(all, from) ? page.NextBytes
+                : throw new CommandException(ExitCode.Failure, "the daemon's list of ranges is out of order");
+        }
+
+        return all;
+    }
+
     /// <summary>Adds its ranges to those of the pages before; false if it does not continue them.</summary>
     /// <param name="all">The ranges so far.</param>
     /// <param name="fromBytes">Where it was asked to begin.</param>
@@ -212,5 +270,29 @@ internal sealed record RangePage(bool IsKnown, IReadOnlyList<long> Ranges, long?
 }
 
 /// <summary>A request to move everything off a node.</summary>
-/// <param name="DropSnapshots">Whether the snapshots on its replicas may be lost.</param>
+/// <param name="DropSnapshots">Whether its snapshots may be lost, so that nothing waits for copies.</param>
 internal sealed record DrainRequest(bool DropSnapshots = false);
+
+/// <summary>A request to roll detached volumes back.</summary>
+/// <param name="Snapshots">VOLUME@NAME for each of 1 to 16 volumes.</param>
+internal sealed record RollbackRequest(IReadOnlyList<string> Snapshots)
+{
+    /// <summary>Whether no snapshot is taken first, so that the present contents are lost.</summary>
+    public bool SkipsUndo { get; init; }
+}
+
+/// <summary>A volume's snapshots in short.</summary>
+/// <param name="Count">How many it has, with the lost ones.</param>
+/// <param name="AtRisk">How many of them have too few copies.</param>
+/// <param name="Lost">How many have none.</param>
+/// <param name="NewestAt">When the newest was taken.</param>
+/// <param name="OwnBytes">The room that their copies take on the nodes that answer.</param>
+internal sealed record SnapshotSummary(int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes);
+
+/// <summary>A rollback or a clone that has not ended.</summary>
+/// <param name="Snapshot">Its source, as VOLUME@NAME.</param>
+/// <param name="Job">The job that does it; null if none runs.</param>
+/// <param name="Undo">The name of the snapshot that has the former contents; null for none.</param>
+/// <param name="Problem">Why it cannot be finished; null while it can.</param>
+internal sealed record RestoreView(
+    string Snapshot, ulong? Job = null, string? Undo = null, string? Problem = null);

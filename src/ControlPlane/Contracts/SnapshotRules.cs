@@ -1,6 +1,7 @@
 using System.Globalization;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.State;
 using static Ublk.ControlPlane.Contracts.RequestRules;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -67,18 +68,16 @@ internal static class SnapshotRules
 
     public static SnapshotRequest Checked(SnapshotRequest request)
     {
-        if (request.Volumes.Count is 0 or > SnapshotRequest.MaxVolumes)
-        {
-            throw Wrong($"volumes: name 1 to {SnapshotRequest.MaxVolumes} volumes");
-        }
-
-        if (request.Volumes.Select(Volume).Distinct(StringComparer.Ordinal).Count() != request.Volumes.Count)
-        {
-            throw Wrong("volumes: name each volume once");
-        }
-
+        Group(request.Volumes);
         Optional(request.Name, SnapshotName);
         Optional(request.Node, RequestRules.Node);
+        InRange("copies", request.Copies ?? 1, 1, QuorumRule.MaxReplicas);
+        return request;
+    }
+
+    public static RollbackRequest Checked(RollbackRequest request)
+    {
+        Group([.. request.Snapshots.Select(text => Snapshot(text ?? "").Volume)]);
         return request;
     }
 
@@ -149,6 +148,19 @@ internal static class SnapshotRules
             Scratch = schedule.Scratch,
         },
     };
+
+    private static void Group(IReadOnlyList<string> volumes)
+    {
+        if (volumes.Count is 0 or > SnapshotRequest.MaxVolumes)
+        {
+            throw Wrong($"volumes: name 1 to {SnapshotRequest.MaxVolumes} volumes");
+        }
+
+        if (volumes.Select(Volume).Distinct(StringComparer.Ordinal).Count() != volumes.Count)
+        {
+            throw Wrong("volumes: name each volume once");
+        }
+    }
 
     private static void Optional(string? value, Func<string, string> check)
     {

@@ -172,7 +172,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.IsThere(partner.Node, moment.NowMs) ? partner : null;
         bool isManual = volume.Failover != FailoverPolicy.Auto &&
             (standby is null || !volume.Sharing!.IsTurnWanted);
-        if (isManual || volume.Filling is not null || !IsFree<TakeOverAction>(volume, moment.NowMs))
+        if (isManual || !volume.IsComplete || !IsFree<TakeOverAction>(volume, moment.NowMs))
         {
             return null;
         }

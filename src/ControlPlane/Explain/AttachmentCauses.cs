@@ -32,7 +32,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> Filling(VolumeSituation s)
     {
-        if (s.Facts.Record is { Standing: VolumeStanding.Ready, Filling: { } source })
+        if (s.Facts.Record is { Standing: VolumeStanding.Ready, Restore: null, Filling: { } source })
         {
             yield return Findings.Of(FindingCode.Filling, Severity.Warning,
                 $"volume {s.Volume} is not yet filled from {Phrase.OneLine(source)}, and cannot be used " +
@@ -57,7 +57,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> Detached(VolumeSituation s)
     {
-        if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.Filling: null } &&
+        if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.IsComplete: true } &&
             s.Deciding.All(replica => replica is { CanAnswer: true, IsBehind: false }) && !s.Excluded.Any())
         {
             yield return Findings.Of(FindingCode.Detached, Severity.Ok,
@@ -188,7 +188,7 @@ internal static class AttachmentCauses
     {
         bool isAsked = s.Facts.Record.Attachment is { IsDevice: true } or { NbdAddress: not null };
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
-        if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.Facts.Record.Filling is null &&
+        if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.Facts.Record.IsComplete &&
             s.AttachedNode is { } node)
         {
             yield return Findings.Of(FindingCode.NoFrontend, Severity.Note,

@@ -11,8 +11,8 @@ internal static partial class FindingCode
 
     /// <summary>The volume has more replicas than are wanted.</summary>
     /// <remarks>
-    /// The cluster removes one when enough others are in sync, but none that has snapshots. To choose one
-    /// yourself, run <c>qublk volume remove-replica VOLUME ID</c>.
+    /// The cluster removes one when enough others are in sync. To choose one yourself, run
+    /// <c>qublk volume remove-replica VOLUME ID</c>.
     /// </remarks>
     public const string ReplicasSurplus = "replicas-above-wanted";
 

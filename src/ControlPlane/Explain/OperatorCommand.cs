@@ -38,6 +38,11 @@ internal static class OperatorCommand
 
     public static Advice ShowBackups(string volume) => new($"qublk backup schedule show {volume}");
 
+    public static Advice ListSnapshots(string volume) => new($"qublk snapshot list {volume}");
+
+    public static Advice RollBack(string volume, string snapshot) =>
+        new($"qublk snapshot rollback {volume}@{snapshot}");
+
     public static Advice Delete(string volume) => new($"qublk volume delete {volume}");
 
     public static Advice Detach(string volume) => new($"qublk volume detach {volume}");

@@ -31,7 +31,7 @@ internal static class PolicyCauses
             $"should have {goal.Replicas}.";
         yield return s.Surplus > 0
             ? Findings.Of(FindingCode.ReplicasSurplus, Severity.Note,
-                $"{has} The cluster removes one when enough others are in sync, but none that has snapshots.",
+                $"{has} The cluster removes one when enough others are in sync.",
                 OperatorCommand.Show(s.Volume))
             : Findings.Of(FindingCode.ReplicasMissing, Severity.Warning,
                 $"{has} " + (s.HasSpareNode ? "The cluster adds one if another node has room for it."
@@ -61,8 +61,8 @@ internal static class PolicyCauses
         {
             yield return Findings.Of(FindingCode.LocalPending, Severity.Note,
                 $"node {s.AttachedNode} reads volume {s.Volume} over the network. A replica moves there " +
-                "after some minutes, if that node has room and the others are in sync; one with snapshots " +
-                "stays, and so does one that the failure domains need.", OperatorCommand.Show(s.Volume));
+                "after some minutes, if that node has room and the others are in sync; one that the " +
+                "failure domains need stays.", OperatorCommand.Show(s.Volume));
         }
     }
 

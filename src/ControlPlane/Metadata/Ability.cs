@@ -31,5 +31,9 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.PoliciesLevel, "rename", "volume rename"),
         new(ClusterRules.PoliciesLevel, "read-only",
             "volume attach --read-only, and --takeover with --holder"),
+        new(ClusterRules.SnapshotsLevel, "replicated-snapshots",
+            "snapshots on all replicas, snapshot rollback, instant clones"),
+        new(ClusterRules.SnapshotsLevel, "named-schedules",
+            "schedules with --name, --selector, --every, --monthly or --yearly"),
     ];
 }

@@ -48,6 +48,11 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(SetPolicies), "set-policies")]
 [JsonDerivedType(typeof(RenameVolume), "rename-volume")]
 [JsonDerivedType(typeof(SetDisks), "set-disks")]
+[JsonDerivedType(typeof(RecordSnapshots), "record-snapshots")]
+[JsonDerivedType(typeof(ReportCopies), "report-copies")]
+[JsonDerivedType(typeof(DeleteSnapshot), "delete-snapshot")]
+[JsonDerivedType(typeof(BeginRollback), "begin-rollback")]
+[JsonDerivedType(typeof(EndRestore), "end-restore")]
 internal abstract record ClusterCommand
 {
     /// <summary>
@@ -150,6 +155,12 @@ internal sealed record CreateVolume(
 
     /// <summary>Null for none.</summary>
     public VolumePolicies? Policies { get; init; }
+
+    /// <summary>The snapshot that a job is to copy into it; null for none.</summary>
+    public RestoreRecord? Restore { get; init; }
+
+    /// <summary>The snapshot that each replica clones from a copy on its disk; null for none.</summary>
+    public RestoreRecord? Original { get; init; }
 }
 
 /// <summary>A replica to create.</summary>
@@ -159,8 +170,12 @@ internal sealed record ReplicaSpecification(uint Node, string Incarnation)
     /// <summary>The name of its disk; null for the node's first.</summary>
     public string? Disk { get; init => field = DiskRecord.ToStore(value); }
 
+    /// <inheritdoc cref="ReplicaRecord.SharedBytes"/>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long SharedBytes { get; init; }
+
     public ReplicaRecord ToRecord(uint id, int place) =>
-        new(id, Incarnation, Node, place) { StoredDisk = Disk };
+        new(id, Incarnation, Node, place) { StoredDisk = Disk, SharedBytes = SharedBytes };
 }
 
 /// <summary>Changes a volume; null properties stay unchanged.</summary>
@@ -319,47 +334,6 @@ internal sealed record AddLogin(LoginRecord Login) : ClusterCommand;
 
 /// <summary>Revokes a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>
 internal sealed record RevokeLogin(string Login) : ClusterCommand;
-
-/// <summary>How a command ended.</summary>
-[JsonConverter(typeof(JsonStringEnumConverter<CommandStatus>))]
-internal enum CommandStatus
-{
-    /// <summary>It was carried out, or had been before.</summary>
-    Done,
-    /// <summary>The record it is based on has changed; read it again.</summary>
-    Conflict,
-    /// <summary>The named object does not exist.</summary>
-    NotFound,
-    /// <summary>The object to create already exists.</summary>
-    Exists,
-    /// <summary>It is not allowed in the current state.</summary>
-    Refused,
-    /// <summary>It is malformed, or a value is out of range.</summary>
-    Invalid,
-}
-
-/// <summary>The answer to a command.</summary>
-internal sealed record CommandAnswer
-{
-    public required CommandStatus Status { get; init; }
-
-    /// <summary>The error message; null on success.</summary>
-    public string? Problem { get; init; }
-
-    /// <summary>One of <see cref="Common.Reasons"/>; null if the status says all.</summary>
-    public string? Reason { get; init; }
-
-    /// <summary>Revision of the state after it.</summary>
-    public ulong Revision { get; init; }
-
-    /// <summary>Number of the node, replica or job that was added; else 0.</summary>
-    public uint Number { get; init; }
-
-    /// <summary>
-    /// The first of <see cref="ClusterRules.EpochsAtOnce"/> epochs that were given; 0 otherwise.
-    /// </summary>
-    public ulong Epoch { get; init; }
-}
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]

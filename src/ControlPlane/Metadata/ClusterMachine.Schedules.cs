@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Contracts;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <content>Commands for schedules, the results of backups, and the end of a filling.</content>
@@ -76,7 +78,8 @@ internal static partial class ClusterMachine
     private static Change Apply(ClusterState state, EndFilling end) =>
         Find(state, end.Volume, end.Id, out VolumeRecord volume) ??
         (volume.Filling is null ? Change.Nothing
-        : volume.Standing == VolumeStanding.Ready ? To(state, volume with { Filling = null })
+        : volume.Restore is not null ? Change.Not(CommandStatus.Refused, volume.Incompleteness!)
+            : volume.Standing == VolumeStanding.Ready ? To(state, volume with { Filling = null })
         : Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume)));
 
     private static Change? Find(ClusterState state, string name, string id, out VolumeRecord volume) =>

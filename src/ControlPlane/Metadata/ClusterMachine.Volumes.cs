@@ -32,6 +32,11 @@ internal static partial class ClusterMachine
                 "the identifier is another volume's, or there are too many volumes");
         }
 
+        if ((create.Restore ?? create.Original) is { } restore && RefusalOf(state, restore) is { } gone)
+        {
+            return gone;
+        }
+
         var made = new List<ReplicaRecord>();
         foreach (ReplicaSpecification replica in create.Replicas!)
         {
@@ -54,6 +59,8 @@ internal static partial class ClusterMachine
             Failover = create.Failover,
             Degrade = create.Degrade,
             Filling = create.Filling,
+            Restore = create.Restore,
+            Epoch = create.Original is null ? 0ul : ClusterRules.EpochsAtOnce, // A clone's replicas claim one.
             StoredPolicies = create.Policies?.ToStore(),
             Standing = VolumeStanding.Creating,
             Replicas = made,
@@ -87,6 +94,12 @@ internal static partial class ClusterMachine
         if (standing == VolumeStanding.Deleting && volume.Attachment is not null)
         {
             return StillAttached(volume);
+        }
+
+        if (standing == VolumeStanding.Deleting &&
+            RefusalToLose(state, source => source.Volume == volume.Id, except: volume) is { } needed)
+        {
+            return needed;
         }
 
         if (standing < volume.Standing)
@@ -143,8 +156,7 @@ internal static partial class ClusterMachine
         }
 
         bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null };
-        return volume.Filling is not null && hasFrontend
-            ? Change.Not(CommandStatus.Refused, ScheduleRules.StillFilling(volume))
+        return hasFrontend && volume.Incompleteness is { } why ? Change.Not(CommandStatus.Refused, why)
             : Attach(state, volume, attach);
     }
 

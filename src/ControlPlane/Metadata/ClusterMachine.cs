@@ -58,6 +58,11 @@ internal static partial class ClusterMachine
                 SetPolicies set => Apply(state, set),
                 RenameVolume rename => Apply(state, rename),
                 SetDisks set => Apply(state, set),
+                RecordSnapshots record => Apply(state, record),
+                ReportCopies report => Apply(state, report),
+                DeleteSnapshot delete => Apply(state, delete),
+                BeginRollback begin => Apply(state, begin),
+                EndRestore end => Apply(state, end),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is not { } changed ? state : changed with

@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = PoliciesLevel;
+    public const int Level = SnapshotsLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -57,6 +57,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="VolumePolicies"/>, disks, renaming and read-only use.</summary>
     public const int PoliciesLevel = 9;
+
+    /// <summary>Level of replicated snapshots, rollbacks, clones and named schedules.</summary>
+    public const int SnapshotsLevel = 10;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -233,6 +233,13 @@ internal sealed record ClusterState
     /// <summary>A volume by its name; null if there is none.</summary>
     public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
 
+    /// <summary>A volume by its ID; null if there is none.</summary>
+    public VolumeRecord? VolumeWithId(string? id) => Volumes.FirstOrDefault(volume => volume.Id == id);
+
+    /// <summary>A snapshot that is not deleted; null if there is none.</summary>
+    public SnapshotRecord? Snapshot(SnapshotKey key) =>
+        VolumeWithId(key.Volume)?.Snapshots.FirstOrDefault(one => one.Id == key.Snapshot);
+
     /// <summary>An access by its name; null if there is none.</summary>
     public AccessRecord? Access(string name) => Accesses.FirstOrDefault(access => access.Name == name);
 

@@ -33,6 +33,10 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        RecordSnapshots or ReportCopies or DeleteSnapshot or BeginRollback or EndRestore or
+            CreateVolume { Restore: not null } or CreateVolume { Original: not null } =>
+            ClusterRules.SnapshotsLevel,
+        BeginJob { Job.Steps: [{ Kind: JobStepKind.Restore }, ..] } => ClusterRules.SnapshotsLevel,
         SetPolicies or RenameVolume or SetDisks or CreateVolume { Policies: not null } or
             AttachVolume { IsReadOnly: true } or ShareVolume { Standby.IsReadOnly: true } =>
             ClusterRules.PoliciesLevel,

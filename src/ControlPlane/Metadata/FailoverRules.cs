@@ -29,9 +29,9 @@ internal static class FailoverRules
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static string? ProblemOf(VolumeRecord volume, long nowMs)
     {
-        if (volume.Filling is not null)
+        if (volume.Incompleteness is { } why)
         {
-            return ScheduleRules.StillFilling(volume);
+            return why;
         }
 
         if (volume.Failover != FailoverPolicy.Auto)

@@ -18,6 +18,9 @@ internal enum JobStepKind
     RemoveNode,
     /// <summary>Waits until a replica on a node in maintenance does not vote.</summary>
     StepAside,
+
+    /// <summary>Has a volume's writer finish its <see cref="VolumeRecord.Restore"/>.</summary>
+    Restore,
 }
 
 /// <summary>One step of a job. It names a goal, so any node can repeat it after an interruption.</summary>
@@ -101,6 +104,15 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     public static JobRecord Finish(VolumeRecord volume) => new(
         volume.Name, $"unfinished change of volume {volume.Name}",
         [new JobStep(JobStepKind.FinishChange, volume.Id)]);
+
+    /// <summary>The job that finishes the restores of some volumes.</summary>
+    public static JobRecord Restore(IReadOnlyList<VolumeRecord> volumes) => new(
+        volumes[0].Name,
+        (volumes[0].Filling is null ? "rollback" : "clone") +
+            $" of {Phrase.And(volumes.Select(one => one.Name))} " +
+            $"{(volumes[0].Filling is null ? "to" : "from")} " +
+            Phrase.And(volumes.Select(one => one.Restore?.Title ?? "a snapshot")),
+        [.. volumes.Select(volume => new JobStep(JobStepKind.Restore, volume.Id))]);
 
     /// <summary>The job that resyncs the stale replicas of a detached volume.</summary>
     public static JobRecord CatchUp(VolumeRecord volume) =>

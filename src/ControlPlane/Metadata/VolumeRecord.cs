@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -16,6 +17,12 @@ internal sealed record ReplicaRecord(uint Id, string Incarnation, uint Node, int
     /// <summary>That name as it is stored; null for the node's first disk.</summary>
     [JsonPropertyName("disk")]
     public string? StoredDisk { get; init; }
+
+    /// <summary>
+    /// What it shared with a snapshot when it was cloned. Writing there takes room, as writing to holes does.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long SharedBytes { get; init; }
 
     public bool IsOn(uint node, string disk) => Node == node && Disk == disk;
 }
@@ -146,6 +153,35 @@ internal sealed record VolumeRecord
     /// </summary>
     public string? Filling { get; init; }
 
+    /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>
+    public RestoreRecord? Restore { get; init; }
+
+    /// <summary>Says that it lacks its contents, and what mends that; null if it has them.</summary>
+    [JsonIgnore]
+    public string? Incompleteness => (Restore, Filling) switch
+    {
+        (null, null) => null,
+        (null, _) => ScheduleRules.StillFilling(this),
+        ({ Problem: null }, _) => $"volume {Name} is getting the contents of snapshot {Restore.Title}; " +
+            "wait for that job, see 'qublk status'",
+        _ => $"volume {Name} has only a part of snapshot {Restore.Title}; see 'qublk volume explain {Name}'",
+    };
+
+    [JsonIgnore]
+    public bool IsComplete => Restore is null && Filling is null;
+
+    /// <summary>Its snapshots, oldest first.</summary>
+    [JsonIgnore]
+    public IEnumerable<SnapshotRecord> Snapshots => AllSnapshots.Where(one => !one.IsDeleted);
+
+    /// <summary>The same, with those whose deletion is not confirmed yet.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<SnapshotRecord> AllSnapshots => StoredSnapshots ?? [];
+
+    /// <summary>The snapshots as they are stored; null for none.</summary>
+    [JsonPropertyName("snapshots")]
+    public IReadOnlyList<SnapshotRecord>? StoredSnapshots { get; init; }
+
     /// <summary>Its scheduled snapshots; null for none.</summary>
     public SnapshotScheduleRecord? SnapshotSchedule { get; init; }
 
@@ -164,6 +200,13 @@ internal sealed record VolumeRecord
 
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
+
+    /// <summary>Whether a writer that has this record may confirm a cut, which must not show a half.</summary>
+    /// <param name="hasRestored">Whether that writer has ever written for a restore.</param>
+    public bool MayBeCut(bool hasRestored) => IsComplete && !hasRestored;
+
+    /// <summary>The snapshot that a name means; null if there is none.</summary>
+    public SnapshotRecord? Snapshot(string name) => Snapshots.LastOrDefault(one => one.Name == name);
 
     /// <summary>Whether a replica does not vote now, but is expected back.</summary>
     public bool IsExcluded(uint replica) =>

@@ -221,8 +221,9 @@ internal sealed class RunningNode : IAsyncDisposable
         var volumes = new NodeVolumes(host);
         var freezes = new VolumeFreezes(host.Hook, host.Run, time);
         freezes.Resume();
-        WriterSide.Map(context.Rpcs, volumes, freezes);
-        var store = new SnapshotStore(host, settings.SnapshotRoom);
+        WriterSide.Map(context.Rpcs, volumes, freezes, metadata);
+        var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers);
+        var store = new SnapshotStore(host, settings.SnapshotRoom, rpcs, metadata.Levels);
         store.Open(context.Rpcs);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         guard.Map(context.Rpcs, note =>
@@ -232,7 +233,7 @@ internal sealed class RunningNode : IAsyncDisposable
         });
         var agent = new LocalAgent(directory, metadata, host.Replicas, volumes, credentials, control)
         {
-            Guard = guard,
+            Guard = guard, Snapshots = store,
         };
         var agents = new NodeAgents(agent, identity.Node, peers);
         LevelQuery levels = metadata.Levels;
@@ -263,7 +264,7 @@ internal sealed class RunningNode : IAsyncDisposable
         {
             Freezes = freezes,
             Agent = agent,
-            Rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers),
+            Rpcs = rpcs,
         };
     }
 

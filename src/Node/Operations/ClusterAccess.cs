@@ -333,8 +333,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public async Task ReleaseAsync(string volume, bool isOwn, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken);
-        if (state.Volume(volume) is { Filling: null, Attachment: { IsTemporary: true } attachment } &&
-            (isOwn || state.Level >= ClusterRules.JobsLevel))
+        if (state.Volume(volume) is { Attachment: { IsTemporary: true } attachment } record &&
+            record is { Filling: null } or { Restore: not null } && (isOwn || state.Level >= ClusterRules.JobsLevel))
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken);
         }

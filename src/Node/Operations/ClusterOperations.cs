@@ -32,6 +32,8 @@ internal sealed class ClusterOperations
     /// <summary>Reads the cluster, and sends it commands.</summary>
     public ClusterAccess Cluster { get; }
 
+    public JobRegistry Jobs => _jobs;
+
     public ClusterService Status { get; }
 
     public NodeService Nodes { get; }

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Storage;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
@@ -99,15 +100,31 @@ internal static class ClusterRequests
             : new SetPolicies(now.Name, now.Version, after.ToStore()),
         cancellationToken);
 
+    /// <summary>The steps that the answering nodes of a volume's replicas can do for its snapshots.</summary>
+    public static async Task<int> PendingCopiesAsync(
+        this ClusterAccess cluster, VolumeRecord volume, CancellationToken cancellationToken) =>
+        (await Task.WhenAll(volume.Replicas.Select(replica => cluster.Metadata.State.Node(replica.Node))
+            .Where(node => node is { IsMember: true }).Distinct().Select(async node =>
+            {
+                try
+                {
+                    return await cluster.Node.Rpcs.AskAsync(node!, SnapshotRpcs.Pending, volume.Id, cancellationToken);
+                }
+                catch (CommandException)
+                {
+                    return 0;
+                }
+            }))).Sum();
+
     /// <summary>Detaches a volume if it is being filled, even from a node that is gone.</summary>
     public static Task ReleaseFillingAsync(
         this ClusterAccess cluster, VolumeRecord volume, CancellationToken cancellationToken) =>
-        volume is { Filling: not null, Attachment: { } attachment }
+        volume is { IsComplete: false, Attachment: { } attachment }
             ? cluster.DetachAsync(volume.Name, attachment, isForced: true, cancellationToken)
             : Task.CompletedTask;
 
     /// <summary>Returns a volume that is not being filled.</summary>
     /// <exception cref="CommandException">It is.</exception>
-    public static VolumeRecord Filled(this VolumeRecord volume) => volume.Filling is null ? volume
-        : throw new CommandException(ExitCode.Busy, ScheduleRules.StillFilling(volume));
+    public static VolumeRecord Filled(this VolumeRecord volume) => volume.IsComplete ? volume
+        : throw new CommandException(ExitCode.Busy, volume.Incompleteness!);
 }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;
@@ -15,7 +16,7 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
     private static readonly TimeSpan s_abandonedAfter = TimeSpan.FromSeconds(10);
 
     // When each unfinished change was first seen; null once it has had its job.
-    private Dictionary<(string Volume, ulong Configuration), long?> _unfinished = [];
+    private Dictionary<(string Volume, ulong Configuration, string? Restore), long?> _unfinished = [];
 
     private ILogger Log => cluster.Node.Services.Log;
 
@@ -118,23 +119,30 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
     private string? VolumeOf(JobRecord job) =>
         cluster.Metadata.State.Volumes.FirstOrDefault(one => one.Id == job.Steps[0].Volume)?.Name;
 
+    private static bool IsRestoring(VolumeRecord volume) => volume.Restore is { Problem: null };
+
+    private static (string, ulong, string?) KeyOf(VolumeRecord volume) =>
+        (volume.Id, volume.Configuration.Number, volume.Restore?.Id);
+
     // A resize or a new write quorum is recorded as a configuration, which the writer applies. A detached
-    // volume has no writer if the daemon that was asked has died, or keeps its temporary one.
+    // volume has no writer if the daemon that was asked has died, or keeps its temporary one. A restore
+    // may likewise be recorded without its job.
     private async Task AdoptAbandonedAsync(CancellationToken ending)
     {
         VolumeRecord[] volumes = !cluster.Metadata.IsLeader ? [] : [.. cluster.Metadata.State.Volumes.Where(
-            volume => volume is { Standing: VolumeStanding.Ready, Filling: null } &&
-                (volume.Attachment?.IsTemporary ?? volume.IsChanging))];
-        _unfinished = volumes.Select(volume => (volume.Id, volume.Configuration.Number))
+            volume => volume.Standing == VolumeStanding.Ready && (IsRestoring(volume) ||
+                (volume.Filling is null && (volume.Attachment?.IsTemporary ?? volume.IsChanging))))];
+        _unfinished = volumes.Select(KeyOf)
             .ToDictionary(key => key, key => _unfinished.GetValueOrDefault(key, time.GetTimestamp()));
         foreach (VolumeRecord volume in volumes)
         {
-            (string, ulong) key = (volume.Id, volume.Configuration.Number);
+            (string, ulong, string?) key = KeyOf(volume);
             if (_unfinished[key] is { } since && time.GetElapsedTime(since) > s_abandonedAfter &&
                 !jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) &&
                 await cluster.Node.Levels.AllowsAsync(ClusterRules.JobsLevel, ending))
             {
-                _ = await jobs.BeginAsync(JobRecord.Finish(volume), ending);
+                _ = await jobs.BeginAsync(
+                    IsRestoring(volume) ? JobRecord.Restore([volume]) : JobRecord.Finish(volume), ending);
                 _unfinished[key] = null;
             }
         }

@@ -46,6 +46,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                 JobStepKind.AddReplica => change.AddAsync(),
                 JobStepKind.RemoveReplica => change.RemoveAsync(),
                 JobStepKind.Scrub => ScrubAsync(name, target, work),
+                JobStepKind.Restore => new SnapshotSteps(cluster, target, work).RestoreAsync(),
                 JobStepKind.MoveVolume => MoveAsync(step, target, work),
                 _ => FinishAsync(target, work),
             });
@@ -156,8 +157,9 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                         ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
                 }
 
+                string snapshots = await new SnapshotSteps(cluster, target, work).ScrubAsync();
                 await LastSuccessStore.TellScrubAsync(cluster.Node, volume, time.GetUtcNow());
-                return scrub.Result!;
+                return snapshots.Length == 0 ? scrub.Result! : scrub.Result!.TrimEnd('.') + snapshots;
             }
 
             // Its replicas get some time to return, so that all are compared.

@@ -110,6 +110,12 @@ internal sealed class NodeService(
                 "back or replace it, then repeat the command");
         }
 
+        if (view is { IsReachable: true, Replicas: 0 } &&
+            SnapshotCopies.ProblemOfLeaving(observed.State, record.Id, (_, _) => true) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+        }
+
         await cluster.StandAsync(node, NodeStanding.Removed, cancellationToken);
         events.Add("node-removed", node, $"node {node} was removed from the cluster");
         return view with { Standing = NodeStanding.Removed };

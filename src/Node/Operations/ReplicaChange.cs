@@ -28,7 +28,7 @@ internal sealed class ReplicaChange(
         await target.DecideAsync(group => !group.Replicas.Contains(leaving.Id) ? group
             : GroupOf(group.Replicas.Where(one => one != leaving.Id), step.WriteQuorum));
         await DropAsync(leaving);
-        return $"replica {leaving.Id} was removed" + await RemoveFilesAsync(leaving, RemovalCause.Retired);
+        return $"replica {leaving.Id} was removed" + await RetireAsync(leaving);
     }
 
     /// <summary>
@@ -82,6 +82,7 @@ internal sealed class ReplicaChange(
         await LearnedAsync(volume.Name, fresh);
         await target.DecideAsync(group => group.Replicas.Contains(fresh.Id) ? group
             : GroupOf(group.Replicas.Append(fresh.Id), step.WriteQuorum));
+        await AwaitCopiesAsync();
         return $"replica {fresh.Id} now counts toward the quorum";
     }
 
@@ -105,7 +106,7 @@ internal sealed class ReplicaChange(
         bool isInSync = await LearnedAsync(before.Name, fresh, unlessGone: fresh);
         return $"replica {fresh.Id} has replaced replica {leaving.Id}" +
             (isInSync ? "" : ", but is unavailable now; it will resync when it is back") +
-            await RemoveFilesAsync(leaving, RemovalCause.Retired);
+            await RetireAsync(leaving);
     }
 
     private ReplicaRecord? FreshIn(VolumeRecord volume) =>
@@ -205,6 +206,27 @@ internal sealed class ReplicaChange(
                 : target.ExecuteAsync(new DropReplica(volume.Name, volume.Version, replica.Id)));
         }
     });
+
+    private Task AwaitCopiesAsync() =>
+        step.DropsSnapshots ? Task.CompletedTask : new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
+
+    // Its files are a source of snapshots until the others have their copies. Whoever drains a node must not
+    // hear of success while it has the last one.
+    private async Task<string> RetireAsync(ReplicaRecord leaving)
+    {
+        await AwaitCopiesAsync();
+        string result = await RemoveFilesAsync(leaving, RemovalCause.Retired);
+        if (result.Length == 0)
+        {
+            return result;
+        }
+
+        ObservedCluster observed = await cluster.ReadAsync(work.Ending);
+        return observed.ReportOf(leaving.Node) is not null && SnapshotCopies.ProblemOfLeaving(
+            observed.State, leaving.Node, (volume, place) => volume.Id == step.Volume && place.Replica == leaving.Id)
+            is { } problem
+            ? throw new CommandException(ExitCode.Busy, $"replica {leaving.Id} has left, but {problem}") : result;
+    }
 
     // Returns what to add to the step's result: nothing if the files are gone.
     private async Task<string> RemoveFilesAsync(ReplicaRecord replica, RemovalCause cause)

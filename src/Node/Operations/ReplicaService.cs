@@ -82,8 +82,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         // An even fill is not worth a snapshot.
         return [.. Balance.Plan(observed.State, observed.Rooms)
-            .Where(move => !inventory.All.Any(
-                one => one.Record.Volume == move.Volume && one.Record.Replica.Replica == move.Replica))
+            .Where(move => !inventory.Unrecorded.Any(
+                one => one.Snapshot.Volume.Name == move.Volume && one.Replica.Replica == move.Replica))
             .Select(move => new ReplicaMoveView(
                 move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes)
             {

@@ -6,12 +6,11 @@ namespace Ublk.Node.Operations;
 /// <summary>Shows a volume's schedules and backups as the admin API has them.</summary>
 internal static class ScheduleViews
 {
-    /// <summary>Adds to a view what its record says about schedules, backups and filling.</summary>
+    /// <summary>Adds to a view what its record says about schedules and backups.</summary>
     public static VolumeView WithSchedules(this VolumeView view, VolumeRecord volume, ClusterState state) =>
-        volume is { Filling: null, SnapshotSchedule: null, BackupSchedule: null, Backups: null } ? view
+        volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } ? view
         : view with
         {
-            Filling = volume.Filling,
             SnapshotSchedule = volume.SnapshotSchedule is { } snapshots
                 ? new(snapshots.Hourly, snapshots.Daily, snapshots.Weekly) : null,
             BackupSchedule = volume.BackupSchedule is { } backups ? SettingsOf(backups, state) : null,
@@ -19,6 +18,25 @@ internal static class ScheduleViews
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
         };
+
+    /// <summary>Adds to a view what is known of its snapshots, and of the contents that it is getting.</summary>
+    public static VolumeView WithSnapshots(this VolumeView view, VolumeRecord volume, ObservedCluster observed)
+    {
+        ClusterState state = observed.State;
+        SnapshotRecord[] all = [.. volume.Snapshots];
+        int lost = all.Count(one => !one.CopiesIn(state).Any());
+        return all.Length == 0 && volume.IsComplete ? view : view with
+        {
+            FilledBytes = volume.IsComplete ? null : observed.AttachmentOf(volume)?.FilledBytes,
+            Restore = volume.Restore is not { } restore ? null : new RestoreView(
+                restore.Title,
+                state.Jobs.LastOrDefault(job => job.Steps.Contains(new(JobStepKind.Restore, volume.Id)))?.Id,
+                restore.Undo, restore.Problem),
+            Snapshots = all.Length == 0 ? null : new SnapshotSummary(
+                all.Length, all.Count(one => !one.IsSafe(state, volume)) - lost, lost, all[^1].TakenAt,
+                volume.Replicas.Sum(replica => observed.StatusOf(volume, replica)?.SnapshotBytes ?? 0)),
+        };
+    }
 
     private static BackupScheduleSettings SettingsOf(BackupScheduleRecord schedule, ClusterState state) =>
         new()

@@ -5,43 +5,62 @@ using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.Node.Operations;
 
-/// <summary>A snapshot, and the node that has it.</summary>
-internal sealed record FoundSnapshot(NodeRecord Node, StoredSnapshot Stored)
-{
-    public SnapshotRecord Record => Stored.Record;
-
-    public SnapshotView View => new()
-    {
-        Volume = Record.Volume, Name = Record.Name, Node = Node.Name, TakenAt = Record.TakenAt,
-        SizeBytes = Record.SizeBytes, Mark = Record.Mark, Method = Record.Method,
-        Consistency = Record.Consistency, OwnBytes = Stored.OwnBytes, IsScheduled = Record.IsScheduled,
-        Group = Record.Group,
-    };
-}
-
-/// <summary>The snapshots on some nodes. The metadata does not know them.</summary>
+/// <summary>
+/// The snapshots that the metadata records, and those on some nodes that it does not: they are from a time
+/// with older nodes, or without a metadata leader.
+/// </summary>
 /// <param name="Cluster">The metadata, and the reports of those nodes.</param>
 /// <param name="Reports">By the number of a node that has answered.</param>
 /// <param name="Unanswered">The names of the nodes that may have more.</param>
+/// <param name="Volume">The ID of the volume that was asked for; null for all.</param>
 internal sealed record SnapshotInventory(
     ObservedCluster Cluster, IReadOnlyDictionary<uint, SnapshotStoreReport> Reports,
-    IReadOnlyList<string> Unanswered)
+    IReadOnlyList<string> Unanswered, string? Volume)
 {
     private const int MostNamed = 10;
 
     /// <summary>The snapshots of the volumes that exist: by volume, then oldest first.</summary>
     public IReadOnlyList<FoundSnapshot> All => field ??=
     [
-        .. Reports.SelectMany(report => report.Value.Snapshots.Select(
-                stored => new FoundSnapshot(Cluster.State.Node(report.Key)!, stored)))
-            .Join(
-                Cluster.State.Volumes, found => found.Record.Replica.Volume, volume => volume.Id,
-                (found, volume) =>
-                    found with { Stored = found.Stored with { Record = found.Record.Of(volume) } },
-                StringComparer.Ordinal)
-            .OrderBy(found => found.Record.Volume, StringComparer.Ordinal)
-            .ThenBy(found => found.Record.TakenAt),
+        .. Cluster.State.Volumes.Where(volume => (Volume ?? volume.Id) == volume.Id).GroupJoin(
+            Reports.OrderBy(report => report.Key).SelectMany(report => report.Value.Snapshots.Select(
+                stored => new FoundCopy(Cluster.State.Node(report.Key)!, stored))),
+            volume => volume.Id, copy => copy.Stored.Record.Replica.Volume, SnapshotsOf, StringComparer.Ordinal)
+            .SelectMany(each => each),
     ];
+
+    /// <summary>The copies that no other replica would get if theirs left.</summary>
+    public IEnumerable<(FoundSnapshot Snapshot, ReplicaName Replica)> Unrecorded => All
+        .Where(one => !one.IsRecorded).SelectMany(one => one.Copies, (one, copy) => (one, copy.Stored.Record.Replica));
+
+    /// <summary>A name may have been given again while the first snapshot was unknown. It means the newer.</summary>
+    /// <exception cref="CommandException">There is none.</exception>
+    public FoundSnapshot Required(string volume, string name) =>
+        All.LastOrDefault(one => one.Volume.Name == volume && one.Record.Name == name) ??
+        throw (Unanswered is [] || Cluster.State.Level >= ClusterRules.SnapshotsLevel
+            ? new CommandException(ExitCode.NotFound,
+                $"there is no snapshot {volume}@{name}; see 'qublk snapshot list {volume}'")
+            : new CommandException(ExitCode.TimedOut,
+                $"snapshot {volume}@{name} is on no node that answers; it may be on " +
+                string.Join(" or ", Unanswered)));
+
+    /// <summary>
+    /// Asks all nodes, because one may have snapshots beside an orphan. But a node without a replica of the
+    /// volume must not put its list in doubt.
+    /// </summary>
+    /// <param name="volume">Its name; null for all.</param>
+    public static async Task<SnapshotInventory> OfAsync(
+        ClusterAccess cluster, string? volume, CancellationToken cancellationToken)
+    {
+        (ClusterState state, _) = await cluster.NewestAsync(cancellationToken);
+        VolumeRecord? record = volume is null ? null : ClusterAccess.VolumeIn(state, volume);
+        SnapshotInventory inventory = await AskAsync(cluster, state, record?.Id, _ => true, cancellationToken);
+        return record is null ? inventory : inventory with
+        {
+            Unanswered = [.. inventory.Unanswered.Where(
+                node => record.Replicas.Any(replica => state.Node(replica.Node)?.Name == node))],
+        };
+    }
 
     /// <summary>Whether a node's program is from before snapshots.</summary>
     public static bool IsOld(NodeReport? report) =>
@@ -55,7 +74,8 @@ internal sealed record SnapshotInventory(
         CancellationToken cancellationToken)
     {
         ObservedCluster look = await cluster.ObserveAsync(
-            state, cluster.Metadata.Leader, isAsked, QueryTimeout.Long, cancellationToken);
+            state, cluster.Metadata.Leader, isAsked, QueryTimeout.Long, cancellationToken,
+            volume is null ? null : new ReportScope(volume));
         (NodeRecord Node, SnapshotStoreReport? Report)[] answers = await Task.WhenAll(state.Nodes
             .Where(node => node.IsMember && isAsked(node) && !IsOld(look.ReportOf(node.Id)))
             .Select(async node =>
@@ -73,12 +93,12 @@ internal sealed record SnapshotInventory(
         return new SnapshotInventory(
             look,
             answers.Where(one => one.Report is not null).ToDictionary(one => one.Node.Id, one => one.Report!),
-            [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)]);
+            [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)], volume);
     }
 
     /// <summary>
-    /// Refuses to remove replicas that have snapshots. A node that does not answer stops nothing: its
-    /// replicas must be replaceable, and their files stay as orphans.
+    /// Refuses to remove replicas that have unrecorded snapshots. A node that does not answer stops nothing:
+    /// its replicas must be replaceable, and their files stay as orphans.
     /// </summary>
     /// <param name="leaves">Whether a replica of that node is to leave.</param>
     public static async Task GuardAsync(
@@ -86,15 +106,26 @@ internal sealed record SnapshotInventory(
     {
         SnapshotInventory inventory = await AskAsync(
             cluster, cluster.Metadata.State, null, one => one.Id == node, cancellationToken);
-        FoundSnapshot[] lost = [.. inventory.All.Where(one => leaves(one.Record.Replica))];
+        FoundSnapshot[] lost = [.. inventory.Unrecorded.Where(one => leaves(one.Replica)).Select(one => one.Snapshot)];
         if (lost.Length > 0)
         {
             throw new CommandException(ExitCode.Busy,
-                $"nothing was changed: snapshots on node {lost[0].Node.Name} would be lost: " +
-                string.Join(", ", lost.Take(MostNamed).Select(one => one.Record)) +
+                $"nothing was changed: snapshots on node {lost[0].Copies[0].Node.Name} would be lost: " +
+                string.Join(", ", lost.Take(MostNamed).Select(one => one.Title)) +
                 (lost.Length > MostNamed ? $" and {lost.Length - MostNamed} more" : "") +
                 "; back up each that you need, as in 'qublk backup run REPO " +
-                $"{lost[0].Record} --protect', and repeat the command with --drop-snapshots");
+                $"{lost[0].Title} --protect', and repeat the command with --drop-snapshots");
         }
+    }
+
+    private static IEnumerable<FoundSnapshot> SnapshotsOf(VolumeRecord volume, IEnumerable<FoundCopy> copies)
+    {
+        ILookup<string, FoundCopy> found = copies.ToLookup(copy => copy.Stored.Snapshot, StringComparer.Ordinal);
+        IEnumerable<SnapshotRecord> unrecorded = found
+            .Where(same => volume.AllSnapshots.All(one => one.Id != same.Key))
+            .Select(same => same.First().Stored.Record.ToSnapshot(same.Key, [.. same.Select(copy => copy.Place)]));
+        return volume.Snapshots.Concat(unrecorded).OrderBy(one => one.TakenAt).Select(one => new FoundSnapshot(
+            volume, one,
+            [.. found[one.Id].OrderBy(copy => one.Copies.TakeWhile(place => place != copy.Place).Count())]));
     }
 }

@@ -123,7 +123,7 @@ internal sealed class UpkeepWatch(
             node => observed.ReportOf(node.Id) is not null && volume.Replicas.Any(one => one.Node == node.Id),
             ending);
         return inventory.Unanswered.Count > 0 ? null
-            : NextWith([.. inventory.All.Select(found => found.Record.Replica.Replica)]);
+            : NextWith([.. inventory.Unrecorded.Select(found => found.Replica.Replica)]);
     }
 
     // A writer that has scrubbed before would report that result to the job.
@@ -161,7 +161,7 @@ internal sealed class UpkeepWatch(
             (Options.RebuildMs > 0 ? Options.RebuildMs : new ControlOptions().RebuildMs);
 
     private bool IsFree(VolumeRecord volume) =>
-        volume is { Standing: VolumeStanding.Ready, Filling: null, IsChanging: false, Sharing: null } &&
+        volume is { Standing: VolumeStanding.Ready, IsComplete: true, IsChanging: false, Sharing: null } &&
         volume.Attachment is not { IsTemporary: true } && !DrillVolume.Is(volume) &&
         !jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) && !IsPaused(volume);
 

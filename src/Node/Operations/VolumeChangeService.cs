@@ -193,7 +193,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
     {
         ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
         VolumeRecord record = VolumeIn(observed.State, volume);
-        if (record is { IsLatched: true, Standing: VolumeStanding.Ready, Filling: null } &&
+        if (record is { IsLatched: true, Standing: VolumeStanding.Ready, IsComplete: true } &&
             observed.OpenIn(record, record.WholeGroup) == record.WholeGroup.Replicas.Count)
         {
             await WithWriterAsync(record, _ => Polling.AskAsync(

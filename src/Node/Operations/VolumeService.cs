@@ -43,11 +43,25 @@ internal sealed class VolumeService(
             cluster.RequireDataNode("it fills no volume");
         }
 
+        ClonePlan? clone = await ClonePlan.OfAsync(cluster, request, cancellationToken);
+        if (clone is { Shareable.Count: > 0 })
+        {
+            try
+            {
+                return await PlaceVolumeAsync(request, HexIds.NextText(), cancellationToken, clone);
+            }
+            catch (CommandException failure) when (failure.Code == ExitCode.Failure)
+            {
+                // Too few of the snapshot's disks can take a replica, so a job copies it.
+                clone = clone with { Shareable = [] };
+            }
+        }
+
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                return await PlaceVolumeAsync(request, HexIds.NextText(), cancellationToken);
+                return await PlaceVolumeAsync(request, HexIds.NextText(), cancellationToken, clone);
             }
             catch (CommandException failure) when (
                 failure.Code == ExitCode.Failure && request.Nodes.Count == 0 && attempt < MaxPlacings)
@@ -58,13 +72,44 @@ internal sealed class VolumeService(
     }
 
     /// <summary>Creates a volume with the given ID, in one attempt.</summary>
+    /// <param name="clone">Null for an empty volume. If it has shareable copies, each replica needs one.</param>
     public async Task<VolumeView> PlaceVolumeAsync(
-        VolumeRequest request, string id, CancellationToken cancellationToken)
+        VolumeRequest request, string id, CancellationToken cancellationToken, ClonePlan? clone = null)
     {
-        ObservedCluster observed = await cluster.ReadForAsync(request.Name, cancellationToken);
+        CreateVolume command =
+            CommandFor(request, id, clone, await cluster.ReadForAsync(request.Name, cancellationToken));
+
+        // An operator who stops waiting must not leave the volume half created: it is finished or undone.
+        _ = await cluster.ExecuteAsync(command, CancellationToken.None);
+        VolumeRecord volume = VolumeIn(cluster.Metadata.State, request.Name);
+        try
+        {
+            await Task.WhenAll(
+                volume.Replicas.Select(replica => cluster.AgentOf(replica.Node).MakeReplicaAsync(
+                PeerRequestOf(volume, replica, isFirst: true) with { CloneOf = command.Original?.Source },
+                    cancellationToken)));
+        }
+        catch (Exception failure) when (failure is not OutOfMemoryException)
+        {
+            await UndoAsync(volume);
+            throw;
+        }
+
+        await cluster.UpdateVolumeAsync(
+            volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
+            CancellationToken.None);
+        events.Add("volume-created", volume.Name,
+            $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
+        _ = volume.Restore is null ? null : await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
+        return await cluster.ChangedVolumeAsync(volume.Name, cancellationToken);
+    }
+
+    private CreateVolume CommandFor(VolumeRequest request, string id, ClonePlan? clone, ObservedCluster observed)
+    {
+        bool shares = clone is { Shareable.Count: > 0 };
         ReplicaGoal goal = GoalOf(request, observed.State);
         DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
-        DiskChoice disks = DisksFor(request, observed);
+        DiskChoice disks = DisksFor(request, observed, shares ? clone : null);
         IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed.State, disks);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
@@ -78,42 +123,26 @@ internal sealed class VolumeService(
         policies = request.Labels is { } labels ? new LabelChange { Labels = labels }.ApplyTo(policies)
             : policies;
         int quorum = nodes.Count < goal.Replicas ? Math.Min(goal.WriteQuorum, nodes.Count) : goal.WriteQuorum;
-
-        // An operator who stops waiting must not leave the volume half created: it is finished or undone.
-        _ = await cluster.ExecuteAsync(
-            new CreateVolume(
-                request.Name, id, request.SizeBytes, request.BlockBytes, quorum,
-                [.. nodes.Select(
-                    node => new ReplicaSpecification(node, HexIds.NextText()) { Disk = disks.On(node) })])
-            {
-                HasChecksums = request.HasChecksums,
-                Acknowledges = request.Acknowledges,
-                OnQuorumLoss = request.OnQuorumLoss,
-                Failover = request.Failover,
-                Degrade = degrade,
-                Policies = policies.ToStore(),
-                Filling = request.Filling,
-            },
-            CancellationToken.None);
-        VolumeRecord volume = VolumeIn(cluster.Metadata.State, request.Name);
-        try
+        return new CreateVolume(
+            request.Name, id, request.SizeBytes, request.BlockBytes, quorum, [.. nodes.Select(ReplicaOn)])
         {
-            await Task.WhenAll(
-                volume.Replicas.Select(replica => cluster.AgentOf(replica.Node).MakeReplicaAsync(
-                PeerRequestOf(volume, replica, isFirst: true), cancellationToken)));
-        }
-        catch (Exception failure) when (failure is not OutOfMemoryException)
-        {
-            await UndoAsync(volume);
-            throw;
-        }
+            HasChecksums = request.HasChecksums,
+            Acknowledges = request.Acknowledges,
+            OnQuorumLoss = request.OnQuorumLoss,
+            Failover = request.Failover,
+            Degrade = degrade,
+            Policies = policies.ToStore(),
+            Filling = clone is null || shares ? request.Filling : $"snapshot {clone.Restore.Title}",
+            Restore = shares ? null : clone?.Restore,
+            Original = shares ? clone!.Restore : null,
+        };
 
-        await cluster.UpdateVolumeAsync(
-            volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
-            CancellationToken.None);
-        events.Add("volume-created", volume.Name,
-            $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
-        return await cluster.ChangedVolumeAsync(volume.Name, cancellationToken);
+        ReplicaSpecification ReplicaOn(uint node) => new(node, HexIds.NextText())
+        {
+            Disk = disks.On(node),
+            SharedBytes = !shares ? 0 : clone!.SharedOn(node, disks.On(node)) ??
+                throw new CommandException(ExitCode.Failure, "a named node has no copy of the snapshot"),
+        };
     }
 
     public async Task DeleteVolumeAsync(string volume, CancellationToken cancellationToken) =>
@@ -226,9 +255,10 @@ internal sealed class VolumeService(
     }
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
-    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed) => new(
+    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone) => new(
         observed.State,
-        request.Name != DrillVolume.Name ? observed.Rooms : [.. observed.Rooms
+        clone is not null ? [.. observed.Rooms.Where(room => clone.SharedOn(room.Node, room.Disk) is not null)]
+            : request.Name != DrillVolume.Name ? observed.Rooms : [.. observed.Rooms
             .OrderBy(room => room.Obstacle is not null).DistinctBy(room => room.Node)],
         request.SizeBytes, request.Class == "" ? null : request.Class);
 

@@ -7,6 +7,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Peers;
@@ -38,6 +39,8 @@ internal sealed class LocalAgent : INodeAgent
     /// <summary>Knows of another daemon with this node's identity.</summary>
     public required DuplicateGuard Guard { get; init; }
 
+    public required ILocalSnapshots Snapshots { get; init; }
+
     /// <summary>The progress of the recorded jobs that this node carries out, by job.</summary>
     public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
 
@@ -49,6 +52,7 @@ internal sealed class LocalAgent : INodeAgent
     {
         StorageReport storage = await _replicas.ReportAsync(_metadata.State, only);
         IReadOnlyList<DiskView> disks = storage.Disks;
+        IReadOnlyDictionary<ReplicaName, long> snapshots = Snapshots.OwnBytes();
         return new NodeReport
         {
             Node = _directory.Identity!.Node,
@@ -70,7 +74,8 @@ internal sealed class LocalAgent : INodeAgent
             MaxReplicas = NodeReplicas.Limit,
             DecidesRemovals = true,
             Jobs = [.. Jobs.Values],
-            Replicas = storage.Replicas,
+            Replicas = [.. storage.Replicas.Select(status =>
+                snapshots.TryGetValue(status.Name, out long bytes) ? status with { SnapshotBytes = bytes } : status)],
             Attachments = await _volumes.ReportAsync(),
             Lost = _volumes.Lost,
             Control = _control.Notes,
@@ -94,7 +99,12 @@ internal sealed class LocalAgent : INodeAgent
             throw new CommandException(ExitCode.NotFound, $"disk {replica.Disk} was removed meanwhile");
         try
         {
-            await TellingAsync(() => _replicas.MakeAsync(request, disk));
+            await TellingAsync(async () =>
+            {
+                await using SavedImage? original = request.CloneOf is not { } snapshot ? null
+                    : await Task.Run(() => Snapshots.OpenSoundAsync(snapshot, disk), cancellationToken);
+                await _replicas.MakeAsync(request, disk, original);
+            });
         }
         catch (CommandException failure)
         {

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -45,7 +46,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         _beginnings.RunAsync(async () =>
         {
             VolumeRecord record = await ReadAsync(volume, request.Id, cancellationToken);
-            if (record.Epoch != 0)
+            if (record.Epoch != 0 || record.Restore is not null)
             {
                 throw new CommandException(ExitCode.Busy,
                     $"volume {volume} was attached before, so it may not be empty; delete it and start anew");
@@ -145,7 +146,9 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         ServedVolume volume, long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit,
         CancellationToken cancellationToken)
     {
-        BlockStatus status = await volume.FillAsync(offsetBytes, bytes, limit, cancellationToken);
+        BlockStatus status = await volume.SubmitAsync(
+            bytes.IsEmpty ? BlockOperation.Flush : BlockOperation.Write, new(offsetBytes, bytes.Length),
+            MemoryMarshal.AsMemory(bytes), limit, cancellationToken);
         if (status == BlockStatus.Ok)
         {
             return;

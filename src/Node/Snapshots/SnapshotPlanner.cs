@@ -5,6 +5,7 @@ using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Snapshots;
@@ -20,6 +21,9 @@ internal sealed class SnapshotPlanner(
 {
     private const int MostAttempts = 3;
 
+    // A replica that is only just getting in sync is worth a wait: it would have to copy the snapshot later.
+    private const int MostLooksForAll = 10;
+
     // For a volume that was just attached or has just moved, and for its replicas to get in sync.
     private static readonly TimeSpan s_readyLimit = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
@@ -27,10 +31,23 @@ internal sealed class SnapshotPlanner(
 
     private readonly HashSet<string> _attached = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> _lostAt = new(StringComparer.Ordinal);
+    private int _looksForAll;
+
+    /// <summary>Whether the nodes allow snapshots with several copies, which the metadata records.</summary>
+    public bool IsReplicated { get; private set; }
 
     /// <summary>Returns confirmed cuts.</summary>
     public async Task<SnapshotCoordinator> CutAsync(CancellationToken cancellationToken)
     {
+        IsReplicated = isKept &&
+            await cluster.Node.Levels.AllKnowAsync(ClusterRules.SnapshotsLevel, cancellationToken);
+        if (!IsReplicated && request.Copies > 1)
+        {
+            throw new CommandException(ExitCode.Busy,
+                "no snapshot was taken: it can have one copy until all nodes are known to be upgraded; see " +
+                "'qublk upgrade plan'") { Reason = Reasons.OldProgram };
+        }
+
         try
         {
             for (int attempt = 1; ; attempt++)
@@ -63,14 +80,21 @@ internal sealed class SnapshotPlanner(
         }
     }
 
+    /// <summary>A name that is made from the time.</summary>
+    public static string FreeName(string prefix, TimeProvider time, Func<string, bool> isTaken)
+    {
+        string stem = $"{prefix}-{time.GetUtcNow():yyyyMMdd-HHmmss}";
+        return Enumerable.Range(1, int.MaxValue).Select(count => count == 1 ? stem : $"{stem}-{count}")
+            .First(name => !isTaken(name));
+    }
+
     private static CommandException Refusal(VolumeRecord volume, string why) =>
         new(ExitCode.Busy, $"no snapshot of volume {volume.Name} can be taken: {why}");
 
     private static VolumeRecord Checked(VolumeRecord volume) => volume switch
     {
         { Standing: not VolumeStanding.Ready } => throw Refusal(volume, "it is being created or deleted"),
-        { Filling: not null } =>
-            throw new CommandException(ExitCode.Busy, ScheduleRules.StillFilling(volume)),
+        { Incompleteness: { } why } => throw new CommandException(ExitCode.Busy, why),
         _ when DrillVolume.Is(volume) => throw Refusal(volume, "it belongs to a drill"),
         _ => volume,
     };
@@ -120,18 +144,16 @@ internal sealed class SnapshotPlanner(
     private string NameAmong(SnapshotInventory inventory)
     {
         FoundSnapshot? Find(string name) => inventory.All.FirstOrDefault(one =>
-            one.Record.Name == name && request.Volumes.Contains(one.Record.Volume, StringComparer.Ordinal));
+            one.Record.Name == name && request.Volumes.Contains(one.Volume.Name, StringComparer.Ordinal));
 
         if (request.Name is { } given)
         {
             return Find(given) is not { } taken ? given : throw new CommandException(ExitCode.Busy,
-                $"snapshot {taken.Record} exists already; choose another name, or delete it: " +
-                $"qublk snapshot delete {taken.Record}");
+                $"snapshot {taken.Title} exists already; choose another name, or delete it: " +
+                $"qublk snapshot delete {taken.Title}");
         }
 
-        string stem = $"snap-{time.GetUtcNow():yyyyMMdd-HHmmss}";
-        return Enumerable.Range(1, int.MaxValue).Select(count => count == 1 ? stem : $"{stem}-{count}")
-            .First(name => Find(name) is null);
+        return FreeName("snap", time, name => Find(name) is not null);
     }
 
     // Null while it is worth waiting.
@@ -154,24 +176,27 @@ internal sealed class SnapshotPlanner(
         }
 
         SourceReplicaVerdict verdict = ChoiceFor(volume, inventory).Decide();
-        string? problem = verdict is { SourceReplica: null, MayPass: false }
+        string? problem = verdict is { Sources: [], MayPass: false }
             ? throw Refusal(volume, verdict.Problem)
             : writer is null ||
                 look.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving, LacksLease: false }
             ? "it is not served"
             : volume.IsChanging ? "its replicas or its size are being changed"
-            : verdict.SourceReplica is null ? verdict.Problem : null;
+            : verdict.Sources is [] ? verdict.Problem : null;
         if (problem is not null)
         {
             return mayWait ? null
                 : throw Refusal(volume, $"{problem}; see 'qublk volume explain {volume.Name}'");
         }
 
-        uint replica = verdict.SourceReplica!.Replica;
-        return new CutMember(
+        return verdict.MayPass && _looksForAll++ < MostLooksForAll ? null : new CutMember(
             new VolumeName(volume.Name, volume.Id), writer!,
-            look.State.Node(ReplicaIn(volume, replica).Node)!, replica,
-            request.Freeze && !volume.Attachment!.IsTemporary);
+            [.. verdict.Sources.Select(
+                one => new CutSource(look.State.Node(ReplicaIn(volume, one.Replica).Node)!, one.Replica))],
+            request.Freeze && !volume.Attachment!.IsTemporary)
+        {
+            Needed = SnapshotCopies.NeededBy(volume, request.Copies), IsUnused = volume.Attachment!.IsTemporary,
+        };
     }
 
     private SourceReplicaChoice ChoiceFor(VolumeRecord volume, SnapshotInventory inventory)
@@ -211,6 +236,7 @@ internal sealed class SnapshotPlanner(
             group.WriteQuorum)
         {
             Volume = volume.Name, IsKept = isKept, AllowsHost = request.Local, Node = request.Node,
+            Copies = IsReplicated ? request.Copies ?? QuorumRule.MaxReplicas : null,
         };
     }
 

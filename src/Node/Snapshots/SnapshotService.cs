@@ -15,6 +15,8 @@ namespace Ublk.Node.Snapshots;
 /// </summary>
 internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 {
+    private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(200);
+
     public void Map(AdminRoutes routes)
     {
         routes.Map(SnapshotApi.Snapshots, call => SnapshotsAsync(null, call.Ended));
@@ -44,15 +46,21 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         SnapshotRequest request, CancellationToken cancellationToken) =>
         CreateAsync(request, isScheduled: true, cancellationToken);
 
+    /// <summary>Takes a snapshot of volumes that must stay unused from its cut on.</summary>
+    public Task<IReadOnlyList<SnapshotView>> CreateUnusedAsync(
+        SnapshotRequest request, CancellationToken cancellationToken) =>
+        CreateAsync(request, isScheduled: false, cancellationToken, mustBeUnused: true);
+
     public async Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken)
     {
-        SnapshotInventory inventory = await ShelvesAsync(volume, cancellationToken);
-        return new SnapshotsView([.. inventory.All.Select(one => one.View)], inventory.Unanswered);
+        SnapshotInventory inventory = await SnapshotInventory.OfAsync(cluster, volume, cancellationToken);
+        return new SnapshotsView(
+            [.. inventory.All.Select(one => one.ViewIn(inventory.Cluster.State))], inventory.Unanswered);
     }
 
     public async Task<SnapshotView> SnapshotAsync(
         string volume, string name, CancellationToken cancellationToken) =>
-        (await FindAsync(volume, name, cancellationToken)).View;
+        (await FindAsync(volume, name, cancellationToken)).ViewIn(cluster.Metadata.State);
 
     public Task DeleteSnapshotAsync(string volume, string name, CancellationToken cancellationToken) =>
         DeleteAsync(volume, name, sparesRead: false, cancellationToken);
@@ -66,10 +74,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     {
         if (request.Snapshot is { } name)
         {
-            FoundSnapshot found = await FindAsync(request.Volume, name, cancellationToken);
-            HoldFacts hold = await cluster.Node.Rpcs.AskAsync(
-                found.Node, SnapshotRpcs.Open, found.Stored.Id, cancellationToken);
-            return ViewOf(request, found.Node, hold, found.Record.TakenAt, found.Record.Consistency);
+            return await OpenAsync(request, await FindAsync(request.Volume, name, cancellationToken), cancellationToken);
         }
 
         var temporary = new SnapshotRequest
@@ -78,8 +83,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         };
         SnapshotCoordinator cut = await new SnapshotPlanner(cluster, temporary, isKept: false, time)
             .CutAsync(cancellationToken);
-        return ViewOf(
-            request, cut.Members[0].SourceReplica, cut.Cuts[0], cut.TakenAt, cut.Members[0].Consistency);
+        (NodeRecord node, HoldFacts hold) = cut.Cuts[0][0];
+        return ViewOf(request, node, hold, cut.TakenAt, cut.Members[0].Consistency);
     }
 
     public Task RenewReadingAsync(string reading, CancellationToken cancellationToken)
@@ -125,51 +130,107 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         cluster.Metadata.State.Node(id) is { } node
             ? (node, hold) : throw new CommandException(ExitCode.NotFound, $"there is no reading {reading}");
 
-    private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
-        SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken)
+    // This node's copy needs no network.
+    private async Task<ReadingView> OpenAsync(
+        ReadingRequest request, FoundSnapshot found, CancellationToken cancellationToken)
     {
-        SnapshotCoordinator cut =
-            await new SnapshotPlanner(cluster, request, isKept: true, time).CutAsync(cancellationToken);
-        StoredSnapshot[] kept = await cut.KeepAsync(isScheduled, cancellationToken);
-        return [.. cut.Members.Zip(
-            kept, (member, stored) => new FoundSnapshot(member.SourceReplica, stored).View)];
+        CommandException? failure = null;
+        foreach ((NodeRecord node, StoredSnapshot stored) in
+            found.Copies.OrderBy(copy => copy.Node.Id != cluster.Node.Identity.Node))
+        {
+            try
+            {
+                HoldFacts hold = await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Open, stored.Id, cancellationToken);
+                return ViewOf(request, node, hold, stored.Record.TakenAt, stored.Record.Consistency);
+            }
+            catch (CommandException refusal)
+            {
+                failure ??= refusal;
+            }
+        }
+
+        throw failure ?? (found.ViewIn(cluster.Metadata.State).Copies is [_, ..] copies
+            ? new CommandException(ExitCode.TimedOut,
+                $"snapshot {found.Title} is on no node that answers; it may be on " +
+                string.Join(" or ", copies.Select(copy => copy.Node)))
+            : new CommandException(ExitCode.NotFound, SnapshotCopies.Lost(found.Title)));
     }
 
+    private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
+        SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken, bool mustBeUnused = false)
+    {
+        var planner = new SnapshotPlanner(cluster, request, isKept: true, time);
+        SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
+        if (mustBeUnused && cut.Members.FirstOrDefault(member => !member.IsUnused) is { } used)
+        {
+            await cut.DiscardAsync();
+            throw new CommandException(ExitCode.Busy, $"volume {used.Volume.Name} was attached meanwhile");
+        }
+
+        FoundCopy[][] kept = await cut.KeepAsync(isScheduled, request.Copies, cancellationToken);
+        NewSnapshot[] made = [.. kept.Select(copies => new NewSnapshot(
+            copies[0].Stored.Record.Replica.Volume,
+            copies[0].Stored.Record.ToSnapshot(copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)])))];
+        if (planner.IsReplicated && await TryRecordAsync(made, cut))
+        {
+            await Task.WhenAll(made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
+        }
+
+        ClusterState state = cluster.Metadata.State;
+        return [.. made.Zip(kept, (one, copies) => new FoundSnapshot(
+            state.VolumeWithId(one.Volume) ??
+                throw new CommandException(ExitCode.NotFound, "the volume was deleted meanwhile"),
+            state.Snapshot(new(one.Volume, one.Snapshot.Id)) ?? one.Snapshot, copies).ViewIn(state))];
+    }
+
+    // Without a metadata leader, the nodes that have the copies record them later.
+    private async Task<bool> TryRecordAsync(NewSnapshot[] made, SnapshotCoordinator cut)
+    {
+        try
+        {
+            return cluster.Metadata.Leader is not null && await cluster.ExecuteAsync(
+                new RecordSnapshots(made, IsAdoption: false), CancellationToken.None) is not null;
+        }
+        catch (MetadataException)
+        {
+            return false;
+        }
+        catch (CommandException)
+        {
+            await cut.DiscardAsync();
+            throw;
+        }
+    }
+
+    // A replica that has missed the cut copies the snapshot, unless it is away or has no room.
+    private async Task AwaitSafeAsync(SnapshotKey key, CancellationToken cancellationToken)
+    {
+        while (cluster.Metadata.State is var state && state.VolumeWithId(key.Volume) is { } volume &&
+            state.Snapshot(key)?.IsSafe(state, volume) == false &&
+            await cluster.PendingCopiesAsync(volume, cancellationToken) > 0)
+        {
+            await Task.Delay(s_lookPause, time, cancellationToken);
+        }
+
+        _ = await cluster.NewestAsync(cancellationToken);
+    }
+
+    // The nodes would delete their copies by themselves, but the room is to be free when this returns.
     private async Task DeleteAsync(
         string volume, string name, bool sparesRead, CancellationToken cancellationToken)
     {
         FoundSnapshot found = await FindAsync(volume, name, cancellationToken);
-        _ = await cluster.Node.Rpcs.AskAsync(
-            found.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(found.Stored.Id, sparesRead),
-            cancellationToken);
-    }
-
-    // All nodes are asked, because one may have snapshots beside an orphan. But a node without a
-    // replica of the volume must not put its list in doubt.
-    private async Task<SnapshotInventory> ShelvesAsync(string? volume, CancellationToken cancellationToken)
-    {
-        (ClusterState state, _) = await cluster.NewestAsync(cancellationToken);
-        VolumeRecord? record = volume is null ? null : VolumeIn(state, volume);
-        SnapshotInventory inventory =
-            await SnapshotInventory.AskAsync(cluster, state, record?.Id, _ => true, cancellationToken);
-        return record is null ? inventory : inventory with
+        if (sparesRead && found.Copies.Any(copy => copy.Stored.IsRead))
         {
-            Unanswered = [.. inventory.Unanswered.Where(
-                node => record.Replicas.Any(replica => state.Node(replica.Node)?.Name == node))],
-        };
+            throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
+        }
+
+        _ = found.IsRecorded ? await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken) : null;
+        await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
+            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead), cancellationToken))))
+            .ConfigureAwait(found.IsRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
     }
 
-    // A name may have been given again while the node of its first snapshot was away. It means the newer.
-    private async Task<FoundSnapshot> FindAsync(
-        string volume, string name, CancellationToken cancellationToken)
-    {
-        SnapshotInventory inventory = await ShelvesAsync(volume, cancellationToken);
-        return inventory.All.LastOrDefault(one => one.Record.Name == name) ??
-            throw (inventory.Unanswered is []
-            ? new CommandException(ExitCode.NotFound,
-                $"there is no snapshot {volume}@{name}; see 'qublk snapshot list {volume}'")
-            : new CommandException(ExitCode.TimedOut,
-                $"snapshot {volume}@{name} is on no node that answers; it may be on " +
-                string.Join(" or ", inventory.Unanswered)));
-    }
+    private async Task<FoundSnapshot> FindAsync(string volume, string name, CancellationToken cancellationToken) =>
+        (await SnapshotInventory.OfAsync(cluster, volume, cancellationToken)).Required(volume, name);
 }

@@ -31,13 +31,13 @@ internal sealed record Candidate(uint Replica, string Node)
     public DateTimeOffset? NewestAt { get; init; }
 }
 
-/// <summary>The replica that takes a snapshot, or why none does.</summary>
-/// <param name="SourceReplica">The replica; null for none.</param>
+/// <summary>The replicas that take a snapshot, or why none does.</summary>
+/// <param name="Sources">The best first.</param>
 /// <param name="Problem">What stands against each replica; empty if there is a source replica.</param>
-/// <param name="MayPass">Whether a replica only has to get in sync.</param>
-internal sealed record SourceReplicaVerdict(Candidate? SourceReplica, string Problem, bool MayPass);
+/// <param name="MayPass">Whether a further replica only has to get in sync.</param>
+internal sealed record SourceReplicaVerdict(IReadOnlyList<Candidate> Sources, string Problem, bool MayPass);
 
-/// <summary>Chooses the replica that takes a snapshot.</summary>
+/// <summary>Chooses the replicas that take a snapshot.</summary>
 /// <param name="Candidates">The voting replicas. Of equally good ones the first is chosen.</param>
 /// <param name="WriteQuorum">W.</param>
 internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, int WriteQuorum)
@@ -53,8 +53,13 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
     /// <summary>Whether the host's own replica may take it, if no other can.</summary>
     public bool AllowsHost { get; init; }
 
-    /// <summary>The only node that may take it; null for any.</summary>
+    /// <summary>A node that must take it; null for any.</summary>
     public string? Node { get; init; }
+
+    /// <summary>
+    /// How many replicas take a snapshot that the metadata records; null for one copy that it does not.
+    /// </summary>
+    public int? Copies { get; init; }
 
     // So that disks that snapshots have filled do not cost the quorum.
     private int MostKeepers => Math.Max(1, Candidates.Count - WriteQuorum);
@@ -66,32 +71,34 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
         Candidate[] asked = [.. Candidates.Where(one => Node is null || one.Node == Node)];
         if (asked.Length == 0)
         {
-            return new(null, $"node {Node} has no voting replica of it; use one of " +
+            return new([], $"node {Node} has no voting replica of it; use one of " +
                 string.Join(", ", Candidates.Select(one => one.Node)), MayPass: false);
         }
 
         // Free room is not compared: two coordinators should choose alike, so that a name is given once.
-        Candidate? best = asked.Where(one => ObstacleOf(one) is null)
-            .OrderBy(one => one.RoomBytes <= 0)
+        Candidate[] best = [.. Candidates.Where(one => ObstacleOf(one) is null)
+            .OrderBy(one => !asked.Contains(one))
+            .ThenBy(one => one.RoomBytes <= 0)
             .ThenBy(one => one.IsOfHost)
             .ThenBy(one => IsKept && one.RoomBytes < one.AllocatedBytes)
             .ThenByDescending(one => IsKept ? one.NewestAt : null)
-            .FirstOrDefault();
-        return best is not null ? new(best, "", MayPass: false) : new(
-            null, string.Join("; ", asked.Select(one => $"the replica on {one.Node} {ObstacleOf(one)}")),
-            asked.Any(one => ObstacleOf(one) == Behind));
+            .Take(Copies ?? 1)];
+        return best is [var first, ..] && asked.Contains(first)
+            ? new(best, "", best.Length < Copies && Candidates.Any(one => ObstacleOf(one) == Behind))
+            : new([], string.Join("; ", asked.Select(one => $"the replica on {one.Node} {ObstacleOf(one)}")),
+                asked.Any(one => ObstacleOf(one) == Behind));
     }
 
     private string? ObstacleOf(Candidate one) => one switch
     {
         { IsOld: true } => "is served by a release without snapshots (see 'qublk upgrade plan')",
         { RoomBytes: null } => "does not answer",
-        { NewestAt: null } when IsKept && Keepers.Count() >= MostKeepers =>
+        { NewestAt: null } when IsKept && Copies is null && Keepers.Count() >= MostKeepers =>
             $"may keep none while {Phrase.And(Keepers.Select(keeper => keeper.Node))} " +
             $"{(Keepers.Count() == 1 ? "has" : "have")} snapshots of this volume",
-        { IsOfHost: true } when !AllowsHost =>
+        { IsOfHost: true } when !AllowsHost && Copies is null =>
             "is on the volume's host, whose writes it would slow (allow that with --local)",
-        { IsLeaving: true } when IsKept => "is about to be removed",
+        { IsLeaving: true } when IsKept && Copies is null => "is about to be removed",
         { IsDamaged: true } => $"has damaged blocks (repair them with 'qublk volume scrub {Volume}')",
         { RoomBytes: <= 0 } when IsKept => // A temporary cut needs none until the volume is written.
             $"has no room ({one.Shortage ?? "its disk is nearly full, or its snapshots have their share"})",

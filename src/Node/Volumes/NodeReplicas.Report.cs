@@ -39,6 +39,10 @@ internal sealed partial class NodeReplicas
         };
     }
 
+    /// <summary>Whether a replica is open, and misses nothing.</summary>
+    public async Task<bool> IsWholeAsync(ReplicaName name) => FindServed(name) is var (seat, replica, _) &&
+        await seat.Home.Loop.InvokeAsync(() => replica is { IsOpen: true, MissingRegions: 0 });
+
     /// <summary>The counters of the replicas that are served.</summary>
     public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>
     [

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -72,12 +73,14 @@ internal sealed partial class NodeReplicas
     /// <exception cref="CommandException">
     /// There is not enough free space, or a different replica is at that path; nothing was changed.
     /// </exception>
-    public async Task MakeAsync(PeerReplicaRequest request, NodeDisk disk)
+    /// <param name="original">The snapshot that it is a clone of; null for none.</param>
+    public async Task MakeAsync(PeerReplicaRequest request, NodeDisk disk, SavedImage? original)
     {
         // Files of that name on another disk are an earlier replica's too.
         NodeDisk? holder = await Task.Run(() => Disks.All.FirstOrDefault(one => HasFiles(one, request.Name)));
         await (disk.IsReadable
-            ? disk.ChangeAsync(() => MakeInTurnAsync(request, disk, ImageOn(holder ?? disk, request.Name)))
+            ? disk.ChangeAsync(
+                () => MakeInTurnAsync(request, disk, ImageOn(holder ?? disk, request.Name), original))
             : throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has failed"));
     }
 
@@ -130,13 +133,15 @@ internal sealed partial class NodeReplicas
         ImageOn(disk, name) is var image &&
         (File.Exists(image) || File.Exists(ReplicaFormat.MetadataPath(image)));
 
-    private static void Format(string image, PeerReplicaRequest request, ReplicaIdentity identity)
+    private static void Format(
+        string image, PeerReplicaRequest request, ReplicaIdentity identity, SavedImage? original)
     {
         // Files left by an earlier attempt are not a complete replica.
         ReplicaFormat.Remove(image);
         _ = ReplicaFormat.Create(image, new ReplicaFormatOptions
         {
             Identity = identity,
+            CloneOf = original,
             Content = request.IsFirst ? ImageContent.New : ImageContent.Replacement,
             SizeBytes = request.SizeBytes,
             LogicalBlockBytes = request.BlockBytes,
@@ -159,7 +164,8 @@ internal sealed partial class NodeReplicas
         where replica.Node == _directory.Identity!.Node
         select (volume, replica);
 
-    private async Task MakeInTurnAsync(PeerReplicaRequest request, NodeDisk disk, string image)
+    private async Task MakeInTurnAsync(
+        PeerReplicaRequest request, NodeDisk disk, string image, SavedImage? original)
     {
         ReplicaIdentity identity = IdentityOf(request, _metadata.State);
         Superblock? there = await Task.Run(() => ReplicaStore.TryReadSuperblock(image));
@@ -187,7 +193,7 @@ internal sealed partial class NodeReplicas
             await Task.Run(() =>
             {
                 _room.RequireFor(_metadata.State, disk, request);
-                Format(image, request, identity);
+                Format(image, request, identity, original);
             });
         }
 

@@ -1,13 +1,14 @@
+using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>
-/// The daemon's own write or flush, to a volume that is being filled. On the loop's thread.
-/// </summary>
+/// <summary>The daemon's own request to a volume that is being filled. On the loop's thread.</summary>
 /// <param name="gone">Completes when the volume is lost.</param>
-internal sealed class OwnRequest(LocalWriter local, Task gone, long offsetBytes, ReadOnlyMemory<byte> bytes)
+/// <param name="bytes">What is written or read; empty for other operations.</param>
+internal sealed class OwnRequest(
+    LocalWriter local, Task gone, BlockOperation operation, ByteRange range, Memory<byte> bytes)
     : IPayloadWaiter, IBlockCompletion
 {
     private readonly TaskCompletionSource<BlockStatus> _ended =
@@ -43,16 +44,21 @@ internal sealed class OwnRequest(LocalWriter local, Task gone, long offsetBytes,
             return false;
         }
 
-        bytes.Span.CopyTo(_memory.Span);
-        BlockOperation operation = bytes.IsEmpty ? BlockOperation.Flush : BlockOperation.Write;
+        (operation == BlockOperation.Write ? bytes.Span : []).CopyTo(_memory.Span);
         local.Switch!.Submit(
-            new BlockRequest(operation, BlockRequestFlags.None, offsetBytes, bytes.Length, _memory, 0),
+            new BlockRequest(
+                operation, BlockRequestFlags.None, range.OffsetBytes, (int)range.LengthBytes, _memory, 0),
             this);
         return true;
     }
 
     public void OnBlockCompleted(ulong token, BlockStatus status)
     {
+        if (operation == BlockOperation.Read && !Ended.IsCompleted)
+        {
+            _memory.Span[..bytes.Length].CopyTo(bytes.Span);
+        }
+
         if (!bytes.IsEmpty)
         {
             _pool!.Return(_memory);

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
@@ -26,6 +27,7 @@ internal sealed partial class ServedVolume : IDisposable
     private readonly VolumeHandover _handover;
     private Task _following = Task.CompletedTask;
     private Task _standbyStart = Task.CompletedTask;
+    private long _filledBytes;
     private bool _isResumed;
     private bool _isHookDue;
 
@@ -63,6 +65,9 @@ internal sealed partial class ServedVolume : IDisposable
     /// <exception cref="CommandException">It has none now.</exception>
     public ClusterVolumeTarget Writer => _local.Target ?? throw new CommandException(
         ExitCode.Busy, $"volume {Name} is not served now; see 'qublk volume explain {Name}'");
+
+    /// <summary>What the daemon itself has written, or begun to.</summary>
+    public long FilledBytes => Volatile.Read(ref _filledBytes);
 
     /// <summary>Its counters; null before its writer exists.</summary>
     public VolumeCounters? Counters =>
@@ -170,6 +175,7 @@ internal sealed partial class ServedVolume : IDisposable
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },
+            FilledBytes = FilledBytes > 0 ? FilledBytes : null,
         };
     }
 
@@ -196,14 +202,16 @@ internal sealed partial class ServedVolume : IDisposable
     /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
     public Task<int> ReserveExportAsync() => _frontends.ReserveExportAsync();
 
-    /// <summary>Writes whole blocks, up to 1 MiB, as a frontend would; no bytes make it a flush.</summary>
-    /// <param name="offsetBytes">Start; the caller has checked the range.</param>
+    /// <summary>Submits a request for whole blocks, up to 1 MiB, as a frontend would.</summary>
+    /// <param name="range">The caller has checked it.</param>
     /// <param name="bytes">Not used once the task has ended.</param>
     /// <param name="limit">The longest wait; a volume without a quorum holds its requests for ever.</param>
-    public async Task<BlockStatus> FillAsync(
-        long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit, CancellationToken cancellationToken)
+    public async Task<BlockStatus> SubmitAsync(
+        BlockOperation operation, ByteRange range, Memory<byte> bytes, TimeSpan limit,
+        CancellationToken cancellationToken)
     {
-        var request = new OwnRequest(_local, Gone, offsetBytes, bytes);
+        _ = Interlocked.Add(ref _filledBytes, operation == BlockOperation.Read ? 0 : range.LengthBytes);
+        var request = new OwnRequest(_local, Gone, operation, range, bytes);
         await _local.Loop.InvokeAsync(request.Start);
         await ((Task)Task.WhenAny(request.Ended, Gone)).WaitAsync(limit, _host.Time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -111,7 +111,8 @@ internal sealed class SpaceReservations(
     {
         var name = new ReplicaName(volume.Id, replica.Id);
         return imageOf(name) is { } image
-            ? Math.Max(0, SizeOf(name, volume) - survey.AllocatedBytes.GetValueOrDefault(image))
+            ? Math.Max(0, SizeOf(name, volume) -
+                Math.Max(0, survey.AllocatedBytes.GetValueOrDefault(image) - replica.SharedBytes))
             : volume.Standing == VolumeStanding.Creating && comesFirst(volume)
             ? volume.Configuration.SizeBytes : 0;
     }

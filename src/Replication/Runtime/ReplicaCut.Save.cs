@@ -11,17 +11,11 @@ namespace Ublk.Replication.Runtime;
 /// </content>
 public sealed partial class ReplicaCut
 {
-    // A step keeps writes out of the image; this one has 4096 extents at most.
-    private const long CloneBytes = 16 << 20;
-
-    // Unsynced bytes of the copy would delay the replica's own syncs on the same filesystem.
-    private const long SyncBytes = 16 << 20;
-
-    private const int Grain = StoreFormat.GrainBytes;
-
-    // Once a file shares blocks, XFS takes direct writes only in whole blocks of its own.
-    private bool MayClone =>
-        !_driver.Replica.Image.IsDirect || BlockBytes >= _driver.Replica.Image.PhysicalBlockBytes;
+    /// <summary>
+    /// An earlier snapshot on the same disk, with sound checksums; null for none. If the cut can be cloned,
+    /// saving reads only what has changed since.
+    /// </summary>
+    public SavedImage? Predecessor { get; set; }
 
     /// <summary>
     /// Saves the cut, for <see cref="SavedImage"/>. The files are synced, or deleted on failure.
@@ -31,164 +25,53 @@ public sealed partial class ReplicaCut
     /// <param name="hasRoom">Asked before that many bytes are written; false ends the saving.</param>
     /// <param name="cancellationToken">Ends the saving.</param>
     /// <exception cref="IOException">The cut was dropped, or a file cannot be written.</exception>
-    public async Task<SaveMethod> SaveAsync(
+    public Task<SaveMethod> SaveAsync(
         string imagePath, string versionsPath, Func<long, bool> hasRoom, BackgroundPace pace,
         CancellationToken cancellationToken)
     {
-        string sumsPath = SnapshotChecksums.PathOf(versionsPath);
-        try
-        {
-            Store(imagePath, []);
-            using FileHandle file = FileHandle.Open(imagePath, FileAccess.ReadWrite);
-            Check(file.Truncate(SizeBytes), "extend");
-            long cloned = MayClone ? await CloneAsync(file, cancellationToken).ConfigureAwait(false) : 0;
-            Action<long, ReadOnlyMemory<byte>> copy = CopierTo(file, cloned, hasRoom);
-            if (cloned == 0 || _driver.Replica.Files.HasChecksums)
-            {
-                // A clone shares corrupt blocks like any others; only a read checks them.
-                await ReadAllAsync(sumsPath, cloned == 0 ? copy : null, pace, cancellationToken)
-                    .ConfigureAwait(false);
-            }
+        bool mayClone = _driver.Replica.MayShareBlocks;
+        List<ByteRange>? changed = Predecessor is null ? null : _table.ChangedSince(Predecessor.Mark);
+        return SnapshotWriter.CreateAsync(
+            imagePath, versionsPath, _table, mayClone && changed is not null ? Predecessor : null, hasRoom,
+            WriteAsync);
 
-            if (cloned > 0)
+        async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
+        {
+            bool isCloned = mayClone && await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
+            IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
+            if (isCloned)
             {
+                long cloned = SnapshotWriter.ClonedOf(SizeBytes);
                 List<ByteRange> rest = DataRanges.Union(
                     await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false),
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
-                await ReadEachAsync(rest, copy, pace, cancellationToken).ConfigureAwait(false);
+                await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
 
-            Check(file.Sync(), "sync");
-            Store(versionsPath, VersionsFile.Encode(_table));
-            return cloned == 0 ? SaveMethod.Copy : SaveMethod.Reflink;
-        }
-        catch
-        {
-            File.Delete(imagePath);
-            File.Delete(versionsPath);
-            File.Delete(sumsPath);
-            throw;
+            writer.ClearSums(hasSums ? changed! : []);
+            await this.ReadEachAsync(
+                hasSums && isCloned ? DataRanges.Common(data, changed!) : data,
+                isCloned ? writer.Sum : (ImageReading.Use)writer.Put + writer.Sum, pace, cancellationToken)
+                .ConfigureAwait(false);
+            return isCloned ? SaveMethod.Reflink : SaveMethod.Copy;
         }
     }
 
-    private static void Store(string path, byte[] bytes)
+    // False if the filesystem cannot clone, or there is nothing to clone.
+    private async Task<bool> CloneAsync(SnapshotWriter writer, CancellationToken cancellationToken)
     {
-        using FileStream file = Create(path);
-        file.Write(bytes);
-        file.Flush(flushToDisk: true);
-    }
-
-    private static void Check(int result, string verb)
-    {
-        if (result < 0)
-        {
-            throw new SnapshotException($"cannot {verb} the snapshot's file: {Errno.Describe(result)}");
-        }
-    }
-
-    // Returns the offset below which all written regions are cloned; 0 if the filesystem cannot clone.
-    private async Task<long> CloneAsync(FileHandle file, CancellationToken cancellationToken)
-    {
-        long end = SizeBytes / Grain * Grain;
         bool isPossible = false;
-        foreach (ByteRange piece in DataRanges.Pieces(_table.Written(), CloneBytes))
+        foreach (ByteRange step in SnapshotWriter.StepsOf(_table.Written(), SizeBytes))
         {
             cancellationToken.ThrowIfCancellationRequested();
-            long length = Math.Min(piece.EndBytes, end) - piece.OffsetBytes;
-            if (length <= 0)
+            if (!await UseImageAsync(image => writer.TryClone(image, step)).ConfigureAwait(false))
             {
-                break;
+                return isPossible ? throw new SnapshotException("the filesystem has stopped cloning") : false;
             }
 
-            int result = await UseImageAsync(image => file.CloneFrom(image, piece.OffsetBytes, length))
-                .ConfigureAwait(false);
-            if (!isPossible && FileExtents.IsNotSupported(result))
-            {
-                break;
-            }
-
-            Check(result, "clone the image into");
             isPossible = Problem is null ? true : throw Dropped();
         }
 
-        return isPossible ? end : 0;
-    }
-
-    // Reads all data of the cut, and stores its checksums.
-    private async Task ReadAllAsync(
-        string sumsPath, Action<long, ReadOnlyMemory<byte>>? use, BackgroundPace pace,
-        CancellationToken cancellationToken)
-    {
-        Store(sumsPath, []);
-        using FileHandle sums = FileHandle.Open(sumsPath, FileAccess.ReadWrite);
-        Check(sums.Truncate(SnapshotChecksums.LengthOf(SizeBytes)), "extend");
-        IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
-        await ReadEachAsync(data, Use, pace, cancellationToken).ConfigureAwait(false);
-        Check(sums.Sync(), "sync");
-
-        void Use(long offsetBytes, ReadOnlyMemory<byte> bytes)
-        {
-            use?.Invoke(offsetBytes, bytes);
-            Check(SnapshotChecksums.Write(sums, offsetBytes, bytes.Span), "write");
-        }
-    }
-
-    private async Task ReadEachAsync(
-        IReadOnlyList<ByteRange> ranges, Action<long, ReadOnlyMemory<byte>> use, BackgroundPace pace,
-        CancellationToken cancellationToken)
-    {
-        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
-        foreach (ByteRange piece in DataRanges.Pieces(ranges, buffer.Length))
-        {
-            Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
-            await pace.RunAsync(
-                async () =>
-                {
-                    await ReadAsync(piece.OffsetBytes, bytes, cancellationToken).ConfigureAwait(false);
-                    use(piece.OffsetBytes, bytes);
-                },
-                cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private static Action<long, ReadOnlyMemory<byte>> CopierTo(
-        FileHandle file, long clonedBytes, Func<long, bool> hasRoom)
-    {
-        long unsynced = 0;
-        return (offsetBytes, bytes) =>
-        {
-            for (int at = 0; at < bytes.Length; at += Grain)
-            {
-                ReadOnlySpan<byte> grain = bytes.Span.Slice(at, Math.Min(Grain, bytes.Length - at));
-                long offset = offsetBytes + at;
-                if (grain.ContainsAnyExcept((byte)0))
-                {
-                    Write(file, offset, grain, hasRoom);
-                    unsynced += grain.Length;
-                }
-                else if (offset < clonedBytes)
-                {
-                    Check(file.Zero(offset, grain.Length), "zero a part of");
-                }
-            }
-
-            if (unsynced >= SyncBytes)
-            {
-                Check(file.Sync(), "sync");
-                unsynced = 0;
-            }
-        };
-    }
-
-    private static void Write(
-        FileHandle file, long offsetBytes, ReadOnlySpan<byte> bytes, Func<long, bool> hasRoom)
-    {
-        if (!hasRoom(bytes.Length))
-        {
-            throw new SnapshotException("the room for snapshots on the replica's disk is used up");
-        }
-
-        int result = file.WriteAt(bytes, offsetBytes);
-        Check(result >= 0 && result < bytes.Length ? -Errno.ENOSPC : result, "write");
+        return isPossible;
     }
 }

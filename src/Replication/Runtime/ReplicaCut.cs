@@ -111,18 +111,12 @@ public sealed partial class ReplicaCut : IFrozenImage
         }
     }
 
-    private static FileStream Create(string path) => new(path, new FileStreamOptions
-    {
-        Mode = FileMode.Create, Access = FileAccess.Write,
-        UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-    });
-
     // Without a name, it cannot outlast this process. Without the page cache, a failed write is seen at once.
     private static BlockImage OpenSide(string path)
     {
         try
         {
-            Create(path).Dispose();
+            SnapshotWriter.Create(path, []).Dispose();
             try
             {
                 return BlockImage.Open(path, readOnly: false, DirectMode.Auto);

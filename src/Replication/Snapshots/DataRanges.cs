@@ -1,15 +1,16 @@
+using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;
 
-/// <summary>Finds the parts of an image that may hold data.</summary>
-internal static class DataRanges
+/// <summary>Computes with ascending ranges of an image.</summary>
+public static class DataRanges
 {
     private const long Grain = StoreFormat.GrainBytes;
 
     /// <summary>Leaves out the grains that are holes in a file.</summary>
-    public static List<ByteRange> Stored(FileHandle file, IEnumerable<ByteRange> ranges)
+    internal static List<ByteRange> Stored(FileHandle file, IEnumerable<ByteRange> ranges)
     {
         List<ByteRange> stored = [];
 
@@ -51,21 +52,64 @@ internal static class DataRanges
         return both;
     }
 
-    /// <summary>What remains of ascending ranges without some ascending parts of them.</summary>
-    public static IEnumerable<ByteRange> Without(List<ByteRange> ranges, List<ByteRange> parts)
+    /// <summary>What is in the first list, and not in the second.</summary>
+    public static IEnumerable<ByteRange> Without(IEnumerable<ByteRange> ranges, IEnumerable<ByteRange> parts)
     {
-        int next = 0;
+        using IEnumerator<ByteRange> part = parts.GetEnumerator();
+        bool hasPart = part.MoveNext();
         foreach (ByteRange range in ranges)
         {
             long at = range.OffsetBytes;
-            for (; next < parts.Count && parts[next].OffsetBytes < range.EndBytes; next++)
+            for (; hasPart && part.Current.OffsetBytes < range.EndBytes; hasPart = part.MoveNext())
             {
-                yield return new ByteRange(at, parts[next].OffsetBytes - at);
-                at = parts[next].EndBytes;
+                if (part.Current.OffsetBytes > at)
+                {
+                    yield return new ByteRange(at, part.Current.OffsetBytes - at);
+                }
+
+                at = Math.Max(at, part.Current.EndBytes);
+                if (at > range.EndBytes)
+                {
+                    break;
+                }
             }
 
-            yield return new ByteRange(at, range.EndBytes - at);
+            if (at < range.EndBytes)
+            {
+                yield return new ByteRange(at, range.EndBytes - at);
+            }
         }
+    }
+
+    /// <summary>What is in both lists.</summary>
+    public static IEnumerable<ByteRange> Common(IReadOnlyList<ByteRange> one, IEnumerable<ByteRange> other) =>
+        Without(one, Without(one, other));
+
+    /// <summary>The runs of 4 KiB blocks that must be written to turn some bytes into others.</summary>
+    /// <param name="found">As long as the wanted bytes; empty if they are unknown.</param>
+    public static List<(int Start, int Length, bool IsZeros)> Differences(
+        ReadOnlySpan<byte> wanted, ReadOnlySpan<byte> found)
+    {
+        List<(int Start, int Length, bool IsZeros)> runs = [];
+        for (int at = 0; at < wanted.Length; at += BlockChecksum.BlockBytes)
+        {
+            ReadOnlySpan<byte> block =
+                wanted.Slice(at, Math.Min(BlockChecksum.BlockBytes, wanted.Length - at));
+            if (found.IsEmpty || !found[at..].StartsWith(block))
+            {
+                bool isZeros = !block.ContainsAnyExcept((byte)0);
+                if (runs is [.., var last] && last.Start + last.Length == at && last.IsZeros == isZeros)
+                {
+                    runs[^1] = last with { Length = last.Length + block.Length };
+                }
+                else
+                {
+                    runs.Add((at, block.Length, isZeros));
+                }
+            }
+        }
+
+        return runs;
     }
 
     /// <summary>Splits ranges into pieces of a limited length.</summary>
@@ -81,7 +125,7 @@ internal static class DataRanges
     }
 
     /// <summary>Refuses a read that <see cref="IFrozenImage.ReadAsync"/> does not allow.</summary>
-    public static void CheckRead(IFrozenImage image, long offsetBytes, int lengthBytes)
+    internal static void CheckRead(IFrozenImage image, long offsetBytes, int lengthBytes)
     {
         if (offsetBytes < 0 || lengthBytes is <= 0 or > IFrozenImage.MaxReadBytes ||
             offsetBytes > image.SizeBytes - lengthBytes || offsetBytes % image.BlockBytes != 0 ||

@@ -4,15 +4,16 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Snapshots;
 
 /// <summary>A kept snapshot: a raw image, the versions of its regions, and usually checksums.</summary>
-public sealed class SavedImage : IFrozenImage
+public sealed partial class SavedImage : IFrozenImage
 {
     private readonly string _path;
     private readonly FileHandle _file;
     private readonly ChangeTable _table;
+    private readonly string _sumsPath;
     private FileHandle? _sums;
 
-    private SavedImage(string path, FileHandle file, ChangeTable table) =>
-        (_path, _file, _table) = (path, file, table);
+    private SavedImage(string path, string sumsPath, ChangeTable table) =>
+        (_path, _sumsPath, _file, _table) = (path, sumsPath, FileHandle.Open(path, FileAccess.Read), table);
 
     /// <inheritdoc/>
     public long SizeBytes => _table.SizeBytes;
@@ -23,16 +24,20 @@ public sealed class SavedImage : IFrozenImage
     /// <inheritdoc/>
     public ChangeMark Mark => _table.Mark;
 
+    internal ChangeTable Table => _table;
+
+    internal FileHandle? Sums => _sums;
+
     /// <summary>Opens a snapshot's files for reading.</summary>
     /// <exception cref="IOException">A file is missing or damaged.</exception>
     public static SavedImage Open(string imagePath, string versionsPath)
     {
         ChangeTable table = VersionsFile.Decode(File.ReadAllBytes(versionsPath), versionsPath);
-        var image = new SavedImage(imagePath, FileHandle.Open(imagePath, FileAccess.Read), table);
+        string sums = SnapshotChecksums.PathOf(versionsPath);
+        var image = new SavedImage(imagePath, sums, table);
         try
         {
-            string sums = SnapshotChecksums.PathOf(versionsPath);
-            image._sums = File.Exists(sums) ? FileHandle.Open(sums, FileAccess.Read) : null;
+            image._sums = Path.Exists(sums) ? FileHandle.Open(sums, FileAccess.Read) : null;
             return image.UseFile(_ => image);
         }
         catch
@@ -53,7 +58,7 @@ public sealed class SavedImage : IFrozenImage
 
     /// <inheritdoc/>
     public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
-        Task.Run<IReadOnlyList<ByteRange>>(() => UseFile(Data), cancellationToken);
+        Task.Run<IReadOnlyList<ByteRange>>(Data, cancellationToken);
 
     /// <inheritdoc/>
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
@@ -91,22 +96,22 @@ public sealed class SavedImage : IFrozenImage
         }
     }
 
-    // Nobody reads the holes, so they are checked here.
-    private List<ByteRange> Data(FileHandle file)
+    // Nobody reads the holes, so one that should hold data is listed, and its reader learns of the damage.
+    private List<ByteRange> Data() => UseFile(file =>
     {
         List<ByteRange> written = _table.Written(), stored = DataRanges.Stored(file, written);
-        foreach (ByteRange hole in DataRanges.Pieces(
-            _sums is null ? [] : DataRanges.Without(written, stored), IFrozenImage.MaxReadBytes))
-        {
-            Verify(hole, default);
-        }
+        return DataRanges.Union(
+            stored,
+            DataRanges.Pieces(DataRanges.Without(written, stored), IFrozenImage.MaxReadBytes)
+                .Where(hole => DamageIn(hole, default) is not null));
+    });
 
-        return stored;
-    }
+    private long? DamageIn(ByteRange range, ReadOnlyMemory<byte> bytes) =>
+        _sums?.WhileOpen(sums => SnapshotChecksums.FindDamage(sums, range, bytes.Span));
 
     private void Verify(ByteRange range, ReadOnlyMemory<byte> bytes)
     {
-        if (_sums?.WhileOpen(sums => SnapshotChecksums.FindDamage(sums, range, bytes.Span)) is { } block)
+        if (DamageIn(range, bytes) is { } block)
         {
             throw new SnapshotException(
                 $"the snapshot is damaged: the block at {block} of {_path} does not match its checksum");

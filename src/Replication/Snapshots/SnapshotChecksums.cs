@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Security.Cryptography;
 using Ublk.Replication.Replica;
 using Ublk.Uring.Native;
 
@@ -28,6 +29,43 @@ internal static class SnapshotChecksums
 
         int result = sums.WriteAt(made, LengthOf(offsetBytes));
         return result == made.Length ? 0 : result < 0 ? result : -Errno.ENOSPC;
+    }
+
+    /// <summary>The stored checksums, without the pages of 4 KiB that have only those of zeros.</summary>
+    /// <returns>Each page with its offset in the file; it is valid until the next one.</returns>
+    public static IEnumerable<(long OffsetBytes, ReadOnlyMemory<byte> Bytes)> Pages(
+        FileHandle sums, long imageBytes)
+    {
+        byte[] page = new byte[Block];
+        foreach ((long offset, long length) in
+            DataRanges.Pieces(DataRanges.Stored(sums, [new(0, LengthOf(imageBytes))]), Block))
+        {
+            Memory<byte> bytes = page.AsMemory(0, (int)length);
+            if (sums.ReadAt(bytes.Span, offset) != length)
+            {
+                throw new SnapshotException("the checksums of the snapshot cannot be read");
+            }
+
+            if (bytes.Span.ContainsAnyExcept((byte)0))
+            {
+                yield return (offset, bytes);
+            }
+        }
+    }
+
+    /// <summary>The first 128 bits of the SHA-256 of the pages, each after its offset.</summary>
+    public static string DigestOf(FileHandle sums, long imageBytes)
+    {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        Span<byte> number = stackalloc byte[sizeof(long)];
+        foreach ((long offset, ReadOnlyMemory<byte> bytes) in Pages(sums, imageBytes))
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(number, offset);
+            hash.AppendData(number);
+            hash.AppendData(bytes.Span);
+        }
+
+        return Convert.ToHexStringLower(hash.GetHashAndReset().AsSpan(0, 16));
     }
 
     /// <summary>The offset of the first block that fails its checksum, or has none; else null.</summary>

@@ -1,3 +1,4 @@
+using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -47,6 +48,12 @@ public sealed record ReplicaFormatOptions
     /// <summary>The claim of an imported image; its sequence becomes the version of all regions.</summary>
     public HistoryPoint ImportedAs { get; init; } = new(1, 1);
 
+    /// <summary>
+    /// For a new image: a snapshot with checksums on the same filesystem, whose blocks it begins with. The
+    /// replica claims them as an imported one does. Null for zeros.
+    /// </summary>
+    public SavedImage? CloneOf { get; init; }
+
     /// <summary>Overwrite the metadata of an existing replica.</summary>
     public bool Overwrite { get; init; }
 }
@@ -84,6 +91,7 @@ public static class ReplicaFormat
             ChecksumFile.Install(image);
         }
 
+        options.CloneOf?.CloneTo(image, hasChecksums ? ChecksumFile.PathOf(image) : null);
         _ = MetadataFile.Write(file, superblock, FirstStateOf(options));
 
         // The live page of an earlier replica of this image is obsolete.
@@ -274,13 +282,18 @@ public static class ReplicaFormat
     {
         var state = new MetadataState(options.SizeBytes);
         uint regions = (uint)state.Versions.Regions;
-        if (options.Content == ImageContent.Imported)
+        if (options.Content == ImageContent.Imported || options.CloneOf is not null)
         {
             HistoryPoint claim = options.ImportedAs;
             Fold(state, new EpochEntry(claim.Epoch, claim.Sequence));
             Fold(state, new DurableEntry(claim));
             Fold(state, new AppliedFloorEntry(claim));
-            Fold(state, new RegionVersionRunEntry(0, regions, claim.Sequence));
+            foreach (ByteRange range in options.CloneOf?.Table.Written() ?? [new(0, options.SizeBytes)])
+            {
+                uint first = (uint)(range.OffsetBytes / StoreFormat.RegionBytes);
+                uint count = (uint)MetadataState.RegionsOf(range.LengthBytes);
+                Fold(state, new RegionVersionRunEntry(first, count, claim.Sequence));
+            }
         }
         else if (options.Content == ImageContent.Replacement)
         {

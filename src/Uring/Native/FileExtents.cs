@@ -39,28 +39,34 @@ public static class FileExtents
     /// </summary>
     /// <param name="otherPath">The other file; it need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, string otherPath)
+    public static long BytesBeyond(string path, string otherPath) => Math.Max(
+        0, BlockImage.AllocatedBytesOf(path) - Common(path, otherPath).Sum(range => range.End - range.Start));
+
+    /// <summary>The ascending ranges in which two files have the same blocks.</summary>
+    /// <param name="otherPath">The other file; it need not exist.</param>
+    /// <exception cref="IOException">A file cannot be opened.</exception>
+    public static IEnumerable<(long Start, long End)> Common(string path, string? otherPath)
     {
         using FileHandle file = FileHandle.Open(path, FileAccess.Read);
         using FileHandle? other = File.Exists(otherPath) ? FileHandle.Open(otherPath, FileAccess.Read) : null;
         using IEnumerator<Extent> theirs = (other is null ? [] : SharedIn(other)).GetEnumerator();
-        long common = 0;
         bool hasMore = theirs.MoveNext();
         foreach (Extent own in SharedIn(file))
         {
             for (; hasMore && theirs.Current.Start < own.End; hasMore = theirs.MoveNext())
             {
                 (long start, long end, long shift) = theirs.Current;
-                long overlap = Math.Min(end, own.End) - Math.Max(start, own.Start);
-                common += shift == own.Shift ? Math.Max(0, overlap) : 0;
+                if (shift == own.Shift && end > own.Start)
+                {
+                    yield return (Math.Max(start, own.Start), Math.Min(end, own.End));
+                }
+
                 if (end > own.End)
                 {
                     break;
                 }
             }
         }
-
-        return Math.Max(0, BlockImage.AllocatedBytesOf(path) - common);
     }
 
     // Ascending. A filesystem that has no map shares nothing.

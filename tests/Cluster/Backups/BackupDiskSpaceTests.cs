@@ -21,7 +21,7 @@ public sealed class BackupDiskSpaceTests
             TestNode node = cluster.Alpha;
             string mount = $"{Path.GetDirectoryName(node.Log)}/xfs";
             await using var disk = new TestDisk(mount);
-            await disk.MountXfsAsync(300);
+            await disk.MountAsync("xfs", 300);
             _ = Directory.CreateDirectory($"{mount}/replicas");
             OneNodeRepository repository = await OneNodeRepository.MakeAsync(node, "xfs/repository");
             foreach (int seed in Enumerable.Range(1, 4))

@@ -26,7 +26,7 @@ public sealed class SnapshotDiskSpaceTests
         {
             TestNode node = cluster.Alpha;
             await node.KillAsync();
-            await cluster.Disks[0].MountXfsAsync(400);
+            await cluster.Disks[0].MountAsync("xfs", 400);
             await TheShippedHookFreezesAsync(node.Data);
             await node.StartAsync();
             await cluster.JoinAsync(1);

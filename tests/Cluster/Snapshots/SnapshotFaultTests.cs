@@ -4,6 +4,7 @@ using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
@@ -15,7 +16,7 @@ namespace Ublk.Tests.Cluster.Snapshots;
 /// </summary>
 public sealed class SnapshotFaultTests
 {
-    private static readonly SnapshotRequest s_frozen = Of("db", "lost") with { Freeze = true, Node = "beta" };
+    private static readonly SnapshotRequest s_frozen = OnBeta("lost") with { Freeze = true };
 
     [Fact]
     public async Task ASnapshotIsCompleteOrAbsentAfterAnyNodeDies()
@@ -70,13 +71,15 @@ public sealed class SnapshotFaultTests
             (TestNode writer, TestNode sourceReplica) = (cluster.Alpha, cluster.Beta);
             await writer.ServeAsync(ChainLoad.Volume("db"));
             await using var load = new ChainLoad((writer, "db"));
-            _ = await load.TakeAndCheckAsync(cluster.Gamma, Of("db", "first") with { Node = "beta" });
+            _ = await load.TakeAndCheckAsync(cluster.Gamma, OnBeta("first"));
             _ = await KillAtAsync(cluster, load, writer, "side");
             Assert.True(await KillAtAsync(cluster, load, writer, "img"), "saving needs no writer");
             Assert.True(await KillAtAsync(cluster, load, writer, "versions"), "keeping needs no writer");
             _ = await KillAtAsync(cluster, load, sourceReplica, "img");
         });
     }
+
+    private static SnapshotRequest OnBeta(string name) => Of("db", name) with { Node = "beta", Copies = 1 };
 
     // Kills a daemon when the taker creates a file, and returns whether the snapshot exists afterwards.
     private static async Task<bool> KillAtAsync(
@@ -94,7 +97,7 @@ public sealed class SnapshotFaultTests
             watcher.Filter = $"*.{extension}";
             watcher.Created += (_, _) => process.Kill();
             watcher.EnableRaisingEvents = true;
-            failure = await Record.ExceptionAsync(() => asked.TakeAsync(Of("db", name)));
+            failure = await Record.ExceptionAsync(() => asked.TakeAsync(OnBeta(name)));
             _ = await victim.EndedAsync();
         }
 
@@ -139,19 +142,18 @@ public sealed class SnapshotFaultTests
         _ = await load.TakeAndCheckAsync(asked, s_frozen with { Name = "kept" });
         byte[] kept = await asked.BytesAsync("db@kept");
         string[] files = sourceReplica.SnapshotFiles();
-        _ = await asked.TakeAsync(Of("db", "torn"));
+        _ = await asked.TakeAsync(OnBeta("torn"));
         await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "db", Node = "beta" });
         await sourceReplica.KillAsync();
         Assert.Equal(
             ["beta"], (await client.CallAsync(SnapshotApi.VolumeSnapshots.For("db"), default)).Unanswered);
-        await client.CallAsync(SnapshotApi.Snapshot.For("db", "kept"), default).IsRefusedAsync(
-            ExitCode.TimedOut, "may be on beta");
+        await asked.BytesAsync("db@kept").IsRefusedAsync(ExitCode.TimedOut, "may be on beta");
 
-        // As if the daemon had died just before it wrote the record.
+        // A copy without its record is none.
         File.Delete(sourceReplica.SnapshotFiles().Except(files, StringComparer.Ordinal)
             .Single(file => Path.GetExtension(file) == ".json"));
         await sourceReplica.StartAsync();
-        Assert.Equal(["db@kept"], await asked.NamesAsync());
+        _ = await asked.TellsAsync("db", "snapshots-lost");
         AreSame(kept, await asked.BytesAsync("db@kept"));
         Assert.Contains("restarted", (await Assert.ThrowsAsync<IOException>(cut.BytesAsync)).Message);
         await Wait.UntilAsync(

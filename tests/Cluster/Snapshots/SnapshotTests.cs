@@ -4,6 +4,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
@@ -28,7 +29,7 @@ public sealed class SnapshotTests
             await UnderLoadAsync(cluster, hook);
             await InAGroupAsync(cluster);
             await DetachedAsync(cluster);
-            await GuardedAsync(cluster);
+            await KeptAsync(cluster);
             await RottenAsync(cluster);
         });
     }
@@ -53,8 +54,29 @@ public sealed class SnapshotTests
             await alpha.TakeAsync(Of("db")).IsRefusedAsync(
                 ExitCode.Busy, "its host beta runs a release without snapshots");
             AreSame(written, await alpha.BytesAsync("db@one"));
+            await GuardedAsync(cluster);
         });
     }
+
+    [Fact]
+    public Task SnapshotsOfTheSecondReleaseAreAdopted() => SnapshotCluster.RunAsync("xfs", async db =>
+    {
+        await db.ChangeAsync();
+        await db.Alpha.DoAsync("snapshot", "create", "db", "--name", "old");
+        db.Taken["old"] = [.. db.Present];
+        await db.ChangeAsync();
+        await db.Alpha.DoAsync("volume", "detach", "db");
+        foreach (TestNode node in db.Nodes)
+        {
+            await node.TerminateAsync();
+            node.Program = Qublk.Command;
+            await node.StartAsync();
+        }
+
+        await db.AllCopiesAreRightAsync();
+        await db.Alpha.DoAsync("snapshot", "rollback", "db@old", "--yes");
+        AreSame(db.Taken["old"], await db.Alpha.BytesAsync("db"));
+    }, release: "d390aba");
 
     private static async Task RottenAsync(TestCluster cluster)
     {
@@ -62,7 +84,7 @@ public sealed class SnapshotTests
         await alpha.ServeAsync(new VolumeRequest { Name = "rot", SizeBytes = Mebibyte, HasChecksums = true });
         _ = await alpha.FillAsync("rot", 1, seed: 1);
         string[] before = beta.SnapshotFiles();
-        await alpha.DoAsync("snapshot", "create", "rot", "--name", "s", "--node", "beta");
+        await alpha.DoAsync("snapshot", "create", "rot", "--name", "s", "--node", "beta", "--copies", "1");
         await using (FileStream image = File.OpenWrite(beta.SnapshotFiles().Single(
             file => file.EndsWith(".img", StringComparison.Ordinal) && Array.IndexOf(before, file) < 0)))
         {
@@ -107,7 +129,8 @@ public sealed class SnapshotTests
         await client.CallAsync(SnapshotApi.DeleteSnapshot.For("db", frozen.Name), default);
         Assert.Contains("was deleted", (await Assert.ThrowsAsync<IOException>(kept.BytesAsync)).Message);
         Assert.Equal(["db@one"], await alpha.NamesAsync());
-        Assert.Equal(1, cluster.Nodes.Sum(node => node.SnapshotCount()));
+        await Wait.UntilAsync(
+            () => Task.FromResult(cluster.Nodes.All(node => node.SnapshotCount() == 1)), () => "the copies differ");
     }
 
     // One volume needs all its replicas for each write, and the other has another host.
@@ -135,8 +158,7 @@ public sealed class SnapshotTests
         var volume = new VolumeRequest { Name = "cold", SizeBytes = 4 * Mebibyte, Nodes = ["alpha"] };
         await alpha.ServeAsync(volume);
         byte[] written = await alpha.FillAsync("cold", 4, seed: 1);
-        await alpha.TakeAsync(Of("cold")).IsRefusedAsync(ExitCode.Busy, "--local");
-        SnapshotView first = (await alpha.TakeAsync(Of("cold", "one") with { Local = true }))[0];
+        SnapshotView first = (await alpha.TakeAsync(Of("cold", "one")))[0];
         (await alpha.FillAsync("cold", 1, seed: 2)).CopyTo(written, 0);
         _ = await client.CallAsync(VolumeApi.DetachVolume.For("cold"), new DetachRequest(), default);
 
@@ -170,6 +192,19 @@ public sealed class SnapshotTests
             Directory.GetFileSystemEntries(Path.Combine(alpha.Data, "replicas"), $"{first.Mark[..32]}*"));
     }
 
+    // The only copy leaves with its replica, but not before another replica has one.
+    private static async Task KeptAsync(TestCluster cluster)
+    {
+        TestNode alpha = cluster.Alpha;
+        SnapshotView single = (await alpha.TakeAsync(Of("db", "single") with { Copies = 1 }))[0];
+        byte[] bytes = await alpha.BytesAsync("db@single");
+        await alpha.DoAsync("volume", "remove-replica", "db", $"{single.Copies![0].Replica}", "--yes");
+        Assert.Empty(Directory.GetFileSystemEntries(
+            cluster.Nodes.Single(node => node.Name == single.Node).FolderOf(null), $"{single.Mark[..32]}*"));
+        AreSame(bytes, await alpha.BytesAsync("db@single"));
+    }
+
+    // No other replica would get a snapshot that the metadata cannot record.
     private static async Task GuardedAsync(TestCluster cluster)
     {
         TestNode alpha = cluster.Alpha;
@@ -187,7 +222,7 @@ public sealed class SnapshotTests
         Assert.All(
             (await client.CallAsync(ClusterApi.Status, default)).Nodes,
             one => Assert.Equal(NodeStanding.Active, one.Standing));
-        await alpha.DoAsync("volume", "remove-replica", "db", $"{replica}", "--drop-snapshots", "--yes");
-        Assert.DoesNotContain("db@one", await alpha.NamesAsync(), StringComparer.Ordinal);
+        await client.CallAsync(SnapshotApi.RollBack, new(["db@one"]), default)
+            .IsRefusedAsync(ExitCode.Busy, "runs an older program");
     }
 }

@@ -8,11 +8,23 @@ namespace Ublk.Tests.Simulation.Cluster;
 /// <content>The messages that the replica sends.</content>
 internal sealed partial class ReplicaHost
 {
+    // The memory that the process has rented for answers, and not yet sent.
+    private readonly List<IoBuffer> _answers = [];
+
     /// <summary>What its program offers. In some worlds the first node runs the first release.</summary>
     public SessionFeatures Features =>
         Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : SessionFeatures.All;
 
     SessionFeatures IReplicaEffects.FeaturesOf(int session) => Features;
+
+    bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer)
+    {
+        bool isRented = _world.TryRentAnswer(lengthBytes, out buffer);
+        _answers.AddRange(isRented && lengthBytes > 0 ? [buffer] : []);
+        return isRented;
+    }
+
+    void IReplicaEffects.Return(in IoBuffer buffer) => _world.Memory.Return(GivenAway(buffer));
 
     void IReplicaEffects.Send<T>(int session, in T message)
     {
@@ -27,11 +39,11 @@ internal sealed partial class ReplicaHost
     {
         if (_sessions.TryGetValue(session, out SessionEnd? end))
         {
-            end.SendRented(message, payload);
+            end.SendRented(message, GivenAway(payload));
         }
         else
         {
-            _world.Memory.Return(payload);
+            _world.Memory.Return(GivenAway(payload));
         }
     }
 
@@ -42,5 +54,11 @@ internal sealed partial class ReplicaHost
         {
             end.Close();
         }
+    }
+
+    private IoBuffer GivenAway(IoBuffer buffer)
+    {
+        _ = _answers.RemoveAll(rented => rented.Span.Overlaps(buffer.Span));
+        return buffer;
     }
 }

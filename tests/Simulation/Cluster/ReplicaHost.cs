@@ -131,6 +131,9 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// <summary>The process has started and has the image for itself: the replica is opened.</summary>
     public void Open()
     {
+        // The memory of the former process has gone with it.
+        _answers.ForEach(buffer => _world.Memory.Return(buffer));
+        _answers.Clear();
         var boot = new BootEntry(_node.BootId, 0);
         LivePage<MappedLiveMemory> page = _live.Open();
         Incarnation incarnation = _superblock.Identity.Incarnation;
@@ -308,11 +311,6 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     void IReplicaEffects.MoveRing() => _metadata.Move(
         Machine!.State, _record.Slice(0, MetadataRecord.Bytes), _world.Options.OutageNs / 3,
         end => Machine?.OnRingMoved(_metadata.Layout, end, Now));
-
-    bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer) =>
-        _world.TryRentAnswer(lengthBytes, out buffer);
-
-    void IReplicaEffects.Return(in IoBuffer buffer) => _world.Memory.Return(buffer);
 
     void IReplicaEffects.ReleasePayload(in IoBuffer payload) => _world.Memory.Return(payload);
 

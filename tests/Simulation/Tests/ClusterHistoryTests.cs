@@ -42,6 +42,7 @@ public sealed class ClusterHistoryTests : IDisposable
     [Theory]
     [InlineData(909300538)]
     [InlineData(996682013)]
+    [InlineData(544397506)]
     public void RegressionSeedsWithGrowthPass(ulong seed) =>
         _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
 

@@ -16,6 +16,7 @@ public sealed class SnapshotCoordinatorTests
         new() { Id = 1, Name = "a", Address = "a", Keys = [], Version = 1 };
 
     private readonly Nodes _nodes = new();
+    private int _replicas = 1;
 
     [Fact]
     public async Task EachStepEndsForAllVolumesBeforeTheNextBegins()
@@ -84,14 +85,49 @@ public sealed class SnapshotCoordinatorTests
         Assert.Empty(_nodes.Cuts);
     }
 
+    // The second replica's request is carried out, and its answer is lost.
+    [Theory]
+    [InlineData("cut")]
+    [InlineData("save")]
+    [InlineData("digest")]
+    public async Task AReplicaThatFailsDropsOut(string step)
+    {
+        (_replicas, _nodes.Failing) = (3, step);
+        await TakeAsync("db");
+        Assert.Equal((2, 2), (_nodes.Steps.Count(one => one == "keep"), _nodes.Cuts.Count));
+    }
+
+    [Fact]
+    public async Task OnlyTheCutsAtOnePositionAreKept()
+    {
+        (_replicas, _nodes.LateCuts) = (3, 1);
+        await TakeAsync("db");
+        Assert.Equal([new StreamPoint(1, 7)], _nodes.Confirmed);
+        Assert.Equal((2, 0), (_nodes.Cuts.Count, _nodes.Held.Count));
+    }
+
+    [Fact]
+    public async Task OnlyTheMajoritysBytesAreKept()
+    {
+        (_replicas, _nodes.Rotten) = (3, 1);
+        await TakeAsync("db");
+        Assert.Equal(2, _nodes.Cuts.Count);
+        (_replicas, _nodes.Rotten) = (2, 1);
+        Assert.Contains("volume scrub", (await Assert.ThrowsAsync<CommandException>(() => TakeAsync("db"))).Message);
+        Assert.Equal(2, _nodes.Cuts.Count);
+    }
+
     private async Task TakeAsync(params string[] volumes)
     {
         var cut = new SnapshotCoordinator(
             _nodes,
-            [.. volumes.Select(name => new CutMember(new(name, name), s_node, s_node, 1, Freezes: true))],
+            [.. volumes.Select(name => new CutMember(
+                new(name, name), s_node,
+                [.. Enumerable.Range(1, _replicas).Select(replica => new CutSource(s_node, (uint)replica))],
+                Freezes: true) { Needed = (_replicas / 2) + 1 })],
             "one", new InstantTimerClock());
         await cut.CutAsync(CancellationToken.None);
-        _ = await cut.KeepAsync(isScheduled: false, CancellationToken.None);
+        _ = await cut.KeepAsync(isScheduled: false, copies: null, CancellationToken.None);
     }
 
     private sealed class Nodes : IRpcClient
@@ -111,6 +147,8 @@ public sealed class SnapshotCoordinatorTests
         public int LateCuts { get; set; }
 
         public int LateReleases { get; set; }
+
+        public int Rotten { get; set; }
 
         public bool HasThawed { get; set; }
 
@@ -149,6 +187,8 @@ public sealed class SnapshotCoordinatorTests
                 case ("discard", string id):
                     _ = Cuts.Remove(id);
                     return null;
+                case ("digest", _):
+                    return Rotten-- > 0 ? "rotten" : "sound";
                 default:
                     return step == "save" ? true : null;
             }

@@ -29,7 +29,7 @@ public sealed class SnapshotFilesTests : IDisposable
     {
         Assert.Null(_files.Read());
         File.WriteAllText(_files.Record, Format1);
-        SnapshotRecord record = _files.Read()!;
+        CopyRecord record = _files.Read()!;
         Assert.Equal(
             ("db@one", new ReplicaName("0a", 2), SnapshotMethod.Reflink, SnapshotConsistency.Frozen),
             ($"{record}", record.Replica, record.Method, record.Consistency));

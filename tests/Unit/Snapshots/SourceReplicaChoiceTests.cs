@@ -15,7 +15,7 @@ public sealed class SourceReplicaChoiceTests
         Assert.Equal("b", TakerOf(Kept(s_host, s_b, s_c) with { AllowsHost = true }));
         Assert.Equal("a", TakerOf(Kept(s_host, s_b with { IsInSync = false }) with { AllowsHost = true }));
         SourceReplicaVerdict alone = Kept(s_host).Decide();
-        Assert.Equal((null, false), (alone.SourceReplica, alone.MayPass));
+        Assert.Equal((0, false), (alone.Sources.Count, alone.MayPass));
         Assert.Contains("--local", alone.Problem, StringComparison.Ordinal);
     }
 
@@ -39,7 +39,7 @@ public sealed class SourceReplicaChoiceTests
         };
         Assert.Equal("c", TakerOf(Kept(s_host, unfit, s_c)));
         SourceReplicaVerdict named = (Kept(s_host, unfit, s_c) with { Node = "b" }).Decide();
-        Assert.Equal((null, why == "not in sync"), (named.SourceReplica, named.MayPass));
+        Assert.Equal((0, why == "not in sync"), (named.Sources.Count, named.MayPass));
         Assert.Matches($"^the replica on b .*{why}", named.Problem);
     }
 
@@ -84,11 +84,22 @@ public sealed class SourceReplicaChoiceTests
         Assert.Equal("b", TakerOf(Kept(s_host, s_b with { RoomBytes = 9 })));
     }
 
+    [Theory]
+    [InlineData(7, null, "b c a")]
+    [InlineData(2, null, "b c")]
+    [InlineData(2, "a", "a b")]
+    public void ARecordedSnapshotIsTakenByAllThatAreAskedFor(int copies, string? node, string expected) =>
+        Assert.Equal(expected, string.Join(' ', (Kept(s_host, s_b, s_c, Fit(4, "d") with { IsDamaged = true }) with
+        {
+            Copies = copies, Node = node,
+        }).Decide().Sources.Select(one => one.Node)));
+
     private static Candidate Fit(uint replica, string node) =>
         new(replica, node) { IsInSync = true, RoomBytes = 100, AllocatedBytes = 10 };
 
     private static SourceReplicaChoice Kept(params Candidate[] candidates) =>
         new(candidates, (candidates.Length / 2) + 1) { IsKept = true };
 
-    private static string? TakerOf(SourceReplicaChoice choice) => choice.Decide().SourceReplica?.Node;
+    private static string? TakerOf(SourceReplicaChoice choice) =>
+        choice.Decide().Sources.SingleOrDefault()?.Node;
 }

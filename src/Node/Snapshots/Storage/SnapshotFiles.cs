@@ -56,7 +56,7 @@ internal sealed record SnapshotFiles(string Folder, string Id)
 
     /// <summary>Reads the record; null if there is none.</summary>
     /// <exception cref="IOException">It is damaged, or of a newer release.</exception>
-    public SnapshotRecord? Read()
+    public CopyRecord? Read()
     {
         if (!File.Exists(Record))
         {
@@ -67,8 +67,8 @@ internal sealed record SnapshotFiles(string Folder, string Id)
         {
             using var json = JsonDocument.Parse(File.ReadAllBytes(Record));
             int format = json.RootElement.GetProperty("format").GetInt32();
-            return format == SnapshotRecord.CurrentFormat
-                ? json.Deserialize(SnapshotJson.Default.SnapshotRecord)
+            return format == CopyRecord.CurrentFormat
+                ? json.Deserialize(SnapshotJson.Default.CopyRecord)
                 : throw new IOException($"{Record} has format {format}, which this release does not know");
         }
         catch (Exception damaged) when (
@@ -79,12 +79,12 @@ internal sealed record SnapshotFiles(string Folder, string Id)
     }
 
     /// <summary>Makes the snapshot exist, also after a power cut. Its other files are synced.</summary>
-    public void Write(SnapshotRecord record)
+    public void Write(CopyRecord record)
     {
         DurableFile.SyncDirectory(Path.GetDirectoryName(Folder)!);
         DurableFile.SyncDirectory(Folder);
         DurableFile.Replace(
-            Record, JsonSerializer.SerializeToUtf8Bytes(record, SnapshotJson.Default.SnapshotRecord),
+            Record, JsonSerializer.SerializeToUtf8Bytes(record, SnapshotJson.Default.CopyRecord),
             Private);
     }
 

@@ -19,7 +19,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
     /// Reads each disk once, which must be before any cut is made on it. A disk may be mounted long after the
     /// start. Blocks.
     /// </summary>
-    public void Load(Action<SnapshotFiles, SnapshotRecord> onFound, Action<NodeDisk> onRemoved)
+    public void Load(Action<SnapshotFiles, CopyRecord> onFound, Action<NodeDisk> onRemoved)
     {
         IReadOnlyList<NodeDisk> disks = host.Replicas.Disks.All;
         foreach (NodeDisk disk in disks.Where(one => one.IsReadable))
@@ -33,6 +33,11 @@ internal sealed class SnapshotFolders(VolumeServices host)
             onRemoved(removed);
         }
     }
+
+    /// <summary>Whether the snapshots on a disk are known, and can be used now.</summary>
+    public bool IsRead(NodeDisk disk) =>
+        disk.IsReadable && _loaded.GetValueOrDefault(disk) is { IsValueCreated: true, Value: true } &&
+        !_unread.Keys.Any(folder => Path.GetDirectoryName(folder) == disk.Folder);
 
     /// <summary>Refuses to change the snapshots beside an image unless all of them are known.</summary>
     public void RequireRead(string image)
@@ -61,7 +66,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
     });
 
     // No folder is read twice: the files of a snapshot that is being saved have no record yet.
-    private bool TryLoad(NodeDisk disk, Action<SnapshotFiles, SnapshotRecord> onFound)
+    private bool TryLoad(NodeDisk disk, Action<SnapshotFiles, CopyRecord> onFound)
     {
         string[]? folders = null;
         _ = ProblemOf(() => folders = Directory.GetDirectories(disk.Folder, $"*.img{SnapshotFiles.Suffix}"));
@@ -90,7 +95,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
         }
     }
 
-    private void Load(string snapshots, Action<SnapshotFiles, SnapshotRecord> onFound)
+    private void Load(string snapshots, Action<SnapshotFiles, CopyRecord> onFound)
     {
         // An older release removes a replica without its snapshots. If only the image is lost, they stay.
         string image = snapshots[..^SnapshotFiles.Suffix.Length];

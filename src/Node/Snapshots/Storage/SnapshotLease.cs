@@ -1,7 +1,9 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Disks;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -42,6 +44,9 @@ internal sealed class SnapshotLease
     /// <summary>How its cut was saved; null until then.</summary>
     public SaveMethod? Method { get; set; }
 
+    /// <summary>The digest of its saved cut.</summary>
+    public string? Digest { get; set; }
+
     /// <summary>The room that saving has been granted.</summary>
     public long SavingBytes { get; set; }
 
@@ -53,6 +58,18 @@ internal sealed class SnapshotLease
 
     /// <summary>Completes when it has ended, and its room is free.</summary>
     public Task Gone { get; set; } = Task.CompletedTask;
+
+    /// <summary>The record that makes its saved cut a copy of a snapshot.</summary>
+    public CopyRecord RecordOf(PeerKeepRequest request) => Name is null || Method is not { } method
+        ? throw new CommandException(ExitCode.Busy, $"the cut of volume {Volume} is not saved")
+        : new CopyRecord
+        {
+            Format = CopyRecord.CurrentFormat, Volume = Volume, Replica = Replica, Name = Name,
+            TakenAt = request.TakenAt, SizeBytes = Facts.SizeBytes, Mark = Facts.Mark,
+            Method = CopyRecord.MethodOf(method), Consistency = request.Consistency,
+            IsScheduled = request.IsScheduled, Group = request.Group, Snapshot = request.Snapshot,
+            Digest = Digest, WantedCopies = request.WantedCopies,
+        };
 
     /// <summary>The ranges with data, or with changes. The last list is kept for its later pages.</summary>
     public Task<IReadOnlyList<ByteRange>?> RangesAsync(string? since)

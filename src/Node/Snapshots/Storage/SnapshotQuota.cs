@@ -16,6 +16,9 @@ internal enum SpaceUse
     /// <summary>A scheduled snapshot with a reader.</summary>
     ScheduledAndRead,
 
+    /// <summary>A copy of a manual snapshot that another replica has too.</summary>
+    Surplus,
+
     Manual,
 
     ManualAndRead,
@@ -53,6 +56,13 @@ internal sealed record SnapshotQuota(
         FreeBytes - ReserveBytes,
         LimitBytes - Users.Where(user => user.Use != SpaceUse.Scheduled)
             .Sum(user => user.Bytes + user.SavingBytes)));
+
+    /// <summary>
+    /// What a further copy of a snapshot may take. It pushes nothing out, and stays clear of the reserve, so
+    /// that a copy which was dropped is not made again at once.
+    /// </summary>
+    public long SpareBytes => Math.Max(0, Math.Min(
+        FreeBytes - (2 * ReserveBytes), LimitBytes - Users.Sum(user => user.Bytes + user.SavingBytes)));
 
     /// <summary>Why cuts may take nothing, and what helps; null if they may.</summary>
     public string? Shortage => AvailableBytes > 0 ? null

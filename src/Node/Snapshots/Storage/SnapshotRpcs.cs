@@ -1,6 +1,10 @@
 using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Primary;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire.Ids;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -13,6 +17,9 @@ internal static class SnapshotRpcs
 {
     /// <summary>The path for the bytes of a hold.</summary>
     public const string Read = "v1/readings/bytes";
+
+    /// <summary>The path for the bytes of the file of versions, of a hold that reads a snapshot.</summary>
+    public const string ReadVersions = "v1/readings/versions";
 
     private static readonly SnapshotJson s_json = SnapshotJson.Default;
 
@@ -45,6 +52,10 @@ internal static class SnapshotRpcs
     public static Rpc<string, bool> Save { get; } =
         new("v1/snapshots/save", s_json.String, s_json.Boolean) { Limit = s_long };
 
+    /// <summary>The digest of a saved cut.</summary>
+    public static Rpc<string, string> Digest { get; } =
+        new("v1/snapshots/digest", s_json.String, s_json.String);
+
     /// <summary>Makes a saved cut a snapshot.</summary>
     public static Rpc<PeerKeepRequest, StoredSnapshot> Keep { get; } =
         new("v1/snapshots/keep", s_json.PeerKeepRequest, s_json.StoredSnapshot) { Limit = s_long };
@@ -59,9 +70,25 @@ internal static class SnapshotRpcs
     public static Rpc<PeerDeleteRequest, Nothing> Delete { get; } =
         new("v1/snapshots/delete", s_json.PeerDeleteRequest, s_json.Nothing) { Limit = 6 * s_long };
 
-    /// <summary>Opens a reading of a snapshot.</summary>
+    /// <summary>Opens a reading of a copy, which takes damaged blocks from other copies.</summary>
     public static Rpc<string, HoldFacts> Open { get; } =
         new("v1/snapshots/open", s_json.String, s_json.HoldFacts) { Limit = s_long };
+
+    /// <summary>Opens a reading of one copy alone.</summary>
+    public static Rpc<PeerCopyRequest, HoldFacts> OpenCopy { get; } =
+        new("v1/snapshots/open-copy", s_json.PeerCopyRequest, s_json.HoldFacts) { Limit = s_long };
+
+    /// <summary>How many steps a node can still do for the snapshots of the volume with an ID.</summary>
+    public static Rpc<string, int> Pending { get; } =
+        new("v1/snapshots/pending", s_json.String, s_json.Int32) { Limit = s_long };
+
+    /// <summary>Begins to verify a node's copies, or waits a little for that.</summary>
+    public static Rpc<PeerCopyScrubRequest, CopyScrubReport> Scrub { get; } =
+        new("v1/snapshots/scrub", s_json.PeerCopyScrubRequest, s_json.CopyScrubReport);
+
+    /// <summary>Has a writer begin its volume's restore, or waits a little; answers the part done.</summary>
+    public static Rpc<VolumeName, double> Restore { get; } =
+        new("v1/snapshots/restore", s_json.VolumeName, s_json.Double) { Limit = s_long };
 
     public static Rpc<string, Nothing> Renew { get; } =
         new("v1/readings/renew", s_json.String, s_json.Nothing);
@@ -94,12 +121,33 @@ internal sealed record PeerCutRequest(
     string Id, string Volume, ReplicaName Replica, StreamPoint After, string? Name = null);
 
 /// <summary>What a hold shows.</summary>
-internal sealed record HoldFacts(string Id, StreamPoint Point, long SizeBytes, int BlockBytes, string Mark);
+internal sealed record HoldFacts(string Id, StreamPoint Point, long SizeBytes, int BlockBytes, string Mark)
+{
+    /// <summary>The length of its file of versions; 0 for a cut.</summary>
+    public int VersionsBytes { get; init; }
+}
 
 /// <summary>What only the coordinator knows of a snapshot.</summary>
 internal sealed record PeerKeepRequest(
     string Id, DateTimeOffset TakenAt, SnapshotConsistency Consistency, bool IsScheduled,
-    IReadOnlyList<string>? Group = null);
+    IReadOnlyList<string>? Group = null)
+{
+    /// <inheritdoc cref="CopyRecord.Snapshot"/>
+    public string? Snapshot { get; init; }
+
+    public int? WantedCopies { get; init; }
+}
+
+internal sealed record PeerCopyRequest(SnapshotKey Snapshot, uint Replica);
+
+/// <param name="Volume">The ID of the volume.</param>
+/// <param name="Run">Tells this scrub from earlier ones.</param>
+internal sealed record PeerCopyScrubRequest(string Volume, string Run);
+
+/// <param name="Checked">The copies that were verified.</param>
+/// <param name="Repaired">Of these, the ones that were damaged, and are repaired or will be made anew.</param>
+/// <param name="Damaged">The names of those that stay damaged.</param>
+internal sealed record CopyScrubReport(bool IsDone, int Checked, int Repaired, IReadOnlyList<string> Damaged);
 
 /// <summary>A request for a node's snapshots.</summary>
 /// <param name="Volume">The ID of their volume; null for all.</param>
@@ -111,8 +159,19 @@ internal sealed record PeerDeleteRequest(string Id, bool SparesRead);
 
 internal sealed record PeerRangesRequest(string Id, RangeRequest Request);
 
-/// <summary>A snapshot as its node reports it.</summary>
-internal sealed record StoredSnapshot(string Id, SnapshotRecord Record, long OwnBytes);
+/// <summary>A copy of a snapshot as its node reports it.</summary>
+/// <param name="Id">The name of its files.</param>
+internal sealed record StoredSnapshot(string Id, CopyRecord Record, long OwnBytes)
+{
+    /// <summary>Whether somebody reads it.</summary>
+    public bool IsRead { get; init; }
+
+    /// <summary>The room of all its blocks, shared or not.</summary>
+    public long DataBytes { get; init; }
+
+    [JsonIgnore]
+    public string Snapshot => Record.Snapshot ?? Id;
+}
 
 /// <summary>A node's snapshots.</summary>
 /// <param name="Snapshots">In no order.</param>
@@ -136,6 +195,10 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
 [JsonSerializable(typeof(PeerListRequest))]
 [JsonSerializable(typeof(PeerDeleteRequest))]
 [JsonSerializable(typeof(PeerRangesRequest))]
+[JsonSerializable(typeof(PeerCopyRequest))]
+[JsonSerializable(typeof(PeerCopyScrubRequest))]
+[JsonSerializable(typeof(CopyScrubReport))]
+[JsonSerializable(typeof(double))]
 [JsonSerializable(typeof(RangePage))]
 [JsonSerializable(typeof(SnapshotStoreReport))]
 internal sealed partial class SnapshotJson : JsonSerializerContext;

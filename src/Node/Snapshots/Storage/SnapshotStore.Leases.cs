@@ -13,9 +13,6 @@ internal sealed partial class SnapshotStore
     // Each has open files, and a cut slows first writes.
     private const int MostHolds = 256;
 
-    // Saving asks for room in small steps; the disk is looked at once for this much.
-    private const long GrantBytes = 2 << 20;
-
     private static readonly TimeSpan s_saveWait = TimeSpan.FromSeconds(2);
 
     // A hold that has ended stays for the rest of its lease, so that its user learns why.
@@ -56,15 +53,20 @@ internal sealed partial class SnapshotStore
         });
     }
 
-    private async Task<HoldFacts> OpenAsync(string snapshot)
+    private async Task<HoldFacts> OpenAsync(KeptCopy copy, bool repairs)
     {
-        (SnapshotFiles files, SnapshotRecord record) = Required(snapshot);
-        var image = SavedImage.Open(files.Image, files.Versions);
+        NodeDisk disk = host.Replicas.DiskOf(copy.Record.Replica);
+        SavedImage image = disk.IsReadable ? copy.Open()
+            : throw new CommandException(ExitCode.Busy, $"its disk cannot be used: {disk.Health.Problem}");
         return await BeginAsync(new SnapshotLease
         {
-            Disk = host.Replicas.DiskOf(record.Replica),
-            Files = files, Volume = Current(record).Volume, Replica = record.Replica, Image = image,
-            Facts = FactsOf(HexIds.NextText(), image, default), Since = host.Time.GetUtcNow(),
+            Disk = disk, Files = copy.Files, Volume = Current(copy.Record).Volume, Replica = copy.Record.Replica,
+            Image = repairs ? new RepairingImage(copy, image, nodes, host) : image,
+            Facts = FactsOf(HexIds.NextText(), image, default) with
+            {
+                VersionsBytes = (int)new FileInfo(copy.Files.Versions).Length,
+            },
+            Since = host.Time.GetUtcNow(),
         });
     }
 
@@ -153,6 +155,15 @@ internal sealed partial class SnapshotStore
             return true;
         });
 
+    private Task ReadVersionsAsync(string id, long offsetBytes, Memory<byte> buffer, CancellationToken ended) =>
+        UseAsync(id, async lease =>
+        {
+            await using FileStream file = File.OpenRead(lease.Files.Versions);
+            file.Position = Math.Max(0, offsetBytes);
+            await file.ReadExactlyAsync(buffer, ended);
+            return true;
+        });
+
     private Task<RangePage> RangesAsync(PeerRangesRequest request, CancellationToken ended) =>
         UseAsync(request.Id, async lease => RangePage.Of(
             await lease.RangesAsync(request.Request.Since).WaitAsync(ended),
@@ -164,7 +175,7 @@ internal sealed partial class SnapshotStore
         lock (_lock)
         {
             saving = lease is { End: null, Name: not null, Cut: { } cut }
-                ? lease.Saving ??= Task.Run(() => SaveAsync(lease, cut), CancellationToken.None)
+                ? lease.Saving ??= Task.Run(() => CutSaver.SaveAsync(this, lease, cut), CancellationToken.None)
                 : throw new CommandException(ExitCode.Usage, "only a cut with a name can be saved");
         }
 
@@ -178,49 +189,6 @@ internal sealed partial class SnapshotStore
             return false;
         }
     });
-
-    // The end of the hold drops the cut, which stops the saving.
-    private async Task SaveAsync(SnapshotLease lease, ReplicaCut cut)
-    {
-        SnapshotQuota? refusing = null;
-        long unused = 0;
-        bool HasRoom(long bytes)
-        {
-            if (bytes > unused)
-            {
-                SnapshotQuota quota = Quota(lease.Disk);
-                long granted = Math.Min(quota.AvailableBytes, Math.Max(bytes, GrantBytes));
-                lock (_lock)
-                {
-                    lease.SavingBytes += granted;
-                }
-
-                unused += granted;
-                refusing = bytes > unused ? quota : null;
-            }
-
-            unused -= bytes;
-            return refusing is null;
-        }
-
-        try
-        {
-            lease.Method = await cut.SaveAsync(
-                lease.Files.Image, lease.Files.Versions, HasRoom, lease.Disk.Background,
-                CancellationToken.None);
-        }
-        catch (IOException) when (refusing is { } quota)
-        {
-            throw new CommandException(ExitCode.Failure,
-                $"node {NodeName} has no room for snapshot {lease.Volume}@{lease.Name}: its snapshots may " +
-                $"take {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room'), and must leave " +
-                $"{Sizes.Format(quota.ReserveBytes)} of its disk free; see 'qublk snapshot list'");
-        }
-        finally
-        {
-            await cut.DisposeAsync();
-        }
-    }
 
     private Task EndAsync(string id, string why)
     {
@@ -252,13 +220,13 @@ internal sealed partial class SnapshotStore
 
         lease.Cut!.Drop(why);
         await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool isKept = await RecordsOf(lease).RunAsync(
-            () => Task.FromResult(AllKept().Any(kept => kept.Files == lease.Files)));
+        bool isKept = await RecordsOf(lease.Disk).RunAsync(
+            () => Task.FromResult(Copies.Any(kept => kept.Files == lease.Files)));
         await (isKept ? Task.CompletedTask : _folders.TidyAsync(lease.Files.Delete));
     }
 
-    // Ends the holds whose lease has run out, and those whose overlay has given up.
-    private void EndLost()
+    /// <summary>Ends the holds whose lease has run out, and those whose overlay has given up.</summary>
+    public void EndLost()
     {
         List<(string Volume, string? Problem)> news = [];
         lock (_lock)
@@ -289,6 +257,21 @@ internal sealed partial class SnapshotStore
         }
 
         news.ForEach(one => TellOfCut(one.Volume, one.Problem));
+    }
+
+    public async Task DropCutAsync(string id, string why)
+    {
+        SnapshotLease? lease;
+        lock (_lock)
+        {
+            lease = _leases.GetValueOrDefault(id);
+        }
+
+        if (lease is not null)
+        {
+            await EndAsync(id, why);
+            TellOfCut(lease.Volume, why);
+        }
     }
 
     private void TellOfCut(string volume, string? problem) => host.Tell(

@@ -3,24 +3,68 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
+using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
-using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;
 
-/// <summary>The snapshots that this node keeps, its cuts and its readings. Any thread.</summary>
+/// <summary>The copies of snapshots that this node keeps. Any thread.</summary>
 /// <param name="room">How much of each disk they may take.</param>
-internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom room)
+internal sealed partial class SnapshotStore(
+    VolumeServices host, SnapshotRoom room, PeerRpcClient nodes, LevelQuery levels) : ILocalSnapshots
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, Kept> _kept = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, KeptCopy> _kept = new(StringComparer.Ordinal);
     private readonly SnapshotFolders _folders = new(host);
 
-    // For each disk: orders the writing of a record and the end of its hold.
+    // For each disk: orders the writing of a record and the end of its hold, or of its replica.
     private readonly ConcurrentDictionary<NodeDisk, SerialQueue> _records = [];
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private string NodeName => _folders.NodeName;
+    public string NodeName => _folders.NodeName;
+
+    public KeptCopy[] Copies
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _kept.Values];
+            }
+        }
+    }
+
+    /// <summary>Completes when a copy or a lease comes, or a copy goes.</summary>
+    public Task Changed => Volatile.Read(ref _changed).Task;
+
+    public bool IsIdle
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _kept.Count + _leases.Count == 0;
+            }
+        }
+    }
+
+    private CopyKeeper Keeper => field ??= new(this, nodes, host, levels);
+
+    /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
+    public async Task RunAsync(CancellationToken ending)
+    {
+        await Task.WhenAll(new SnapshotWatch(this, host).RunAsync(ending), Keeper.RunAsync(ending))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Task leases;
+        lock (_lock)
+        {
+            leases = Task.WhenAll([.. _leases.Values.Select(lease => End(lease, "its daemon is stopping"))]);
+        }
+
+        await leases;
+    }
 
     /// <summary>Reads the records, and begins to answer questions. Blocks.</summary>
     public void Open(RpcRoutes routes)
@@ -29,28 +73,77 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         routes.Map(SnapshotRpcs.List, (request, ended) => Task.Run(() => ReportOf(request.Volume), ended));
         routes.Map(SnapshotRpcs.Cut, (request, _) => CutAsync(request));
         routes.Map(SnapshotRpcs.Save, SaveAsync);
+        routes.Map(SnapshotRpcs.Digest, (id, _) => Task.FromResult(Renewed(id).Digest ?? ""));
         routes.Map(
             SnapshotRpcs.Keep,
-            (request, _) => RecordsOf(Renewed(request.Id)).RunAsync(() => Task.Run(() => Keep(request))));
+            (request, _) => RecordsOf(Renewed(request.Id).Disk).RunAsync(() => Task.Run(() => Keep(request))));
         routes.MapOrder(SnapshotRpcs.Discard, DiscardAsync);
         routes.MapOrder(SnapshotRpcs.Delete, DeleteAsync);
-        routes.Map(SnapshotRpcs.Open, (id, ended) => Task.Run(() => OpenAsync(id), ended));
+        routes.Map(SnapshotRpcs.Open, (id, ended) => Task.Run(
+            () => OpenAsync(Required(copy => copy.Files.Id == id), repairs: true), ended));
+        routes.Map(SnapshotRpcs.OpenCopy, (request, ended) => Task.Run(
+            () => OpenAsync(
+                Required(copy => copy.Key == request.Snapshot && copy.Record.Replica.Replica == request.Replica),
+                repairs: false),
+            ended));
         routes.MapOrder(SnapshotRpcs.Renew, id => Task.FromResult(Renewed(id)));
         routes.MapOrder(SnapshotRpcs.Close, id => EndAsync(id, "it was closed"));
         routes.Map(SnapshotRpcs.Ranges, RangesAsync);
         routes.MapBytes(SnapshotRpcs.Read, ReadAsync);
+        routes.MapBytes(SnapshotRpcs.ReadVersions, ReadVersionsAsync);
+        routes.Map(SnapshotRpcs.Scrub, new CopyScrubber(this, nodes, host).ContinueAsync);
+        routes.Map(SnapshotRpcs.Pending, Keeper.PendingAsync);
     }
 
-    /// <summary>Deletes all snapshots of a closed replica; none if a manual one is to be spared.</summary>
+    /// <summary>Whether all copies beside a replica are known; null asks for all of this node.</summary>
+    public bool IsKnown(VolumeRecord volume, uint? replica) =>
+        volume.Replicas.FirstOrDefault(one => one.Id == replica) is { } listed
+            ? host.Replicas.Disks.Find(listed.Disk) is { } disk && _folders.IsRead(disk)
+            : host.Replicas.Disks.All.All(_folders.IsRead);
+
+    /// <summary>A replica's next newer snapshot, or else its next older one; null for none.</summary>
+    public async Task<SavedImage?> NeighbourAsync(ReplicaName replica, DateTimeOffset takenAt) =>
+        Copies.Where(copy => copy.Record.Replica == replica)
+            .MinBy(copy => (copy.Record.TakenAt < takenAt, (copy.Record.TakenAt - takenAt).Duration()))
+            is { Record.Method: SnapshotMethod.Reflink } nearest ? await nearest.TryOpenSoundAsync() : null;
+
+    public async Task<SavedImage> OpenSoundAsync(SnapshotKey snapshot, NodeDisk disk) =>
+        await Required(copy => copy.Key == snapshot && IsOn(disk, copy.Files)).TryOpenSoundAsync() ??
+        throw new CommandException(ExitCode.Failure, "its copy of the snapshot is damaged");
+
+    public IReadOnlyDictionary<ReplicaName, long> OwnBytes() => Copies.GroupBy(copy => copy.Record.Replica)
+        .ToDictionary(copies => copies.Key, copies => copies.Sum(copy => copy.OwnBytes ?? 0));
+
+    /// <summary>Makes the synced files of a new copy exist, unless its replica was removed meanwhile.</summary>
+    public Task AddAsync(KeptCopy copy, NodeDisk disk) => RecordsOf(disk).RunAsync(() => Task.Run(() =>
+    {
+        _ = host.Replicas.Find(copy.Record.Replica) ?? throw new IOException("the replica was removed");
+        Add(copy);
+        host.Tell(copy.Record.Volume, "snapshot-copied", $"snapshot {copy.Record} is copied to node {NodeName}");
+    }));
+
+    /// <summary>Replaces the record of a copy, unless that was deleted meanwhile.</summary>
+    public Task AmendAsync(KeptCopy copy, CopyRecord record, NodeDisk disk) => RecordsOf(disk).RunAsync(
+        () => Task.Run(() =>
+        {
+            if (Copies.Contains(copy))
+            {
+                copy.Files.Write(copy.Record = record);
+            }
+        }));
+
+    /// <summary>Deletes all snapshots of a closed replica; none if a manual one needs its copy.</summary>
     /// <returns>The snapshots for whose sake all stay; empty if all are gone.</returns>
-    public async Task<IReadOnlyList<SnapshotRecord>> RemoveAllAsync(
+    public async Task<IReadOnlyList<CopyRecord>> RemoveAllAsync(
         ReplicaName replica, string image, bool sparesManual)
     {
         LoadDisks();
         _folders.RequireRead(image);
-        SnapshotRecord[] Spared() => [.. AllKept().Select(one => one.Record)
-            .Where(record => sparesManual && record.Replica == replica && !record.IsScheduled)];
-
+        ClusterState state = host.Metadata.State;
+        CopyRecord[] Spared() => [.. Copies.Where(one => sparesManual && one.Record.Replica == replica &&
+            !one.Record.IsScheduled &&
+            SnapshotCopies.IsStillNeeded(state, state.VolumeWithId(replica.Volume), one.Key.Snapshot))
+            .Select(one => one.Record)];
         Task leases;
         lock (_lock)
         {
@@ -59,14 +152,15 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
                 .Select(lease => End(lease, "its replica was removed"))]);
         }
 
-        // A cut may become a snapshot until its hold has ended.
+        // A cut may become a snapshot until its hold has ended, and a copy may be about to be added.
         await leases;
+        await RecordsOf(host.Replicas.DiskOf(replica)).RunAsync(() => Task.CompletedTask);
         if (Spared() is [_, ..] spared)
         {
             return spared;
         }
 
-        foreach (Kept kept in AllKept().Where(one => one.Record.Replica == replica))
+        foreach (KeptCopy kept in Copies.Where(one => one.Record.Replica == replica))
         {
             await DropAsync(kept.Files.Id, "was deleted with its replica");
         }
@@ -75,109 +169,11 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         return [];
     }
 
-    // A block that has left the image never returns, so only the next newer file can share it.
-    private static long OwnBytesOf(SnapshotFiles files, string newer)
+    /// <summary>Deletes a copy. Its readings end before its image shrinks.</summary>
+    /// <param name="what">Ends the sentence of the event.</param>
+    public async Task DropAsync(string id, string what, string kind = "snapshot-deleted")
     {
-        try
-        {
-            return FileExtents.BytesBeyond(files.Image, newer) + new FileInfo(files.Versions).Length;
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            return 0; // It is being deleted; or its next reader learns what is wrong.
-        }
-    }
-
-    private SerialQueue RecordsOf(SnapshotLease lease) => _records.GetOrAdd(lease.Disk, _ => new());
-
-    private void LoadDisks() => _folders.Load(
-        onFound: (files, record) =>
-        {
-            lock (_lock)
-            {
-                _kept[files.Id] = new Kept(files, record);
-                Wake();
-            }
-        },
-        onRemoved: disk =>
-        {
-            lock (_lock)
-            {
-                Kept[] gone = [.. _kept.Values.Where(one => IsOn(disk, one.Files))];
-                Array.ForEach(gone, one => _kept.Remove(one.Files.Id));
-            }
-        });
-
-    private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
-        files.Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
-
-    private SnapshotStoreReport ReportOf(string? volume)
-    {
-        LoadDisks();
-        VolumeRecord? asked = host.Metadata.State.Volumes.FirstOrDefault(one => one.Id == volume);
-        SnapshotQuota quota = Quota(asked is not null && VolumePlaces.LocalOf(asked, host) is { } own
-            ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
-        lock (_lock)
-        {
-            return new SnapshotStoreReport(
-                [
-                    .. _kept.Values.Where(one => volume is null || one.Record.Replica.Volume == volume)
-                        .Select(one => new StoredSnapshot(one.Files.Id, one.Record, one.OwnBytes ?? 0)),
-                ],
-                quota.AvailableBytes) { Shortage = quota.Shortage };
-        }
-    }
-
-    private StoredSnapshot Keep(PeerKeepRequest request)
-    {
-        SnapshotLease lease = Renewed(request.Id);
-        if (lease is not { Name: { } name, Method: { } method })
-        {
-            throw new CommandException(ExitCode.Busy, $"the cut of volume {lease.Volume} is not saved");
-        }
-
-        var record = new SnapshotRecord
-        {
-            Format = SnapshotRecord.CurrentFormat, Volume = lease.Volume, Replica = lease.Replica,
-            Name = name, TakenAt = request.TakenAt, SizeBytes = lease.Facts.SizeBytes,
-            Mark = lease.Facts.Mark,
-            Method = method == SaveMethod.Reflink ? SnapshotMethod.Reflink : SnapshotMethod.Copy,
-            Consistency = request.Consistency, IsScheduled = request.IsScheduled, Group = request.Group,
-        };
-        long ownBytes = OwnBytesOf(lease.Files, host.Replicas.ImageOf(lease.Replica));
-        lease.Files.Write(record);
-        lock (_lock)
-        {
-            _kept[request.Id] = new Kept(lease.Files, record) { OwnBytes = ownBytes };
-            _ = _leases.Remove(request.Id);
-            Wake();
-        }
-
-        host.Tell(lease.Volume, "snapshot-created", $"snapshot {record} is kept on node {NodeName}");
-        return new StoredSnapshot(request.Id, record, ownBytes);
-    }
-
-    private async Task DiscardAsync(string id)
-    {
-        await EndAsync(id, "its coordinator gave it up");
-        await DropAsync(id, "was deleted, because its command failed");
-    }
-
-    private Task DeleteAsync(PeerDeleteRequest request)
-    {
-        lock (_lock)
-        {
-            SnapshotRecord record = Required(request.Id).Record;
-            return request.SparesRead && ReadersOf(request.Id).Any()
-                ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
-                : DropAsync(request.Id, "was deleted");
-        }
-    }
-
-    // Its readings end before its image shrinks.
-    private async Task DropAsync(string id, string what, bool isAsked = true)
-    {
-        Kept? kept;
+        KeptCopy? kept;
         Task readers;
         lock (_lock)
         {
@@ -190,35 +186,141 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         }
 
         await readers.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        kept.Files.Delete();
-        SnapshotRecord record = Current(kept.Record);
-        host.Tell(record.Volume, isAsked ? "snapshot-deleted" : "snapshot-dropped",
-            $"snapshot {record} on node {NodeName} {what}");
+        await RecordsOf(host.Replicas.DiskOf(kept.Record.Replica)).RunAsync(() => Task.CompletedTask);
+        try
+        {
+            kept.Files.Delete();
+        }
+        finally
+        {
+            Wake();
+        }
+
+        CopyRecord record = Current(kept.Record);
+        host.Tell(record.Volume, kind, $"snapshot {record} on node {NodeName} {what}");
     }
 
-    private SnapshotRecord Current(SnapshotRecord record) =>
-        record.Of(host.Metadata.State.Volumes.FirstOrDefault(volume => volume.Id == record.Replica.Volume));
-
-    private Kept[] AllKept()
+    public SnapshotQuota Quota(NodeDisk disk)
     {
+        var drive = new DriveInfo(disk.Folder);
+        (long diskBytes, long freeBytes) =
+            disk.IsReadable ? (drive.TotalSize, drive.AvailableFreeSpace) : (0, 0);
         lock (_lock)
         {
-            return [.. _kept.Values];
+            return new SnapshotQuota(room, diskBytes, freeBytes,
+            [
+                .. _kept.Values.Where(kept => IsOn(disk, kept.Files)).Select(kept => new SpaceUser(
+                    kept.Files.Id, UseOf(kept), kept.Record.TakenAt, kept.OwnBytes ?? 0)),
+
+                // To drop a temporary cut that has saved nothing would free nothing.
+                .. Lasting.Where(lease => lease.Disk == disk).Where(
+                    lease => lease is { Cut.SavedBytes: > 0 } or { Cut: not null, Name: not null })
+                    .Select(lease => new SpaceUser(
+                        lease.Facts.Id, SpaceUse.Cut, lease.Since,
+                        lease.Cut!.Problem is null ? lease.Cut.SavedBytes : 0)
+                    {
+                        SavingBytes = lease.SavingBytes,
+                    }),
+            ]);
         }
     }
 
-    private Kept Required(string id)
+    private SpaceUse UseOf(KeptCopy kept) => ReadersOf(kept.Files.Id).Any()
+        ? kept.Record.IsScheduled ? SpaceUse.ScheduledAndRead : SpaceUse.ManualAndRead
+        : kept.Record.IsScheduled ? SpaceUse.Scheduled : SpaceUse.Manual;
+
+    private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
+        files.Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
+
+    private SerialQueue RecordsOf(NodeDisk disk) => _records.GetOrAdd(disk, _ => new());
+
+    private void Wake() => Interlocked
+        .Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+
+    public void LoadDisks() => _folders.Load(
+        onFound: (files, record) => Note(new KeptCopy(files, record)),
+        onRemoved: disk =>
+        {
+            lock (_lock)
+            {
+                Array.ForEach(Copies, one => _ = IsOn(disk, one.Files) && _kept.Remove(one.Files.Id));
+            }
+
+            Wake();
+        });
+
+    private void Add(KeptCopy copy)
+    {
+        KeptCopy? newer = Copies
+            .Where(one => one.Record.Replica == copy.Record.Replica && one.Record.TakenAt > copy.Record.TakenAt)
+            .MinBy(one => one.Record.TakenAt);
+        copy.OwnBytes = copy.CountBytes(newer, host.Replicas.ImageOf(copy.Record.Replica));
+        copy.Files.Write(copy.Record);
+        Note(copy);
+    }
+
+    private void Note(KeptCopy copy)
     {
         lock (_lock)
         {
-            return _kept.GetValueOrDefault(id) ??
-                throw new CommandException(ExitCode.NotFound, "the snapshot was deleted meanwhile");
+            _kept[copy.Files.Id] = copy;
+            _ = _leases.Remove(copy.Files.Id);
+        }
+
+        Wake();
+    }
+
+    private SnapshotStoreReport ReportOf(string? volume)
+    {
+        LoadDisks();
+        VolumeRecord? asked = host.Metadata.State.VolumeWithId(volume);
+        SnapshotQuota quota = Quota(asked is not null && VolumePlaces.LocalOf(asked, host) is { } own
+            ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
+        return new SnapshotStoreReport(
+            [.. Copies.Where(one => volume is null || one.Key.Volume == volume).Select(ReportOf)],
+            quota.AvailableBytes) { Shortage = quota.Shortage };
+    }
+
+    private StoredSnapshot ReportOf(KeptCopy copy)
+    {
+        lock (_lock)
+        {
+            return new StoredSnapshot(copy.Files.Id, copy.Record, copy.OwnBytes ?? 0)
+            {
+                IsRead = ReadersOf(copy.Files.Id).Any(), DataBytes = copy.DataBytes,
+            };
         }
     }
 
-    private sealed record Kept(SnapshotFiles Files, SnapshotRecord Record)
+    private StoredSnapshot Keep(PeerKeepRequest request)
     {
-        // As last counted; null before that.
-        public long? OwnBytes { get; set; }
+        SnapshotLease lease = Renewed(request.Id);
+        var copy = new KeptCopy(lease.Files, lease.RecordOf(request)) { KeptAt = host.Time.GetTimestamp() };
+        Add(copy);
+        host.Tell(lease.Volume, "snapshot-created", $"snapshot {copy.Record} is kept on node {NodeName}");
+        return ReportOf(copy);
     }
+
+    private async Task DiscardAsync(string id)
+    {
+        await EndAsync(id, "its coordinator gave it up");
+        await DropAsync(id, "was deleted, because its command failed");
+    }
+
+    private Task DeleteAsync(PeerDeleteRequest request)
+    {
+        lock (_lock)
+        {
+            CopyRecord record = Required(copy => copy.Files.Id == request.Id).Record;
+            return request.SparesRead && ReadersOf(request.Id).Any()
+                ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
+                : DropAsync(request.Id, "was deleted");
+        }
+    }
+
+    private CopyRecord Current(CopyRecord record) =>
+        record.Of(host.Metadata.State.VolumeWithId(record.Replica.Volume));
+
+    private KeptCopy Required(Predicate<KeptCopy> isWanted) => Array.Find(Copies, isWanted) ??
+        throw new CommandException(ExitCode.NotFound, "the snapshot was deleted meanwhile");
 }

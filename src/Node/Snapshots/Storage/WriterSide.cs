@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -6,7 +8,8 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>Answers a coordinator's questions about the volumes that are attached to this node.</summary>
 internal static class WriterSide
 {
-    public static void Map(RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes)
+    public static void Map(
+        RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes, IClusterMetadata metadata)
     {
         ServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
 
@@ -17,8 +20,13 @@ internal static class WriterSide
             SnapshotRpcs.Release, (request, _) => Served(request.Volume).Writer.ReleaseAsync(request.Point));
         routes.Map(SnapshotRpcs.Confirm, async (request, ended) =>
         {
-            await Served(request.Volume).Writer.ConfirmAsync(request.Point, ended);
-            return Nothing.Value;
+            ServedVolume served = Served(request.Volume);
+            await served.Writer.ConfirmAsync(request.Point, ended);
+
+            // A rollback may have begun, and even ended, since the coordinator has looked.
+            return metadata.State.VolumeWithId(served.Id)?.MayBeCut(served.FilledBytes > 0) == true
+                ? Nothing.Value : throw new CommandException(
+                    ExitCode.Busy, $"volume {served.Name} was being rolled back; repeat the command");
         });
         routes.MapOrder(SnapshotRpcs.Freeze, async request =>
         {

@@ -1,0 +1,49 @@
+using System.CommandLine;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Cli.Snapshot;
+
+/// <summary>The verb <c>snapshot rollback</c>.</summary>
+internal static class RollbackCommand
+{
+    public static Command Build(CompletionNames names)
+    {
+        var snapshots = new Argument<string[]>("VOLUME@NAME")
+        {
+            Description = "The snapshot; for a group, several, or one such as db,db-log@monday",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        snapshots.CompletionSources.Add(_ => names.Snapshots);
+        var noUndo = new Option<bool>("--no-undo")
+        {
+            Description = "Take no snapshot of the present first; what was written since is then lost",
+        };
+        return new Command("rollback", "Give a detached volume the contents of a snapshot; all snapshots stay")
+        {
+            snapshots, noUndo, AdminVerb.Yes,
+        }.Changes(session => RunAsync(session, SnapshotRules.Checked(
+            new RollbackRequest([.. session.Value(snapshots).SelectMany(Expanded)])
+            {
+                SkipsUndo = session.Value(noUndo),
+            })));
+    }
+
+    private static IEnumerable<string> Expanded(string word) => word.Split('@') is [var volumes, var name]
+        ? volumes.Split(',').Select(volume => $"{volume}@{name}") : word.Split(',');
+
+    private static async Task<int> RunAsync(AdminSession session, RollbackRequest request)
+    {
+        SnapshotView[] found = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
+            one => session.Cluster.CallAsync(SnapshotApi.Snapshot.For(one.Volume, one.Name), session.Ended)));
+        string[] others =
+            [.. found.SelectMany(one => one.Group ?? []).Except(found.Select(one => one.Volume), StringComparer.Ordinal)];
+        session.Confirm(
+            string.Join("; ", found.Select(one => $"volume {one.Volume} will be as it was at {one.TakenAt:u}")) +
+            (request.SkipsUndo ? ", and what was written since is lost" : ", after a snapshot of the present") +
+            (others.Length == 0 ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
+            "volume", found[0].Volume);
+        return await session.FollowAsync(
+            await session.Cluster.CallAsync(SnapshotApi.RollBack, request, session.Ended));
+    }
+}

@@ -1,0 +1,26 @@
+namespace Ublk.ControlPlane.Explain;
+
+/// <content>The findings about snapshots, rollbacks and clones.</content>
+internal static partial class FindingCode
+{
+    /// <summary>The volume is being rolled back, or copied from a snapshot.</summary>
+    /// <remarks>Wait. <c>qublk status</c> shows the job, and what it waits for.</remarks>
+    public const string Restoring = "restoring";
+
+    /// <summary>A rollback or a clone cannot be finished, because its snapshot is lost or damaged.</summary>
+    /// <remarks>
+    /// Run <c>qublk snapshot rollback VOLUME@NAME</c> with the snapshot that undoes it, or with another one.
+    /// Delete a clone.
+    /// </remarks>
+    public const string RestoreFailed = "restore-failed";
+
+    /// <summary>Snapshots have fewer copies than the write quorum.</summary>
+    /// <remarks>
+    /// Bring the replicas back, or make room: delete snapshots, or raise <c>serve --snapshot-room</c>.
+    /// </remarks>
+    public const string SnapshotsAtRisk = "snapshots-at-risk";
+
+    /// <summary>No node has a copy of some manual snapshots.</summary>
+    /// <remarks>The events say why. Run <c>qublk snapshot delete VOLUME@NAME</c> to forget each.</remarks>
+    public const string SnapshotsLost = "snapshots-lost";
+}

@@ -1,0 +1,59 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Primary;
+
+namespace Ublk.ControlPlane.Explain;
+
+/// <summary>Unfinished rollbacks and clones, and snapshots with too few copies.</summary>
+internal static class SnapshotCauses
+{
+    /// <summary>The causes, most severe first.</summary>
+    public static IReadOnlyList<Cause> All { get; } = [Restore, Lost, AtRisk];
+
+    private static IEnumerable<Finding> Restore(VolumeSituation s)
+    {
+        if (s.Facts.Record is not { Standing: VolumeStanding.Ready, Restore: { } restore } volume)
+        {
+            yield break;
+        }
+
+        yield return restore.Problem is not { } problem
+            ? Findings.Of(FindingCode.Restoring, Severity.Warning,
+                $"volume {s.Volume} is getting the contents of snapshot {restore.Title}, and cannot be used " +
+                "before it has all of them. A job does that, and goes on after any interruption.",
+                OperatorCommand.Status)
+            : Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
+                $"volume {s.Volume} has only a part of snapshot {restore.Title}, and cannot be used" +
+                $"{Phrase.InParentheses(problem)}. " + (volume.Filling is not null ? "Delete it."
+                    : restore.Undo is { } undo ? $"Snapshot {s.Volume}@{undo} has its former contents."
+                    : "Roll it back to another snapshot."),
+                volume.Filling is not null ? OperatorCommand.Delete(s.Volume)
+                    : restore.Undo is { } name ? OperatorCommand.RollBack(s.Volume, name)
+                    : OperatorCommand.ListSnapshots(s.Volume));
+    }
+
+    private static IEnumerable<Finding> Lost(VolumeSituation s)
+    {
+        if (SummaryOf(s) is { Lost: > 0 and int lost })
+        {
+            yield return Findings.Of(FindingCode.SnapshotsLost, Severity.Warning,
+                $"volume {s.Volume} has lost {Phrase.Count(lost, "snapshot")}: no node has a copy. A lost " +
+                "snapshot is listed until it is deleted.", OperatorCommand.ListSnapshots(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> AtRisk(VolumeSituation s)
+    {
+        if (SummaryOf(s) is { AtRisk: > 0 and int count })
+        {
+            yield return Findings.Of(FindingCode.SnapshotsAtRisk, Severity.Warning,
+                $"volume {s.Volume} has {Phrase.Count(count, "snapshot")} with fewer copies than a write " +
+                "has. The other replicas copy them when they are in sync and have room.",
+                OperatorCommand.ListSnapshots(s.Volume));
+        }
+    }
+
+    private static SnapshotSummary? SummaryOf(VolumeSituation s) =>
+        s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? null : s.Facts.View.Snapshots;
+}

@@ -1,0 +1,148 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.Replication.Primary;
+using Ublk.Wire.Ids;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <content>Commands for snapshots, their copies, and the volumes that get their bytes.</content>
+internal static partial class ClusterMachine
+{
+    private static Change Apply(ClusterState state, RecordSnapshots record) =>
+        ApplyAll(state, record.Snapshots, (now, one) => Add(now, one, record.IsAdoption));
+
+    private static Change Add(ClusterState state, NewSnapshot added, bool isAdoption)
+    {
+        if (added.Snapshot is not { Copies.Count: > 0, Digest: not null, Mark: not null } snapshot ||
+            !ClusterRules.IsId(snapshot.Id) || ClusterRules.ProblemOfName(snapshot.Name) is not null)
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid snapshot");
+        }
+
+        if (FindById(state, added.Volume, out VolumeRecord volume) is { } missing)
+        {
+            return missing;
+        }
+
+        if (volume.AllSnapshots.FirstOrDefault(one => one.Id == snapshot.Id) is { } known)
+        {
+            return WithSnapshots(state, volume, volume.AllSnapshots.Select(
+                one => one != known ? one : one with { Copies = [.. one.Copies.Union(snapshot.Copies)] }));
+        }
+
+        string title = $"{volume.Name}@{snapshot.Name}";
+        return isAdoption ? Added()
+            : volume.Snapshot(snapshot.Name) is not null
+            ? Change.Not(CommandStatus.Exists, $"snapshot {title} exists already; choose another name")
+            : volume.Snapshots.Count() >= SnapshotRecord.MaxOfVolume ||
+                state.Volumes.Sum(one => one.AllSnapshots.Count) >= SnapshotRecord.MaxOfCluster
+            ? Change.Not(CommandStatus.Refused,
+                $"snapshot {title} was not taken: a volume has at most {SnapshotRecord.MaxOfVolume} " +
+                $"snapshots, and a cluster {SnapshotRecord.MaxOfCluster}; see 'qublk snapshot list'")
+            : Added();
+
+        Change Added() => WithSnapshots(state, volume, volume.AllSnapshots.Append(snapshot));
+    }
+
+    private static Change Apply(ClusterState state, ReportCopies report) =>
+        report is not { Held: not null, Gone: not null } ? Change.Not(CommandStatus.Invalid, "invalid report")
+        : FindById(state, report.Owner, out VolumeRecord volume) ??
+        WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
+            report.Gone.Contains(one.Id) ? one with { Copies = [.. one.Copies.Except([report.Place])] }
+            : report.Held.Contains(one.Id) ? one with { Copies = [.. one.Copies.Union([report.Place])] }
+            : one));
+
+    // A replica may be making a copy just now, so each one must confirm the deletion.
+    private static Change Apply(ClusterState state, DeleteSnapshot delete) =>
+        FindById(state, delete.Snapshot.Volume, out VolumeRecord volume) ??
+        RefusalToLose(state, source => source == delete.Snapshot) ??
+        WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
+            one.Id != delete.Snapshot.Snapshot || one.IsDeleted ? one : one with
+            {
+                IsDeleted = true, Copies = [.. one.Copies.Union(volume.Replicas.Select(CopyPlace.Of))],
+            }));
+
+    private static Change Apply(ClusterState state, BeginRollback begin) =>
+        ApplyAll(state, begin.Volumes, Begin);
+
+    private static Change Begin(ClusterState state, Rollback rollback)
+    {
+        if (RefusalOf(state, rollback.Restore) is { } refusal)
+        {
+            return refusal;
+        }
+
+        VolumeRecord volume = state.VolumeWithId(rollback.Restore.Source.Volume)!;
+        return volume.Restore?.Id == rollback.Restore.Id ? Change.Nothing
+            : volume.Filling is not null ? Change.Not(CommandStatus.Refused, volume.Incompleteness!)
+            : volume.Attachment is { IsTemporary: false } ? StillAttached(volume)
+            : volume.Epoch >= rollback.UndoEpoch + ClusterRules.EpochsAtOnce
+            ? Change.Not(CommandStatus.Refused,
+                $"volume {volume.Name} was attached after the snapshot that was to undo its rollback; " +
+                "repeat the command")
+            : To(state, volume with
+            {
+                Restore = rollback.Restore with { Undo = rollback.Restore.Undo ?? volume.Restore?.Undo },
+            });
+    }
+
+    private static Change Apply(ClusterState state, EndRestore end) =>
+        state.Volumes.FirstOrDefault(one => one.Restore is { } now && now.Id == end.Restore) is not { } volume
+        ? Change.Nothing
+        : To(state, end.Problem is null ? volume with { Restore = null, Filling = null }
+            : volume with { Restore = volume.Restore! with { Problem = ScheduleRules.Fitted(end.Problem) } });
+
+    private static Change? RefusalOf(ClusterState state, RestoreRecord? restore) =>
+        restore is not { Title: not null } || !ClusterRules.IsId(restore.Id)
+        ? Change.Not(CommandStatus.Invalid, "invalid restore")
+        : state.VolumeWithId(restore.Source.Volume) is not { Standing: VolumeStanding.Ready } ||
+            state.Snapshot(restore.Source) is not { } snapshot
+        ? Change.Not(CommandStatus.NotFound, $"snapshot {restore.Title} was deleted meanwhile")
+        : snapshot.CopiesIn(state).Any() ? null
+        : Change.Not(CommandStatus.Refused, SnapshotCopies.Lost(restore.Title));
+
+    private static Change? RefusalToLose(
+        ClusterState state, Func<SnapshotKey, bool> isLost, VolumeRecord? except = null) =>
+        state.Volumes.FirstOrDefault(volume => volume != except && volume.Standing != VolumeStanding.Deleting &&
+            volume.Restore is { Problem: null } restore && isLost(restore.Source)) is { } user
+        ? Change.Not(CommandStatus.Refused,
+            $"volume {user.Name} is getting the contents of snapshot {user.Restore!.Title}; wait for that " +
+            "job, see 'qublk status'")
+        : null;
+
+    // A manual snapshot without copies stays, so that its loss is seen.
+    private static Change WithSnapshots(
+        ClusterState state, VolumeRecord volume, IEnumerable<SnapshotRecord> snapshots)
+    {
+        SnapshotRecord[] kept =
+        [
+            .. snapshots.Select(one => one with { Copies = [.. one.CopiesIn(state)] })
+                .Where(one => one.Copies.Count > 0 || one is { IsDeleted: false, IsScheduled: false })
+                .OrderBy(one => one.TakenAt),
+        ];
+        return To(state, volume with { StoredSnapshots = kept.Length > 0 ? kept : null });
+    }
+
+    private static Change ApplyAll<T>(
+        ClusterState state, IReadOnlyList<T?>? parts, Func<ClusterState, T, Change> apply) where T : class
+    {
+        foreach (T? part in parts ?? [null])
+        {
+            Change change = part is null ? Change.Not(CommandStatus.Invalid, "a part of the command is missing")
+                : apply(state, part);
+            if (change.Status != CommandStatus.Done)
+            {
+                return change;
+            }
+
+            state = change.State ?? state;
+        }
+
+        return Change.To(state);
+    }
+
+    private static Change? FindById(ClusterState state, string id, out VolumeRecord volume)
+    {
+        volume = state.VolumeWithId(id)!;
+        return volume is null ? Change.Not(CommandStatus.NotFound, "the volume was deleted meanwhile") : null;
+    }
+}

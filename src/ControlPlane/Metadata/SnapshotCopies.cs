@@ -1,0 +1,69 @@
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>How many copies a snapshot has and needs, and which replicas are to make more.</summary>
+internal static class SnapshotCopies
+{
+    /// <summary>The copies on nodes that are still members.</summary>
+    public static IEnumerable<CopyPlace> CopiesIn(this SnapshotRecord snapshot, ClusterState state) =>
+        snapshot.Copies.Where(place => state.Node(place.Node) is { IsMember: true });
+
+    /// <summary>
+    /// Whether it survives what a flushed write survives: W replicas have it, or as many as were asked for.
+    /// </summary>
+    public static bool IsSafe(this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume) =>
+        HoldersOf(snapshot, state, volume).Count() >= NeededBy(volume, snapshot.WantedCopies);
+
+    /// <summary>The fewest copies of a safe snapshot.</summary>
+    public static int NeededBy(VolumeRecord volume, int? wantedCopies) =>
+        Math.Min(volume.WholeGroup.WriteQuorum, wantedCopies ?? int.MaxValue);
+
+    /// <summary>
+    /// The replicas that are to copy a snapshot. The newest come first: they are the ones that replace others.
+    /// </summary>
+    public static IEnumerable<ReplicaRecord> TakersOf(
+        this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume)
+    {
+        ReplicaRecord[] holders = [.. HoldersOf(snapshot, state, volume)];
+        return snapshot.IsDeleted || !snapshot.CopiesIn(state).Any() ? []
+            : volume.Replicas.Except(holders).OrderByDescending(replica => replica.Id)
+                .Take((snapshot.WantedCopies ?? int.MaxValue) - holders.Length);
+    }
+
+    /// <summary>
+    /// Whether a copy may give way before others. If all disks fill at once, each node must not count on the
+    /// others, so that of the oldest replica is never surplus.
+    /// </summary>
+    public static bool IsSurplus(
+        this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume, uint replica) =>
+        HoldersOf(snapshot, state, volume).Any(holder => holder.Id < replica);
+
+    /// <summary>Names the manual snapshots whose last copies are on a node; null if there are none.</summary>
+    /// <param name="isAsked">Chooses among that node's copies.</param>
+    public static string? ProblemOfLeaving(
+        ClusterState state, uint node, Func<VolumeRecord, CopyPlace, bool> isAsked) =>
+        state.Volumes.SelectMany(volume => volume.Snapshots
+            .Where(one => !one.IsScheduled && one.CopiesIn(state).Any() &&
+                one.CopiesIn(state).All(place => place.Node == node && isAsked(volume, place)))
+            .Select(one => $"{volume.Name}@{one.Name}")).ToArray() is [var first, .. var others]
+        ? $"node {state.Node(node)?.Name} has the last copy of snapshot {first}" +
+            (others.Length > 0 ? $" and of {others.Length} more" : "") +
+            ". The other replicas copy it when they have room ('serve --snapshot-room'); to give it up " +
+            $"instead: qublk snapshot delete {first}"
+        : null;
+
+    /// <summary>
+    /// Whether the files of a replica that has left its volume must stay for the sake of a manual snapshot.
+    /// </summary>
+    /// <param name="volume">Null if the metadata does not have it.</param>
+    public static bool IsStillNeeded(ClusterState state, VolumeRecord? volume, string snapshot) =>
+        volume?.AllSnapshots.FirstOrDefault(one => one.Id == snapshot) is not { } known ||
+        (!known.IsDeleted && !known.IsSafe(state, volume));
+
+    /// <summary>The refusal to use a snapshot without copies.</summary>
+    public static string Lost(string title) =>
+        $"snapshot {title} is lost: no node has a copy; to forget it: qublk snapshot delete {title}";
+
+    private static IEnumerable<ReplicaRecord> HoldersOf(
+        SnapshotRecord snapshot, ClusterState state, VolumeRecord volume) =>
+        volume.Replicas.Where(replica => snapshot.CopiesIn(state).Contains(CopyPlace.Of(replica)));
+}

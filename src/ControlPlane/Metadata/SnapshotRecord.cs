@@ -1,0 +1,102 @@
+using System.Text.Json.Serialization;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Wire.Ids;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>Where a copy of a snapshot lies: beside a replica, which may have left its volume since.</summary>
+internal readonly record struct CopyPlace(uint Node, uint Replica)
+{
+    public static CopyPlace Of(ReplicaRecord replica) => new(replica.Node, replica.Id);
+}
+
+/// <summary>
+/// A snapshot of a volume. Requires <see cref="ClusterRules.SnapshotsLevel"/>, as do the commands of this
+/// file.
+/// </summary>
+internal sealed record SnapshotRecord
+{
+    /// <summary>Most snapshots of one volume, and of a cluster; every node keeps all records.</summary>
+    public const int MaxOfVolume = 1000, MaxOfCluster = 20_000;
+
+    /// <summary>32 hexadecimal digits.</summary>
+    public required string Id { get; init; }
+
+    /// <summary>If an adopted snapshot has the name of another, the name means the newer one.</summary>
+    public required string Name { get; init; }
+
+    public required DateTimeOffset TakenAt { get; init; }
+
+    public required long SizeBytes { get; init; }
+
+    public required string Mark { get; init; }
+
+    /// <summary>The digest of its checksums, which every copy must have.</summary>
+    public required string Digest { get; init; }
+
+    /// <summary>The copies that are durable, as their nodes have told.</summary>
+    public required IReadOnlyList<CopyPlace> Copies { get; init; }
+
+    /// <summary>Null for one beside each replica.</summary>
+    public int? WantedCopies { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsFrozen { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsScheduled { get; init; }
+
+    /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
+    public IReadOnlyList<string>? Group { get; init; }
+
+    /// <summary>
+    /// Whether it is deleted. Its record stays until each place of <see cref="Copies"/> has confirmed that
+    /// it has no files, because files without a record are adopted.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsDeleted { get; init; }
+}
+
+/// <summary>A snapshot, by its ID and that of its volume.</summary>
+internal readonly record struct SnapshotKey(string Volume, string Snapshot);
+
+/// <summary>
+/// The snapshot whose bytes a volume is getting, in a rollback or as a clone. Until it has all of them, the
+/// volume gets no frontend and is not cut.
+/// </summary>
+/// <param name="Id">Tells this restore from later ones.</param>
+/// <param name="Title">The snapshot as VOLUME@NAME.</param>
+internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title)
+{
+    /// <summary>The name of the snapshot that has the volume as it was before; null for none.</summary>
+    public string? Undo { get; init; }
+
+    /// <summary>Why it cannot be finished; null while it can.</summary>
+    public string? Problem { get; init; }
+}
+
+/// <param name="Volume">The ID of its volume.</param>
+internal sealed record NewSnapshot(string Volume, SnapshotRecord Snapshot);
+
+/// <summary>Records all of some snapshots, or none. One that is known only gains the copies.</summary>
+/// <param name="IsAdoption">Whether their files were found, so that a name may be in use.</param>
+internal sealed record RecordSnapshots(IReadOnlyList<NewSnapshot> Snapshots, bool IsAdoption) : ClusterCommand;
+
+/// <summary>A node tells which snapshots have a copy at one place now, and which have none.</summary>
+/// <param name="Owner">The ID of their volume.</param>
+internal sealed record ReportCopies(
+    string Owner, CopyPlace Place, IReadOnlyList<string> Held, IReadOnlyList<string> Gone) : ClusterCommand;
+
+internal sealed record DeleteSnapshot(SnapshotKey Snapshot) : ClusterCommand;
+
+/// <summary>One volume of <see cref="BeginRollback"/>.</summary>
+/// <param name="UndoEpoch">The epoch of the snapshot that undoes it; null for none.</param>
+internal sealed record Rollback(RestoreRecord Restore, ulong? UndoEpoch);
+
+/// <summary>Begins to roll all of some volumes back, or none. It replaces an unfinished rollback.</summary>
+internal sealed record BeginRollback(IReadOnlyList<Rollback> Volumes) : ClusterCommand;
+
+/// <summary>A restore is complete and durable, or cannot be finished.</summary>
+/// <param name="Restore">Its ID.</param>
+/// <param name="Problem">Null on success.</param>
+internal sealed record EndRestore(string Restore, string? Problem) : ClusterCommand;

@@ -1,0 +1,53 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Wire.Ids;
+
+namespace Ublk.Node.Operations;
+
+/// <summary>A copy of a snapshot on a node that has answered.</summary>
+internal sealed record FoundCopy(NodeRecord Node, StoredSnapshot Stored)
+{
+    public CopyPlace Place => new(Node.Id, Stored.Record.Replica.Replica);
+}
+
+/// <summary>A snapshot, and its copies on the nodes that have answered, in the order of its record.</summary>
+/// <param name="Record">Made from the copies if the metadata lacks it.</param>
+internal sealed record FoundSnapshot(VolumeRecord Volume, SnapshotRecord Record, IReadOnlyList<FoundCopy> Copies)
+{
+    public bool IsRecorded => Volume.Snapshots.Any(one => one.Id == Record.Id);
+
+    public SnapshotKey Key => new(Volume.Id, Record.Id);
+
+    public string Title => $"{Volume.Name}@{Record.Name}";
+
+    public SnapshotView ViewIn(ClusterState state)
+    {
+        FoundCopy? first = Copies is [var one, ..] ? one : null;
+        SnapshotCopyView[] copies = [.. Record.CopiesIn(state).Select(place => new SnapshotCopyView(
+            state.Node(place.Node)!.Name, place.Replica,
+            Copies.FirstOrDefault(copy => copy.Place == place)?.Stored.OwnBytes))];
+        return new SnapshotView
+        {
+            Volume = Volume.Name, Name = Record.Name, TakenAt = Record.TakenAt, SizeBytes = Record.SizeBytes,
+            Node = first?.Node.Name ?? copies.FirstOrDefault()?.Node ?? "", Mark = Record.Mark,
+            Method = first?.Stored.Record.Method ?? SnapshotMethod.Copy, OwnBytes = first?.Stored.OwnBytes ?? 0,
+            Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
+            IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
+            Digest = Record.Digest is "" ? null : Record.Digest,
+            State = copies.Length == 0 ? SnapshotState.Lost
+                : Record.IsSafe(state, Volume) ? SnapshotState.Safe : SnapshotState.AtRisk,
+        };
+    }
+
+    /// <summary>A restore from it.</summary>
+    /// <exception cref="CommandException">The metadata does not have it.</exception>
+    public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
+        : throw new CommandException(ExitCode.Busy,
+            $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its node records " +
+            "it when all nodes are upgraded; see 'qublk upgrade plan'")
+        {
+            Reason = Reasons.OldProgram,
+        };
+}

@@ -1,0 +1,67 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Admin;
+using Ublk.Node.Operations;
+using Ublk.Node.Volumes;
+
+namespace Ublk.Node.Snapshots;
+
+/// <summary>Checks a rollback, takes the snapshot that undoes it, and begins its job.</summary>
+internal sealed class RollbackService(ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
+{
+    private readonly ClusterAccess _cluster = operations.Cluster;
+
+    public void Map(AdminRoutes routes) =>
+        routes.Map(SnapshotApi.RollBack, (call, request) => RollBackAsync(request, call.Ended));
+
+    private async Task<JobView> RollBackAsync(RollbackRequest request, CancellationToken cancellationToken)
+    {
+        await _cluster.NeedLevelAsync(_cluster.Metadata.State, ClusterRules.SnapshotsLevel, cancellationToken);
+        FoundSnapshot[] targets = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
+            async one => (await SnapshotInventory.OfAsync(_cluster, one.Volume, cancellationToken))
+                .Required(one.Volume, one.Name)));
+
+        // A command that is repeated finds its rollback under way.
+        Rollback[] parts = [.. targets
+            .Where(one => one.Volume.Restore is not { Problem: null } now || now.Source != one.Key)
+            .Select(one => new Rollback(one.NewRestore(), UndoEpoch: null))];
+        if (ClusterMachine.Apply(_cluster.Metadata.State, new BeginRollback(parts)).Answer
+            is { Status: not CommandStatus.Done } refusal)
+        {
+            throw AttachmentRules.Refusal(refusal);
+        }
+
+        // A volume that is half rolled back keeps the snapshot of its first rollback.
+        string[] whole = [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];
+        IReadOnlyList<SnapshotView> undo =
+            request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
+        _ = await _cluster.ExecuteAsync(
+            new BeginRollback([.. parts.Select(part =>
+                undo.FirstOrDefault(one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume)
+                is { } kept
+                    ? new Rollback(part.Restore with { Undo = kept.Name }, SnapshotRules.Mark(kept.Mark).Epoch) : part)]),
+            cancellationToken);
+        ClusterState state = _cluster.Metadata.State;
+        return await operations.Jobs.BeginAsync(
+            JobRecord.Restore([.. targets.Select(one => ClusterAccess.NewestOf(one.Volume, state))]),
+            CancellationToken.None);
+    }
+
+    private async Task<IReadOnlyList<SnapshotView>> KeepPresentAsync(
+        string[] volumes, CancellationToken cancellationToken)
+    {
+        string name = SnapshotPlanner.FreeName("undo", time, candidate => volumes.Any(
+            volume => _cluster.Metadata.State.Volume(volume)?.Snapshot(candidate) is not null));
+        try
+        {
+            return await snapshots.CreateUnusedAsync(new() { Volumes = volumes, Name = name }, cancellationToken);
+        }
+        catch (CommandException failure)
+        {
+            throw new CommandException(failure.Code,
+                $"nothing was rolled back, because the present contents cannot be kept: {failure.Message}. To " +
+                "roll back without keeping them, add --no-undo");
+        }
+    }
+}

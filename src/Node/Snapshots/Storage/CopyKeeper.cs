@@ -1,0 +1,243 @@
+using System.Collections.Concurrent;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
+using Ublk.Node.Peers;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
+using Ublk.Wire.Ids;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
+internal sealed class CopyKeeper(
+    SnapshotStore store, PeerRpcClient nodes, VolumeServices host, LevelQuery levels)
+{
+    // A job waits for a copy until it has failed so often.
+    private const int PatientFailures = 3;
+
+    private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromMinutes(1);
+
+    private readonly CopyMaker _maker = new(store, nodes, host);
+    private readonly ConcurrentDictionary<NodeDisk, SerialQueue> _copying = [];
+    private readonly ConcurrentDictionary<string, Upkeep> _volumes = new(StringComparer.Ordinal);
+
+    /// <summary>Runs until it is cancelled.</summary>
+    public async Task RunAsync(CancellationToken ending)
+    {
+        while (!ending.IsCancellationRequested)
+        {
+            using var woken = CancellationTokenSource.CreateLinkedTokenSource(ending);
+            ClusterState state = host.Metadata.State;
+            Task changed = Task.WhenAny(store.Changed, host.Metadata.ChangedAsync(state.Revision, woken.Token));
+            await changed.WaitAsync(Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, host.Time, ending)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await woken.CancelAsync();
+            await Task.Delay(s_lookPause, host.Time, ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    public async Task<int> PendingAsync(string id, CancellationToken ended)
+    {
+        ClusterState state = await host.Metadata.ReadAsync(ended);
+        Upkeep upkeep = _volumes.GetValueOrDefault(id) ?? new();
+        int count = 0;
+        if (state.VolumeWithId(id) is { } volume)
+        {
+            foreach (CopyAction step in StepsOf(state, volume, store.Copies).Where(
+                step => upkeep.Failures.GetValueOrDefault(KeyOf(step)).Count < PatientFailures))
+            {
+                count += await IsPossibleAsync(volume, step, upkeep) ? 1 : 0;
+            }
+        }
+
+        return count;
+    }
+
+    private static string KeyOf(CopyAction step) => step switch
+    {
+        CopyAction.Fetch fetch => fetch.Snapshot.Id,
+        CopyAction.Adopt adopt => adopt.Copy.Snapshot,
+        CopyAction.Delete delete => delete.Copy.Snapshot,
+        _ => "",
+    };
+
+    // Returns whether any work is left.
+    private bool Look(ClusterState state, CancellationToken ending)
+    {
+        ILookup<string, KeptCopy> own = store.Copies.ToLookup(copy => copy.Key.Volume, StringComparer.Ordinal);
+        var concerned = state.Volumes.Where(volume => volume.Standing == VolumeStanding.Ready &&
+            (volume.StoredSnapshots is not null || own.Contains(volume.Id)))
+            .ToDictionary(volume => volume.Id, StringComparer.Ordinal);
+        foreach (var gone in _volumes.Where(one => !concerned.ContainsKey(one.Key) && one.Value.Work.IsCompleted))
+        {
+            _ = _volumes.TryRemove(gone);
+        }
+
+        bool isLeft = false;
+        foreach ((string id, VolumeRecord volume) in concerned)
+        {
+            Upkeep upkeep = _volumes.GetOrAdd(id, _ => new());
+            if (!upkeep.Work.IsCompleted || upkeep.Settled is not var (record, copies) ||
+                !ReferenceEquals(record, volume) || !own[id].SequenceEqual(copies))
+            {
+                isLeft = true;
+                upkeep.Work = upkeep.Work.IsCompleted ? Task.Run(() => WorkAsync(id, upkeep, ending), ending)
+                    : upkeep.Work;
+            }
+        }
+
+        return isLeft;
+    }
+
+    private IEnumerable<CopyAction> StepsOf(ClusterState state, VolumeRecord volume, KeptCopy[] copies) =>
+        new CopyUpkeep(state, volume, host.Node.Value,
+        [
+            .. copies.Where(copy => copy.Key.Volume == volume.Id).Select(copy => new LocalCopy(
+                copy.Key.Snapshot, copy.Record.Replica.Replica,
+                copy.KeptAt is { } at && host.Time.GetElapsedTime(at) < SnapshotRpcs.Lease)),
+        ])
+        {
+            IsKnown = replica => store.IsKnown(volume, replica),
+        }.Steps();
+
+    private async Task WorkAsync(string id, Upkeep upkeep, CancellationToken ending)
+    {
+        upkeep.Settled = null;
+        while (host.Metadata.State is var state && state.VolumeWithId(id) is { } volume)
+        {
+            KeptCopy[] copies = [.. store.Copies.Where(copy => copy.Key.Volume == id)];
+            CopyAction[] steps = [.. StepsOf(state, volume, copies)];
+            CopyAction? next = null;
+            foreach (CopyAction step in steps.Where(step => !IsPaused(upkeep, step)).TakeWhile(_ => next is null))
+            {
+                next = await IsPossibleAsync(volume, step, upkeep) ? step : null;
+            }
+
+            if (next is null)
+            {
+                // A new copy, or a disk that cannot be read now, may need a step later.
+                bool isSettled = steps.Length == 0 && store.IsKnown(volume, replica: null) &&
+                    copies.All(copy => state.Snapshot(copy.Key) is not null);
+                upkeep.Settled = isSettled ? (volume, copies) : null;
+                return;
+            }
+
+            await TryAsync(volume, next, copies, upkeep, ending);
+        }
+    }
+
+    private bool IsPaused(Upkeep upkeep, CopyAction step) =>
+        upkeep.Failures.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
+        host.Time.GetElapsedTime(last.At).TotalSeconds <
+            Math.Min(s_longestPause.TotalSeconds, Math.Pow(2, last.Count - 1));
+
+    // The image comes first. A copy that did not fit is tried again only when there is more room.
+    private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
+        step is not CopyAction.Fetch fetch || (new ReplicaName(volume.Id, fetch.Replica) is var name &&
+            store.IsKnown(volume, fetch.Replica) && await host.Replicas.IsWholeAsync(name) &&
+            (upkeep.TooFewBytes is not { } few ||
+                store.Quota(host.Replicas.DiskOf(name)).SpareBytes > few + (few / 8) + (1 << 20)));
+
+    private async Task TryAsync(
+        VolumeRecord volume, CopyAction step, KeptCopy[] copies, Upkeep upkeep, CancellationToken ending)
+    {
+        KeptCopy KeptOf(LocalCopy local) => copies.First(
+            copy => copy.Key.Snapshot == local.Snapshot && copy.Record.Replica.Replica == local.Replica);
+        try
+        {
+            await (step switch
+            {
+                CopyAction.Delete delete => store.DropAsync(KeptOf(delete.Copy).Files.Id, "was deleted"),
+                CopyAction.Report report => ReportAsync(volume, report.Command, ending),
+                CopyAction.Adopt adopt => AdoptAsync(volume, KeptOf(adopt.Copy), ending),
+                _ => FetchAsync(volume, (CopyAction.Fetch)step, ending),
+            });
+            _ = upkeep.Failures.TryRemove(KeyOf(step), out _);
+            upkeep.TooFewBytes = step is CopyAction.Fetch ? null : upkeep.TooFewBytes;
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            int count = upkeep.Failures.GetValueOrDefault(KeyOf(step)).Count + 1;
+            upkeep.Failures[KeyOf(step)] = (host.Time.GetTimestamp(), count);
+            bool isNews = failure is NoRoomException ? upkeep.TooFewBytes is null : count == PatientFailures;
+            upkeep.TooFewBytes = (failure as NoRoomException)?.AvailableBytes ?? upkeep.TooFewBytes;
+            if (isNews && step is CopyAction.Fetch fetch)
+            {
+                host.Tell(volume.Name, "snapshot-not-copied",
+                    $"node {store.NodeName} has no copy of snapshot {volume.Name}@{fetch.Snapshot.Name}, " +
+                    $"and tries again: {failure.Message}");
+            }
+        }
+    }
+
+    private Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending) =>
+        _copying.GetOrAdd(host.Replicas.DiskOf(new ReplicaName(volume.Id, fetch.Replica)), _ => new())
+            .RunAsync(() => _maker.FetchAsync(volume, fetch, ending));
+
+    private async Task ReportAsync(VolumeRecord before, ReportCopies report, CancellationToken ending)
+    {
+        await ExecuteAsync(report, ending);
+        ClusterState state = host.Metadata.State;
+        foreach (SnapshotRecord lost in report.Gone.Select(id => state.Snapshot(new(before.Id, id)))
+            .OfType<SnapshotRecord>().Where(one => one.Copies.Count == 0))
+        {
+            host.Tell(before.Name, "snapshot-lost",
+                $"snapshot {before.Name}@{lost.Name} is lost: its last copy, on node {store.NodeName}, is gone");
+        }
+    }
+
+    private async Task AdoptAsync(VolumeRecord volume, KeptCopy copy, CancellationToken ending)
+    {
+        if (!await levels.AllKnowAsync(ClusterRules.SnapshotsLevel, ending))
+        {
+            throw new CommandException(ExitCode.Busy, "a node runs an older program");
+        }
+
+        if (copy.Record.Digest is null)
+        {
+            NodeDisk disk = host.Replicas.DiskOf(copy.Record.Replica);
+            await using SavedImage image = copy.Open();
+            await _copying.GetOrAdd(disk, _ => new()).RunAsync(
+                () => image.AddChecksumsAsync(disk.Background, ending));
+            await store.AmendAsync(copy, copy.Record with { Digest = image.Digest() }, disk);
+        }
+
+        SnapshotRecord snapshot =
+            copy.Record.ToSnapshot(copy.Key.Snapshot, [new(host.Node.Value, copy.Record.Replica.Replica)]);
+        if (store.Copies.Contains(copy))
+        {
+            await ExecuteAsync(new RecordSnapshots([new(volume.Id, snapshot)], IsAdoption: true), ending);
+            host.Tell(volume.Name, "snapshot-adopted",
+                $"snapshot {volume.Name}@{snapshot.Name} on node {store.NodeName} is recorded in the metadata");
+        }
+    }
+
+    // The next step must see the effect, or it would be the same again.
+    private async Task ExecuteAsync(ClusterCommand command, CancellationToken ending)
+    {
+        CommandAnswer answer = await host.Metadata.ExecuteAsync(command, ending);
+        if (answer.Status != CommandStatus.Done || host.Metadata.State.Revision < answer.Revision)
+        {
+            throw new CommandException(ExitCode.Busy, answer.Problem ?? "this node's metadata lags");
+        }
+    }
+
+    // What is remembered of one volume.
+    private sealed class Upkeep
+    {
+        public Task Work { get; set; } = Task.CompletedTask;
+
+        // The record and the copies for which nothing was left to do.
+        public (VolumeRecord Record, KeptCopy[] Copies)? Settled { get; set; }
+
+        // The room in which the last copy did not fit.
+        public long? TooFewBytes { get; set; }
+
+        public ConcurrentDictionary<string, (long At, int Count)> Failures { get; } = new(StringComparer.Ordinal);
+    }
+}

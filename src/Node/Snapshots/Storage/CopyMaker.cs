@@ -1,0 +1,69 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
+using Ublk.Node.Peers;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>A copy does not fit.</summary>
+/// <param name="availableBytes">The room that it had.</param>
+internal sealed class NoRoomException(string message, long availableBytes) : IOException(message)
+{
+    public long AvailableBytes => availableBytes;
+}
+
+/// <summary>Gives a replica of this node a copy of a snapshot, from the other copies.</summary>
+internal sealed class CopyMaker(SnapshotStore store, PeerRpcClient nodes, VolumeServices host)
+{
+    // The disk is looked at once for this much.
+    private const long LookBytes = 2 << 20;
+
+    /// <exception cref="NoRoomException">It does not fit.</exception>
+    public async Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending)
+    {
+        (SnapshotRecord snapshot, ReplicaName name) = (fetch.Snapshot, new(volume.Id, fetch.Replica));
+        ServedReplica replica = host.Replicas.Find(name) ?? throw new IOException("the replica is closed");
+        NodeDisk disk = host.Replicas.DiskOf(name);
+        var files = new SnapshotFiles(replica.Image + SnapshotFiles.Suffix, HexIds.NextText());
+        await using var source = new ReplicatedImage(nodes, host, new(volume.Id, snapshot.Id), fetch.Replica);
+        await using SavedImage? neighbour = await store.NeighbourAsync(name, snapshot.TakenAt);
+        var copy = new SnapshotCopy(source, await source.VersionsAsync(ending))
+        {
+            Neighbour = neighbour, ReplicaImage = replica.MayShareBlocks ? replica.Image : null,
+        };
+        files.MakeFolder();
+        try
+        {
+            SaveMethod method =
+                await copy.SaveAsync(files.Image, files.Versions, RoomOn(disk), disk.Background, ending);
+            var kept = new KeptCopy(files, CopyRecord.Of(snapshot, volume, fetch.Replica, method));
+            await using SavedImage sound = await kept.TryOpenSoundAsync() ??
+                throw new IOException("the new copy does not have the snapshot's digest");
+            await store.AddAsync(kept, disk);
+        }
+        catch
+        {
+            files.Delete();
+            throw;
+        }
+    }
+
+    private Func<long, bool> RoomOn(NodeDisk disk)
+    {
+        SnapshotQuota quota = store.Quota(disk);
+        (long room, long used, long lookedAt) = (quota.SpareBytes, 0, 0);
+        return bytes =>
+        {
+            used += bytes;
+            (quota, lookedAt) = used - lookedAt > LookBytes ? (store.Quota(disk), used) : (quota, lookedAt);
+            return used <= room && quota.SpareBytes > 0 ? true : throw new NoRoomException(
+                $"it does not fit: snapshots may take {Sizes.Format(quota.LimitBytes)} there ('serve " +
+                $"--snapshot-room'), and a copy must leave {Sizes.Format(2 * quota.ReserveBytes)} free", room);
+        };
+    }
+}

@@ -1,0 +1,95 @@
+using System.Collections.Concurrent;
+using Ublk.Common;
+using Ublk.Node.Peers;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
+using Ublk.Wire.Messages;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>Verifies this node's copies of a volume's snapshots, and repairs them from the others.</summary>
+internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, VolumeServices host)
+{
+    private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(2);
+
+    private readonly ConcurrentDictionary<string, (string Run, Lazy<Task<CopyScrubReport>> Work)> _scrubs =
+        new(StringComparer.Ordinal);
+
+    public async Task<CopyScrubReport> ContinueAsync(PeerCopyScrubRequest request, CancellationToken ended)
+    {
+        (string, Lazy<Task<CopyScrubReport>>) fresh =
+            (request.Run, new(() => Task.Run(() => ScrubAsync(request.Volume), CancellationToken.None)));
+        Task<CopyScrubReport> work = _scrubs.AddOrUpdate(
+            request.Volume, fresh,
+            (_, last) => last.Run == request.Run || !last.Work.Value.IsCompleted ? last with { Run = request.Run }
+                : fresh).Work.Value;
+        await ((Task)work).WaitAsync(s_answerLimit, host.Time, ended)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return work.IsCompleted ? await work : new CopyScrubReport(IsDone: false, 0, 0, []);
+    }
+
+    // Blocks that a copy shares with one that was just verified are not read again.
+    private async Task<CopyScrubReport> ScrubAsync(string volume)
+    {
+        (int count, int repaired, List<string> damaged) = (0, 0, []);
+        KeptCopy? verified = null;
+        foreach (KeptCopy copy in store.Copies.Where(one => one.Key.Volume == volume)
+            .Where(one => one.Record.Digest is not null).OrderByDescending(one => one.Record.TakenAt))
+        {
+            (bool isSound, bool wasDamaged) = await VerifyAsync(copy, verified);
+            verified = isSound ? copy : verified;
+            if (store.Copies.Contains(copy))
+            {
+                count++;
+                if (isSound || await TryGiveUpAsync(copy))
+                {
+                    repaired += wasDamaged ? 1 : 0;
+                }
+                else
+                {
+                    damaged.Add(copy.Record.Name);
+                }
+            }
+        }
+
+        return new CopyScrubReport(IsDone: true, count, repaired, damaged);
+    }
+
+    private async Task<(bool IsSound, bool WasDamaged)> VerifyAsync(KeptCopy copy, KeptCopy? verified)
+    {
+        try
+        {
+            SavedImage own = copy.Open();
+            await using var image = new RepairingImage(copy, own, nodes, host);
+            bool hadDigest = own.Digest() == copy.Record.Digest;
+            await ReadAsync(image, own.DataBeyond(hadDigest ? verified?.Files.Image : null), copy);
+            bool isSound = !image.StaysDamaged && (hadDigest || own.Digest() == copy.Record.Digest);
+            return (isSound, image.WasRepaired || !isSound);
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            return (false, true);
+        }
+    }
+
+    // A copy that cannot be repaired in place is made anew, but only if the others have all of it.
+    private async Task<bool> TryGiveUpAsync(KeptCopy copy)
+    {
+        try
+        {
+            await using var others = new ReplicatedImage(nodes, host, copy.Key, copy.Record.Replica.Replica);
+            await ReadAsync(others, await others.DataAsync(CancellationToken.None), copy);
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+
+        await store.DropAsync(copy.Files.Id, "was damaged, and is copied anew", "snapshot-damaged");
+        return true;
+    }
+
+    private Task ReadAsync(IFrozenImage image, IEnumerable<ByteRange> ranges, KeptCopy copy) =>
+        image.ReadEachAsync(
+            ranges, (_, _) => { }, host.Replicas.DiskOf(copy.Record.Replica).Background, CancellationToken.None);
+}

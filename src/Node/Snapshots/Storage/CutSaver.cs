@@ -1,0 +1,55 @@
+using Ublk.Common;
+using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>Saves a cut as the files of a snapshot, within the room that snapshots have.</summary>
+internal static class CutSaver
+{
+    // Saving asks for room in small steps; the disk is looked at once for this much.
+    private const long GrantBytes = 2 << 20;
+
+    /// <summary>The end of the hold drops the cut, which stops the saving.</summary>
+    public static async Task SaveAsync(SnapshotStore store, SnapshotLease lease, ReplicaCut cut)
+    {
+        SnapshotQuota? refusing = null;
+        long unused = 0;
+        bool HasRoom(long bytes)
+        {
+            if (bytes > unused)
+            {
+                SnapshotQuota quota = store.Quota(lease.Disk);
+                long granted = Math.Min(quota.AvailableBytes, Math.Max(bytes, GrantBytes));
+                lease.SavingBytes += granted;
+                unused += granted;
+                refusing = bytes > unused ? quota : null;
+            }
+
+            unused -= bytes;
+            return refusing is null;
+        }
+
+        try
+        {
+            await using SavedImage? predecessor = await store.NeighbourAsync(lease.Replica, lease.Since);
+            cut.Predecessor = predecessor;
+            SaveMethod method = await cut.SaveAsync(
+                lease.Files.Image, lease.Files.Versions, HasRoom, lease.Disk.Background,
+                CancellationToken.None);
+            await using SavedImage saved = SavedImage.Open(lease.Files.Image, lease.Files.Versions);
+            (lease.Digest, lease.Method) = (saved.Digest(), method);
+        }
+        catch (IOException) when (refusing is { } quota)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"node {store.NodeName} has no room for snapshot {lease.Volume}@{lease.Name}: its " +
+                $"snapshots may take {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room'), and must " +
+                $"leave {Sizes.Format(quota.ReserveBytes)} of its disk free; see 'qublk snapshot list'");
+        }
+        finally
+        {
+            await cut.DisposeAsync();
+        }
+    }
+}

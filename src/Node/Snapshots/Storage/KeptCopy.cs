@@ -1,0 +1,77 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Snapshots;
+using Ublk.Uring;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>A copy of a snapshot on this node.</summary>
+internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
+{
+    private long _ownBytes = -1;
+
+    public SnapshotFiles Files => files;
+
+    public CopyRecord Record { get; set; } = record;
+
+    public SnapshotKey Key => new(Record.Replica.Volume, Record.Snapshot ?? files.Id);
+
+    /// <summary>The timestamp at which a command had it kept; null if it was found, or copied.</summary>
+    public long? KeptAt { get; init; }
+
+    /// <summary>As last counted; null before that.</summary>
+    public long? OwnBytes
+    {
+        get => Volatile.Read(ref _ownBytes) is >= 0 and long bytes ? bytes : null;
+        set => Volatile.Write(ref _ownBytes, value ?? -1);
+    }
+
+    /// <summary>The room of all its blocks, as last counted.</summary>
+    public long DataBytes { get; private set; }
+
+    /// <summary>Blocks.</summary>
+    /// <exception cref="IOException">A file is missing or damaged.</exception>
+    public SavedImage Open() => SavedImage.Open(files.Image, files.Versions);
+
+    /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>
+    public async Task<SavedImage?> TryOpenSoundAsync()
+    {
+        SavedImage? image = null;
+        try
+        {
+            image = Open();
+            if (Record.Digest is not null && image.Digest() == Record.Digest)
+            {
+                return image;
+            }
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            // It is being deleted, or a scrub will replace it.
+        }
+
+        await (image?.DisposeAsync() ?? default);
+        return null;
+    }
+
+    /// <summary>
+    /// Counts its own room. A block that has left the image never returns, so only the next newer file can
+    /// share it. Blocks.
+    /// </summary>
+    /// <param name="newer">The next newer reflink; null for none.</param>
+    /// <param name="image">The replica's image.</param>
+    public long CountBytes(KeptCopy? newer, string image)
+    {
+        try
+        {
+            DataBytes = BlockImage.AllocatedBytesOf(files.Image);
+            return FileExtents.BytesBeyond(files.Image, newer?.Files.Image ?? image) +
+                new FileInfo(files.Versions).Length;
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            return 0; // It is being deleted; or its next reader learns what is wrong.
+        }
+    }
+}

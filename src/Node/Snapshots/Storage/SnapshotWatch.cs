@@ -1,0 +1,112 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Volumes;
+
+namespace Ublk.Node.Snapshots.Storage;
+
+/// <summary>Watches the leases and the disks. A node without snapshots and holds does nothing.</summary>
+internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
+{
+    // Counting a clone's extents may take one part in so many of the time.
+    private const int CountingShare = 100;
+
+    private static readonly TimeSpan s_countPause = TimeSpan.FromSeconds(5);
+
+    /// <summary>Runs until it is cancelled. Counting never delays the rescue of a full disk.</summary>
+    public Task RunAsync(CancellationToken ending) => Task.WhenAll(
+        RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending));
+
+    private async Task RepeatAsync(Func<Task<TimeSpan>> round, CancellationToken ending)
+    {
+        while (true)
+        {
+            Task changed = store.Changed;
+            await (store.IsIdle ? changed : Task.CompletedTask).WaitAsync(ending)
+                .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            TimeSpan pause = TimeSpan.FromSeconds(1);
+            try
+            {
+                pause = await round();
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                VolumeLog.Warned(host.Log, "-", $"the room of snapshots is not kept: {failure.Message}");
+            }
+
+            await Task.Delay(pause, host.Time, ending);
+        }
+    }
+
+    private async Task FindDisksAsync(CancellationToken ending)
+    {
+        using var timer = new PeriodicTimer(s_countPause, host.Time);
+        while (await timer.WaitForNextTickAsync(ending))
+        {
+            store.LoadDisks();
+        }
+    }
+
+    // A disk that takes no writes would not let a snapshot go either.
+    private async Task<TimeSpan> WatchAsync()
+    {
+        store.EndLost();
+        TimeSpan[] pauses = await Task.WhenAll(host.Replicas.Disks.All
+            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full)
+            .Select(disk => WatchAsync(store.Quota(disk))));
+        return pauses.DefaultIfEmpty(TimeSpan.FromSeconds(1)).Min();
+    }
+
+    private async Task<TimeSpan> WatchAsync(SnapshotQuota quota)
+    {
+        ClusterState state = host.Metadata.State;
+        if (quota.Victim is null ||
+            (quota with { Users = [.. quota.Users.Select(user => Ranked(user, state))] }).Victim is not { } victim)
+        {
+            return quota.Pause;
+        }
+
+        string why = quota.IsDiskFull
+            ? $"less than {Sizes.Format(quota.ReserveBytes)} of the disk was left for the volumes' writes"
+            : $"snapshots took more than their {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room')";
+        if (victim.Use != SpaceUse.Cut)
+        {
+            await store.DropAsync(victim.Id, $"was dropped: {why}", "snapshot-dropped");
+            return TimeSpan.Zero;
+        }
+
+        await store.DropCutAsync(victim.Id, why);
+        return TimeSpan.Zero;
+    }
+
+    // A clone owns more with each write to the image.
+    private TimeSpan Count()
+    {
+        long start = host.Time.GetTimestamp();
+        foreach (IGrouping<ReplicaName, KeptCopy> chain in store.Copies.GroupBy(one => one.Record.Replica))
+        {
+            KeptCopy? next = null;
+            foreach (KeptCopy kept in chain.OrderByDescending(one => one.Record.TakenAt)
+                .Where(one => one.OwnBytes is null || one.Record.Method == SnapshotMethod.Reflink))
+            {
+                // Beside a snapshot that is being deleted, it would seem to share nothing.
+                long bytes = kept.CountBytes(next, host.Replicas.ImageOf(chain.Key));
+                kept.OwnBytes = next is null || store.Copies.Contains(next) ? bytes : kept.OwnBytes;
+                next = kept.Record.Method == SnapshotMethod.Reflink ? kept : next;
+            }
+        }
+
+        return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
+    }
+
+    // Asks the metadata, which takes too long for each look. A restore needs its source and its undo.
+    private SpaceUser Ranked(SpaceUser user, ClusterState state) =>
+        Array.Find(store.Copies, one => one.Files.Id == user.Id) is not { Key: var key } copy ||
+            state.Snapshot(key) is not { } snapshot ? user
+        : state.Volumes.Any(volume => volume.Restore is { } restore &&
+            (restore.Source == key || (volume.Id == key.Volume && restore.Undo == snapshot.Name)))
+        ? user with { Use = SpaceUse.ManualAndRead }
+        : user.Use == SpaceUse.Manual &&
+            snapshot.IsSurplus(state, state.VolumeWithId(key.Volume)!, copy.Record.Replica.Replica)
+        ? user with { Use = SpaceUse.Surplus } : user;
+}

@@ -1,0 +1,29 @@
+using Ublk.Replication.Pacing;
+
+namespace Ublk.Replication.Snapshots;
+
+/// <summary>Reads much of an image without harming the volumes on its disk.</summary>
+public static class ImageReading
+{
+    /// <summary>Takes up to 1 MiB, which are valid during the call.</summary>
+    public delegate void Use(long offsetBytes, ReadOnlySpan<byte> bytes);
+
+    /// <summary>Reads ranges one piece after another.</summary>
+    public static async Task ReadEachAsync(
+        this IFrozenImage image, IEnumerable<ByteRange> ranges, Use use, BackgroundPace pace,
+        CancellationToken cancellationToken)
+    {
+        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
+        foreach (ByteRange piece in DataRanges.Pieces(ranges, buffer.Length))
+        {
+            Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
+            await pace.RunAsync(
+                async () =>
+                {
+                    await image.ReadAsync(piece.OffsetBytes, bytes, cancellationToken).ConfigureAwait(false);
+                    use(piece.OffsetBytes, bytes.Span);
+                },
+                cancellationToken).ConfigureAwait(false);
+        }
+    }
+}

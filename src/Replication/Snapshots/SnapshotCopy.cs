@@ -1,0 +1,73 @@
+using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime;
+using Ublk.Uring.Native;
+
+namespace Ublk.Replication.Snapshots;
+
+/// <summary>
+/// Makes another copy of a snapshot. Where the filesystem can, the copy shares its blocks with the files that
+/// are there. Marks and the bytes themselves decide what is equal, never a checksum.
+/// </summary>
+/// <param name="source">The snapshot, from any of its copies.</param>
+/// <param name="versions">The bytes of its file of versions.</param>
+public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
+{
+    private readonly ChangeTable _table = VersionsFile.Decode(versions, "a file of versions");
+
+    /// <summary>The replica's image, which may change meanwhile; null if it must share no blocks.</summary>
+    public string? ReplicaImage { get; init; }
+
+    /// <summary>
+    /// The replica's next newer snapshot, or else its next older one, with sound checksums; null for none.
+    /// Only what has changed between the two is read from the source.
+    /// </summary>
+    public SavedImage? Neighbour { get; init; }
+
+    /// <inheritdoc cref="Runtime.ReplicaCut.SaveAsync(string, string, Func{long, bool}, BackgroundPace,
+    /// CancellationToken)"/>
+    public async Task<SaveMethod> SaveAsync(
+        string imagePath, string versionsPath, Func<long, bool> hasRoom, BackgroundPace pace,
+        CancellationToken cancellationToken)
+    {
+        IReadOnlyList<ByteRange> data = await source.DataAsync(cancellationToken).ConfigureAwait(false);
+        using FileHandle? live = ReplicaImage is null ? null : FileHandle.Open(ReplicaImage, FileAccess.Read);
+        List<ByteRange>? later = Neighbour?.Table.ChangedSince(_table.Mark);
+        List<ByteRange>? changed = live is null || Neighbour is null ? null
+            : later ?? _table.ChangedSince(Neighbour.Mark);
+        return await SnapshotWriter.CreateAsync(
+            imagePath, versionsPath, _table, changed is null ? null : Neighbour, hasRoom, WriteAsync)
+            .ConfigureAwait(false);
+
+        async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
+        {
+            bool isShared = hasSums;
+
+            // What is not in a newer snapshot any more is not in the image either.
+            FileHandle? donor = hasSums && later is not null ? null : live;
+            await source.ReadEachAsync(
+                hasSums ? Inherit(writer, changed!, data) : data,
+                (offset, bytes) =>
+                {
+                    var whole = new ByteRange(offset, SnapshotWriter.ClonedOf(bytes.Length));
+                    isShared |= whole.LengthBytes > 0 && donor is not null && writer.TryClone(donor, whole);
+                    writer.Put(offset, bytes);
+                    writer.Sum(offset, bytes);
+                },
+                pace, cancellationToken).ConfigureAwait(false);
+            return isShared ? SaveMethod.Reflink : SaveMethod.Copy;
+        }
+    }
+
+    // Clones the neighbour, and returns the data that may differ from it.
+    private IEnumerable<ByteRange> Inherit(
+        SnapshotWriter writer, List<ByteRange> changed, IReadOnlyList<ByteRange> data)
+    {
+        long size = _table.SizeBytes, cloned = SnapshotWriter.ClonedOf(Math.Min(size, Neighbour!.SizeBytes));
+        writer.CloneAll(Neighbour, cloned);
+        List<ByteRange> stale = DataRanges.Union(
+            DataRanges.Common(changed, [new(0, size)]), cloned < size ? [new(cloned, size - cloned)] : []);
+        writer.ClearSums(stale);
+        writer.Clear(DataRanges.Without(stale, data));
+        return DataRanges.Common(stale, data);
+    }
+}
