@@ -113,6 +113,8 @@ internal sealed partial class ChecksumAccess : ImageAccess
         _pages.Flush();
     }
 
+    public override void ExpectWhole() => _pages.DoubtMissing();
+
     public override bool IsBad(long offsetBytes, out uint kept)
     {
         kept = BlockChecksum.Unknown;

@@ -51,6 +51,19 @@ internal sealed partial class ChecksumPages
         }
     }
 
+    /// <summary>
+    /// Has the next sync load the pages of the missing regions that nothing has read. A recovery does not
+    /// read a region that it takes from this replica, and no later process would know of the doubt.
+    /// </summary>
+    public void DoubtMissing()
+    {
+        for (int region = _missing?.NextIn(0) ?? 0; region < _missing?.Grains;)
+        {
+            NoteHot(region * StoreFormat.GrainsPerRegion);
+            region = _missing.NextIn(region + 1);
+        }
+    }
+
     /// <summary>Whether a block's checksum will be unknown once its page is loaded.</summary>
     /// <param name="block">A block whose page is not in memory.</param>
     public bool IsInDoubt(long block)
@@ -61,9 +74,8 @@ internal sealed partial class ChecksumPages
         return isHot || (region < (_missing?.Grains ?? 0) && _missing!.Contains(region));
     }
 
-    // Runs when a page is first loaded. A missing region becomes whole only after a full comparison, so its
-    // page has been loaded by then. A region that becomes missing later keeps the checksums that this process
-    // knows.
+    // Runs when a page is first loaded, which is before a missing region becomes whole. A region that becomes
+    // missing later keeps the checksums that this process knows.
     private void ApplyDoubt(int frame)
     {
         int page = _frames[frame].Page;

@@ -45,6 +45,11 @@ internal abstract class ImageAccess
     /// <param name="io">The operation's ID.</param>
     public abstract void Sync(ulong io);
 
+    /// <summary>The missing regions are about to count as whole, once the next sync has ended.</summary>
+    public virtual void ExpectWhole()
+    {
+    }
+
     /// <summary>
     /// Whether a block is corrupt, for a read that is ending with −EILSEQ. Call only from within
     /// <see cref="OnEnded"/>.

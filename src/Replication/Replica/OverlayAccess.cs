@@ -101,6 +101,8 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
 
     public override void Sync(ulong io) => inner.Sync(io);
 
+    public override void ExpectWhole() => inner.ExpectWhole();
+
     public override bool IsBad(long offsetBytes, out uint kept) => inner.IsBad(offsetBytes, out kept);
 
     public override void Complete(ulong io, int result) => inner.Complete(io, result);

@@ -97,6 +97,11 @@ internal sealed class ReplicaStart
     {
         Stage = StartStage.Syncing;
         IsSyncing = true;
+        if (IsReconciled)
+        {
+            _context.Image.ExpectWhole();
+        }
+
         _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Start));
     }
 

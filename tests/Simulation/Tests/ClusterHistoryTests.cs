@@ -43,6 +43,7 @@ public sealed class ClusterHistoryTests : IDisposable
     [InlineData(909300538)]
     [InlineData(996682013)]
     [InlineData(544397506)]
+    [InlineData(390010037)]
     public void RegressionSeedsWithGrowthPass(ulong seed) =>
         _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
 
