@@ -103,7 +103,7 @@ groups:
         expr: job:qublk_volume_finding:max{code="backup-overdue"}
         for: 10m
         annotations:
-          summary: Volume {{ $labels.volume }} has had no good backup for 36 hours.
+          summary: Volume {{ $labels.volume }} has had no good backup for longer than its schedule allows.
           description: The command says whether its backups fail, or the node that makes them is away.
           command: qublk volume explain {{ $labels.volume }}
 

@@ -65,6 +65,9 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     /// <summary>Whether the backup is to be protected from retention.</summary>
     public bool Protects { get; init; }
 
+    /// <inheritdoc cref="Manifest.Settings"/>
+    public IReadOnlyList<string> Settings { get; init; } = [];
+
     /// <summary>Reads an image into the repository.</summary>
     /// <param name="readsAll">Whether to read all data, although a mark tells what has changed.</param>
     /// <param name="ended">Ends it; what is stored by then stays.</param>
@@ -91,8 +94,10 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
 
         _chunks.Capacity = plan.Reads.Count;
         await StoreAsync(image, plan, stock, ended);
-        var manifest =
-            new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, plan.With(_chunks));
+        var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, plan.With(_chunks))
+        {
+            Settings = Settings,
+        };
         ChunkName[] mended = [.. _stored.Where(stock.Damaged.Contains)];
         await BackupRepository.ForEachAsync(
             mended, (name, _, token) => repository.NoteAsync(name, isDamaged: false, token), ended);

@@ -32,7 +32,7 @@ internal sealed record Manifest(
     /// <summary>The most chunks with data; a manifest has to fit into one array.</summary>
     public const int MaxChunks = 16 << 20;
 
-    /// <summary>Enough of a file for all lines before its first chunk.</summary>
+    /// <summary>Enough of a file for all lines before its settings.</summary>
     public const int HeadBytes = 4096;
 
     // An offset of up to 10 digits, a blank, a name and the line's end.
@@ -40,6 +40,9 @@ internal sealed record Manifest(
     private const string Kind = "qublk-backup";
 
     public string Id => BackupNames.Of(Source.Volume, Source.TakenAt);
+
+    /// <summary>The volume's settings, each as a key, a blank and a value. Older programs skip them.</summary>
+    public IReadOnlyList<string> Settings { get; init; } = [];
 
     /// <summary>The bytes of all chunks that are not holes.</summary>
     public long DataBytes => Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
@@ -59,11 +62,13 @@ internal sealed record Manifest(
     {
         Dictionary<string, string> fields = new(StringComparer.Ordinal);
         List<ChunkEntry> chunks = new(file.Length / (ChunkName.Digits + 3));
+        List<string> settings = [];
         CheckedText.Read(file, Kind, (key, value) =>
         {
             if (!char.IsAsciiDigit(key[0]))
             {
                 fields[key.ToString()] = value.ToString();
+                settings.AddRange(key is "setting" ? [value.ToString()] : []);
                 return;
             }
 
@@ -87,7 +92,7 @@ internal sealed record Manifest(
             Field("volume"), BackupNames.ParseTime(Field("taken")) ?? throw Bad("taken"),
             Field("consistency") == "frozen", fields.GetValueOrDefault("snapshot"));
         return ChangeMark.TryParse(Field("mark"), out ChangeMark mark)
-            ? new Manifest(source, size, (int)block, mark, chunks) : throw Bad("mark");
+            ? new Manifest(source, size, (int)block, mark, chunks) { Settings = settings } : throw Bad("mark");
     }
 
     public int LengthOf(long number) => LengthOf(number, SizeBytes);
@@ -110,7 +115,7 @@ internal sealed record Manifest(
         $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
         .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
         $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
-        $"mark {Mark}",
+        $"mark {Mark}", .. Settings.Select(setting => $"setting {setting}"),
     ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")),
         key, HeadBytes + (Chunks.Count * ChunkLineBytes));
 

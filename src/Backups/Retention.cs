@@ -8,10 +8,11 @@ namespace Ublk.Backups;
 internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole);
 
 /// <summary>
-/// Which backups of a volume stay: the newest ones, and the newest of each of the last days, ISO weeks and
-/// months, in UTC. Only periods with a backup count, so nothing expires while no backups are made.
+/// Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, ISO weeks,
+/// months and years, in UTC. Only periods with a backup count, so nothing expires while no backups are made.
 /// </summary>
-internal sealed record Retention(int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0)
+internal sealed record Retention(
+    int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0, int Hourly = 0, int Yearly = 0)
 {
     /// <summary>
     /// The backups that stay. None takes the place of a good one if it is not whole, is dated ahead, or is of
@@ -31,6 +32,8 @@ internal sealed record Retention(int Last = 0, int Daily = 0, int Weekly = 0, in
         IEnumerable<string> Newest(int count, Func<DateTime, (int Year, int Part)> period) =>
             newestFirst.DistinctBy(name => period(BackupNames.TimeOf(name)!.Value.UtcDateTime)).Take(count);
         return newestFirst.Take(Last)
+            .Concat(Newest(Hourly, time => (time.Year, (time.DayOfYear * 24) + time.Hour)))
+            .Concat(Newest(Yearly, time => (time.Year, 0)))
             .Concat(Newest(Daily, time => (time.Year, time.DayOfYear)))
             .Concat(Newest(Weekly, time => (ISOWeek.GetYear(time), ISOWeek.GetWeekOfYear(time))))
             .Concat(Newest(Monthly, time => (time.Year, time.Month)));

@@ -117,6 +117,6 @@ public sealed class ControlHistoryTests
         }
     }
 
-    private static int? Number(string variable) =>
+    internal static int? Number(string variable) =>
         int.TryParse(Environment.GetEnvironmentVariable(variable), out int number) ? number : null;
 }

@@ -21,6 +21,8 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         Count("--keep-daily", "Keep the newest backup of each of the last N days that have one, in UTC"),
         Count("--keep-weekly", "Keep the newest backup of each of the last N weeks that have one"),
         Count("--keep-monthly", "Keep the newest backup of each of the last N months that have one"),
+        Count("--keep-hourly", "Keep the newest backup of each of the last N hours that have one"),
+        Count("--keep-yearly", "Keep the newest backup of each of the last N years that have one"),
     ];
 
     private readonly Option<string[]> _delete = new("--delete")
@@ -45,8 +47,8 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 "prune", "Delete the backups that no --keep option keeps (without one, all are kept), " +
                 "and the chunks that only they need")
             {
-                _volume, _counts[0], _counts[1], _counts[2], _counts[3], _delete, _unfinished, _dryRun,
-                Wait, AdminVerb.Yes,
+                _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
+                _unfinished, _dryRun, Wait, AdminVerb.Yes,
             },
             "the backups that are left have all their chunks. To finish, repeat the command. Chunks that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
@@ -90,7 +92,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     {
         int?[] counts = [.. _counts.Select(session.Value)];
         Retention? keep = counts.All(count => count is null) ? null
-            : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0);
+            : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0, counts[5] ?? 0);
         RefuseIf(keep == new Retention(), "that would keep no backup; give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],

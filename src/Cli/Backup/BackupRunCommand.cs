@@ -94,7 +94,10 @@ internal sealed class BackupRunCommand(CompletionNames names)
         }
 
         outcome = outcome with { Backup = report.Backup, At = report.TakenAt };
-        if (await session.RecordAsync(cluster, request.Volume, outcome) is { } why)
+
+        // An older daemon refuses a member that it does not know.
+        if (await session.RecordAsync(cluster, request.Volume, outcome with { DataBytes = report.DataBytes }) is not null &&
+            await session.RecordAsync(cluster, request.Volume, outcome) is { } why)
         {
             session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
         }
@@ -115,6 +118,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
         repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
         return session.AttendAsync("backing up", repository, LockKind.Run, async (attendance, held) =>
         {
+            VolumeView volume = await cluster.CallAsync(VolumeApi.Volume.For(request.Volume), session.Ended);
             SnapshotReading reading =
                 await SnapshotReading.OpenAsync(cluster, request, attendance.Time, session.Ended);
             await using (reading)
@@ -128,6 +132,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
                     return await new BackupRun(repository, held, attendance)
                     {
                         Rewrites = session.Value(_rewrite), Protects = session.Value(_protect),
+                        Settings = BackedUpSettings.Of(volume),
                     }.RunAsync(reading, source, session.Value(_full), session.Ended);
                 }
                 catch (IOException lost) when (lost.InnerException is CommandException)

@@ -8,11 +8,16 @@ namespace Ublk.Cli.Backup;
 /// <summary>The verbs of <c>backup schedule</c>.</summary>
 internal sealed class BackupScheduleCommands(CompletionNames names)
 {
+    private readonly NamedScheduleOptions _named = new(names, isOfBackups: true);
+
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new Command("schedule", "Have a node back a volume up every day, and try a restore every month")
+        new Command("schedule", "Have the cluster back volumes up regularly, and try a restore every month")
         {
-            Set(), Show(), Clear(),
+            Set(), Show(), _named.List(),
+            _named.Clear(
+                "End a schedule, and stop its running work; its backups stay",
+                (session, volume) => ChangeAsync(session, volume, schedule: null)),
         }.AsksDaemon();
 
     private static async Task<int> ChangeAsync(
@@ -34,12 +39,13 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
     private static void Print(VolumeView volume, IReadOnlyList<NodeView> nodes, Output output)
     {
         output.Row("volume", volume.Name);
-        if (volume.BackupSchedule is null)
+        NamedSchedule[] named = [.. (volume.Schedules ?? []).Where(one => one.Backups is not null)];
+        if (volume.BackupSchedule is null && named is [])
         {
             output.Row("backups", "no schedule");
         }
 
-        SnapshotTables.Protection(volume with { SnapshotSchedule = null }, output);
+        SnapshotTables.Protection(volume with { SnapshotSchedule = null, Snapshots = null, Schedules = named }, output);
         if (ScheduleNotice.Of(volume, nodes) is { } notice)
         {
             output.Say(notice);
@@ -49,27 +55,32 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             output.Say($"to set it again, on node {schedule.Node}:");
             output.Say($"  {BackupScheduleOptions.LineOf(volume.Name, schedule)}");
         }
+
+        foreach (NamedSchedule one in named)
+        {
+            output.Say($"to set schedule {one.Name} again, on a node that has the repository:");
+            output.Say($"  {BackupScheduleOptions.LineOf(NamedScheduleOptions.WordsOf(one), one.Backups!)}");
+        }
     }
 
     private Command Set()
     {
         var options = new BackupScheduleOptions();
-        Argument<string> volume = names.Volume();
         var command = new Command("set",
-            "Set a volume's whole schedule. This node runs it, and makes the first backup at once")
+            "Set a whole schedule. This node runs it while it can, and makes the first backup at once")
         {
-            RepositoryOptions.Repository, volume,
+            RepositoryOptions.Repository,
         };
         options.AddTo(command);
-        return command.Runs(async session => await ChangeAsync(
-            session, RequestRules.Volume(session.Value(volume)),
-            await options.ReadAsync(session)));
+        return _named.Sets(
+            command, async session => new NamedSchedule { Backups = await options.ReadAsync(session) },
+            (session, volume, wanted) => ChangeAsync(session, volume, wanted.Backups));
     }
 
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedule, and how its last backups went") { volume }
+        return new Command("show", "Show a volume's schedules, and how its last backups went") { volume }
             .Runs(async session =>
             {
                 VolumeView found = await session.Cluster.CallAsync(
@@ -79,14 +90,5 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
                 return session.Answer(
                     found, AdminJson.Default.VolumeView, (view, output) => Print(view, nodes, output));
             });
-    }
-
-    private Command Clear()
-    {
-        Argument<string> volume = names.Volume();
-        return new Command("clear", "End a volume's schedule, and stop its running work; its backups stay")
-        {
-            volume,
-        }.Runs(session => ChangeAsync(session, session.Value(volume), schedule: null));
     }
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Backups;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Uring;
 
 namespace Ublk.Cli.Backup;
@@ -8,9 +9,16 @@ namespace Ublk.Cli.Backup;
 /// <summary>The options of <c>backup schedule set</c>.</summary>
 internal sealed class BackupScheduleOptions
 {
+    private readonly Option<Period?> _every = AdminVerb.WordOption<Period>(
+        "--every", "How often (default: day); a week begins on Monday, and a month on its first");
+
+    private readonly Option<int> _hourly = Count("--keep-hourly", "one backup for each of the last N hours");
+    private readonly Option<int> _yearly = Count("--keep-yearly", "one backup for each of the last N years");
+
     private readonly Option<string> _at = new("--at")
     {
-        Description = "Time of day in UTC", HelpName = "HH:MM", DefaultValueFactory = _ => "02:00",
+        Description = "Time of day in UTC; of an hourly schedule only the minutes count",
+        HelpName = "HH:MM", DefaultValueFactory = _ => "02:00",
     };
 
     private readonly Option<int> _last =
@@ -43,13 +51,15 @@ internal sealed class BackupScheduleOptions
     };
 
     /// <summary>The command line that sets a schedule.</summary>
+    /// <param name="volume">The words that say what it is for.</param>
     public static string LineOf(string volume, BackupScheduleSettings schedule)
     {
-        static string Count(string name, int count) => count > 0 ? $" {name} {count}" : "";
+        static string Count(string name, int? count) => count > 0 ? $" {name} {count}" : "";
         static string File(string name, string? path) =>
             path is null ? "" : $" {name} {ShellWord.Quote(path)}";
         return $"qublk backup schedule set {ShellWord.Quote(schedule.Repository)} {volume}" +
-            $" --at {schedule.At}" +
+            $" --at {schedule.At}" + (schedule.Every is { } every ? $" --every {ValueWords.Of(every)}" : "") +
+            Count("--keep-hourly", schedule.KeepHourly) + Count("--keep-yearly", schedule.KeepYearly) +
             Count("--keep-last", schedule.KeepLast) + Count("--keep-daily", schedule.KeepDaily) +
             Count("--keep-weekly", schedule.KeepWeekly) + Count("--keep-monthly", schedule.KeepMonthly) +
             (schedule.Freeze ? " --freeze" : "") + (schedule.TrialRestore ? " --trial-restore" : "") +
@@ -61,7 +71,7 @@ internal sealed class BackupScheduleOptions
     public void AddTo(Command command) => Array.ForEach(
         (Option[])
         [
-            _at, _last, _daily, _weekly, _monthly, _freeze, _trial, _check, _scratch,
+            _every, _at, _last, _hourly, _daily, _weekly, _monthly, _yearly, _freeze, _trial, _check, _scratch,
             RepositoryOptions.KeyFile, RepositoryOptions.NamingKeyFile, RepositoryOptions.CredentialsFile,
         ],
         command.Options.Add);
@@ -79,6 +89,8 @@ internal sealed class BackupScheduleOptions
             Repository = store.Address, At = session.Value(_at)!, Freeze = session.Value(_freeze),
             KeepLast = session.Value(_last), KeepDaily = session.Value(_daily),
             KeepWeekly = session.Value(_weekly), KeepMonthly = session.Value(_monthly),
+            KeepHourly = session.Value(_hourly) is not 0 and int hours ? hours : null,
+            KeepYearly = session.Value(_yearly) is not 0 and int years ? years : null, Every = session.Value(_every),
             TrialRestore = session.Value(_trial), Scratch = PathOf(_scratch),
             CheckProgram = session.Value(_check) is { } check ? TrialRestore.FindProgram(check) : null,
             KeyFile = PathOf(RepositoryOptions.KeyFile),

@@ -3,7 +3,10 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Backup;
 
-/// <summary>Tells of backup schedules whose node is away or leaving, as no other node takes over.</summary>
+/// <summary>
+/// Tells of backup schedules whose node is away or leaving. The cluster moves one only to a node
+/// that has its repository.
+/// </summary>
 internal static class ScheduleNotice
 {
     /// <summary>The notice about a volume's schedule; null if its node is there, and stays.</summary>

@@ -4,6 +4,7 @@ using System.Text;
 using Spectre.Console;
 using Ublk.Backups;
 using Ublk.Cli.Apply;
+using Ublk.Cli.Backup;
 using Ublk.Cli.Snapshot;
 using Ublk.Cli.Volume;
 using Ublk.Common;
@@ -55,7 +56,15 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
 
         IFrozenImage image = await source.OpenAsync();
         await using var owned = image;
-        VolumeRequest request = RequestFor(image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
+        VolumeSpec spec = wanted;
+        if (image is BackupImage { Manifest.Settings: [_, ..] settings } && !source.SkipsSettings)
+        {
+            Remark($"the settings that the backup has kept are the defaults (not with --no-settings): " +
+                string.Join(", ", settings));
+            spec = BackedUpSettings.Under(wanted, settings);
+        }
+
+        VolumeRequest request = RequestFor(spec, image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
         if (found is not null)
         {
             Remark($"an earlier run has left volume {Name} unfinished; starting anew");
@@ -123,7 +132,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         try
         {
             return original.Snapshots is null ? null : await session.Cluster.CallAsync(
-                VolumeApi.CreateVolume, RequestFor(snapshot.SizeBytes, original.BlockBytes) with { From = title },
+                VolumeApi.CreateVolume, RequestFor(wanted, snapshot.SizeBytes, original.BlockBytes) with { From = title },
                 session.Ended);
         }
         catch (CommandException unrecorded) when (unrecorded.Reason == Reasons.OldProgram)
@@ -168,7 +177,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         return found;
     }
 
-    private VolumeRequest RequestFor(long sizeBytes, int blockBytes)
+    private VolumeRequest RequestFor(VolumeSpec spec, long sizeBytes, int blockBytes)
     {
         int block = wanted.BlockBytes ?? blockBytes;
         long needed = ImagePieces.RoundUp(sizeBytes, block);
@@ -185,7 +194,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 $"made for {blockBytes} may not work on it");
         }
 
-        VolumeSpec spec = wanted with { SizeBytes = wanted.SizeBytes ?? needed, BlockBytes = block };
+        spec = spec with { SizeBytes = wanted.SizeBytes ?? needed, BlockBytes = block };
         return RequestRules.Checked(spec.ToRequest());
     }
 

@@ -17,6 +17,9 @@ internal sealed record FillSource(string Name, Func<Task<IFrozenImage>> OpenAsyn
 {
     /// <summary>The snapshot that the cluster can clone by itself, as VOLUME@NAME; null for none.</summary>
     public string? Snapshot { get; init; }
+
+    /// <summary>Whether the settings that a backup has kept are left out.</summary>
+    public bool SkipsSettings { get; init; }
 }
 
 /// <summary>The options that give a new volume its contents.</summary>
@@ -48,6 +51,11 @@ internal sealed class SourceOptions(CompletionNames names)
     {
         Description = "Also read the files that the image names: backing files, data files, vmdk extents. " +
             "An image from a stranger can name any file of this host",
+    };
+
+    private readonly Option<bool> _noSettings = new("--no-settings")
+    {
+        Description = "Do not take the replicas, settings and labels that the backup has kept as defaults",
     };
 
     /// <summary>The options that name a source.</summary>
@@ -88,7 +96,8 @@ internal sealed class SourceOptions(CompletionNames names)
                 path, session.Value(_format), session.Value(_follow), time, session.Ended));
         }
 
-        return session.Value(_backup) is { } backup ? Backup(session, backup) : null;
+        return session.Value(_backup) is { } backup
+            ? Backup(session, backup) with { SkipsSettings = session.Value(_noSettings) } : null;
     }
 
     private static FillSource Backup(AdminSession session, string text)
@@ -114,7 +123,7 @@ internal sealed class SourceOptions(CompletionNames names)
     private (Option Option, Option Source)[] Details() =>
     [
         (_format, _image), (_follow, _image), (RepositoryOptions.KeyFile, _backup),
-        (RepositoryOptions.CredentialsFile, _backup),
+        (RepositoryOptions.CredentialsFile, _backup), (_noSettings, _backup),
     ];
 
     private void Check(CommandResult result)

@@ -1,16 +1,21 @@
 using System.CommandLine;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Cli.Snapshot;
 
 /// <summary>The verbs of <c>snapshot schedule</c>.</summary>
 internal sealed class SnapshotScheduleCommands(CompletionNames names)
 {
+    private readonly NamedScheduleOptions _named = new(names, isOfBackups: false);
+
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new("schedule", "Have the cluster take snapshots of a volume regularly, and delete the old ones")
+        new("schedule", "Have the cluster take snapshots regularly, and delete the old ones")
         {
-            Set(), Show(), Clear(),
+            Set(), Show(), _named.List(),
+            _named.Clear(
+                "End a schedule; its snapshots stay", (session, volume) => ChangeAsync(session, volume, schedule: null)),
         };
 
     private static Option<int> Count(string name, string periods) => new(name)
@@ -33,36 +38,41 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
                 : "; see 'qublk snapshot list'")));
     }
 
-    private static string Describe(VolumeView volume) => volume.SnapshotSchedule is { } schedule
-        ? $"the snapshot schedule of volume {volume.Name} {SnapshotTables.Describe(schedule)}"
-        : $"volume {volume.Name} has no snapshot schedule";
+    private static string Describe(VolumeView volume) => string.Join('\n', (volume.Schedules ?? [])
+        .Where(one => one.Snapshots is not null)
+        .Select(one => $"schedule {one.Name} is for volume {volume.Name}, and {SnapshotTables.Describe(one)}")
+        .Concat(volume.SnapshotSchedule is { } schedule
+            ? [$"the snapshot schedule of volume {volume.Name} {SnapshotTables.Describe(schedule)}"] : [])
+        .DefaultIfEmpty($"volume {volume.Name} has no snapshot schedule"));
 
     private Command Set()
     {
-        Argument<string> volume = names.Volume();
-        (Option<int> hourly, Option<int> daily, Option<int> weekly) =
-            (Count("--hourly", "hours"), Count("--daily", "days"), Count("--weekly", "weeks"));
-        return new Command("set", "Set a volume's whole schedule; it takes the first snapshot at once")
-        {
-            volume, hourly, daily, weekly,
-        }.Runs(session => ChangeAsync(session, session.Value(volume), SnapshotRules.Checked(
-            new SnapshotScheduleSettings(
-                session.Value(hourly), session.Value(daily), session.Value(weekly)))));
+        Option<int>[] counts =
+        [
+            Count("--hourly", "hours"), Count("--daily", "days"), Count("--weekly", "weeks"),
+            Count("--monthly", "months"), Count("--yearly", "years"),
+        ];
+        var command = new Command("set", "Set a whole schedule; it takes the first snapshot at once");
+        Array.ForEach(counts, command.Options.Add);
+        return _named.Sets(
+            command,
+            session => Task.FromResult(new NamedSchedule { Snapshots = Read([.. counts.Select(session.Value)]) }),
+            (session, volume, wanted) => ChangeAsync(session, volume, wanted.Snapshots));
+
+        // An older daemon refuses a member that it does not know.
+        static SnapshotScheduleSettings Read(int[] given) => SnapshotRules.Checked(
+            new SnapshotScheduleSettings(given[0], given[1], given[2])
+            {
+                Monthly = given[3] == 0 ? null : given[3], Yearly = given[4] == 0 ? null : given[4],
+            });
     }
 
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedule") { volume }
+        return new Command("show", "Show a volume's schedules") { volume }
             .Runs(async session => session.Answer(
                 await session.Cluster.CallAsync(VolumeApi.Volume.For(session.Value(volume)), session.Ended),
                 AdminJson.Default.VolumeView, (view, output) => output.Say(Describe(view))));
-    }
-
-    private Command Clear()
-    {
-        Argument<string> volume = names.Volume();
-        return new Command("clear", "End a volume's schedule; its snapshots stay") { volume }
-            .Runs(session => ChangeAsync(session, session.Value(volume), schedule: null));
     }
 }

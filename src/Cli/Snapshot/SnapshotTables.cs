@@ -1,6 +1,7 @@
 using Ublk.Cli.Backup;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Snapshot;
 
@@ -103,6 +104,12 @@ internal static class SnapshotTables
             output.Row("backups", Describe(backups));
         }
 
+        foreach (NamedSchedule named in volume.Schedules ?? [])
+        {
+            output.Row("schedule", $"{named.Name}: {Describe(named)}" +
+                (named.LastRun is { } run ? $"; last run {Describe(run)}" : ""));
+        }
+
         if (HasBackups(volume))
         {
             output.Row("last backup", volume.LastBackup is { } good ? Describe(good) : "none yet");
@@ -136,9 +143,9 @@ internal static class SnapshotTables
                 volume.Name, volume.LastBackup is { } good ? $"{good.At:u}" : "never",
                 volume.LastTrialRestore is { } trial
                     ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
-                volume.BackupSchedule is not { } schedule ? "-"
-                    : schedule.IsStranded is true ? "STOPPED" : $"{schedule.At} UTC on {schedule.Node}",
-                volume.LastBackup?.Repository ?? volume.BackupSchedule?.Repository ?? "-",
+                ScheduleOf(volume) is not { } schedule ? "-"
+                    : schedule.IsStranded is true ? "STOPPED" : $"{(schedule.Every is null ? $"{schedule.At} UTC" : When(schedule))} on {schedule.Node}",
+                volume.LastBackup?.Repository ?? ScheduleOf(volume)?.Repository ?? "-",
             }));
         foreach (VolumeView volume in volumes)
         {
@@ -161,15 +168,21 @@ internal static class SnapshotTables
 
     /// <summary>A snapshot schedule in one line.</summary>
     public static string Describe(SnapshotScheduleSettings schedule) => "keeps " +
-        Counts((schedule.Hourly, "hourly"), (schedule.Daily, "daily"), (schedule.Weekly, "weekly"));
+        Counts((schedule.Hourly, "hourly"), (schedule.Daily, "daily"), (schedule.Weekly, "weekly"),
+            (schedule.Monthly, "monthly"), (schedule.Yearly, "yearly"));
+
+    /// <summary>What a named schedule does, in one line.</summary>
+    public static string Describe(NamedSchedule schedule) =>
+        schedule.Backups is { } backups ? Describe(backups) : Describe(schedule.Snapshots!);
 
     /// <summary>A backup schedule in one line.</summary>
     public static string Describe(BackupScheduleSettings schedule)
     {
-        string kept = Counts((schedule.KeepLast, "newest"), (schedule.KeepDaily, "daily"),
-            (schedule.KeepWeekly, "weekly"), (schedule.KeepMonthly, "monthly"));
+        string kept = Counts((schedule.KeepLast, "newest"), (schedule.KeepHourly, "hourly"),
+            (schedule.KeepDaily, "daily"), (schedule.KeepWeekly, "weekly"), (schedule.KeepMonthly, "monthly"),
+            (schedule.KeepYearly, "yearly"));
         return (schedule.IsStranded is true ? "STOPPED, as its node has left; it ran " : "") +
-            $"daily at {schedule.At} UTC{(schedule.Freeze ? ", frozen," : "")} by node {schedule.Node} " +
+            $"{When(schedule)}{(schedule.Freeze ? ", frozen," : "")} by node {schedule.Node} " +
             $"to {schedule.Repository}; keeps {(kept.Length == 0 ? "all" : kept)}" +
             (schedule.TrialRestore ? "; trial restore monthly" : "");
     }
@@ -179,9 +192,19 @@ internal static class SnapshotTables
         (outcome.Problem is { } problem ? $", failed: {problem}" : "");
 
     private static bool HasBackups(VolumeView volume) =>
-        volume is not { BackupSchedule: null, LastBackup: null, LastBackupFailure: null };
+        volume is not { LastBackup: null, LastBackupFailure: null } || ScheduleOf(volume) is not null;
 
-    private static string Counts(params (int Count, string Kind)[] counts) =>
+    private static BackupScheduleSettings? ScheduleOf(VolumeView volume) =>
+        volume.BackupSchedule ?? volume.Schedules?.FirstOrDefault(one => one.Backups is not null)?.Backups;
+
+    private static string When(BackupScheduleSettings schedule) => schedule.Every switch
+    {
+        Period.Hour => $"hourly at minute {schedule.At[^2..]}",
+        null or Period.Day => $"daily at {schedule.At} UTC",
+        { } period => $"{ValueWords.Of(period)}ly at {schedule.At} UTC",
+    };
+
+    private static string Counts(params (int? Count, string Kind)[] counts) =>
         string.Join(", ", counts.Where(one => one.Count > 0).Select(one => $"{one.Count} {one.Kind}"));
 
     private static string Consistency(SnapshotView one) => one.Consistency == SnapshotConsistency.Frozen

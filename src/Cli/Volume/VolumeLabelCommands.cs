@@ -34,18 +34,9 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
     /// <exception cref="Common.CommandException">One is wrong.</exception>
     public static Func<VolumeView, bool> SelectorOf(IEnumerable<string> arguments)
     {
-        (string Key, string? Value, bool IsEqual)[] terms =
-        [
-            .. TermsOf(arguments).Select(term => term.Replace("==", "=", StringComparison.Ordinal))
-                .Select(term => term.Split('=', 2) switch
-                {
-                    [[.. string key, '!'], string value] => (Checked(key), Checked(value), false),
-                    [string key, string value] => (Checked(key), Checked(value), true),
-                    _ => (Checked(term), (string?)null, false),
-                }),
-        ];
-        return volume =>
-            terms.All(term => term.Value == volume.Labels?.GetValueOrDefault(term.Key) == term.IsEqual);
+        string selector = string.Join(',', TermsOf(arguments));
+        RequestRules.Refuse("labels", selector is "" ? null : LabelSelector.ProblemOf(selector));
+        return volume => selector is "" || LabelSelector.Matches(selector, volume.Labels);
     }
 
     public Command Label()

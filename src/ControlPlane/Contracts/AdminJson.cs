@@ -27,7 +27,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<DrillStage>), typeof(WordConverter<Verdict>),
         typeof(WordConverter<WhatIfOutcome>), typeof(WordConverter<LogThreshold>),
         typeof(WordConverter<AccessRole>), typeof(WordConverter<SnapshotMethod>),
-        typeof(WordConverter<SnapshotState>),
+        typeof(WordConverter<SnapshotState>), typeof(WordConverter<Period>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
         typeof(WordConverter<LocalPolicy>), typeof(WordConverter<DiskState>),
     ])]
@@ -82,6 +82,7 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(LogView))]
 [JsonSerializable(typeof(SnapshotRequest))]
 [JsonSerializable(typeof(RollbackRequest))]
+[JsonSerializable(typeof(IReadOnlyList<NamedSchedule>))]
 [JsonSerializable(typeof(SnapshotsView))]
 [JsonSerializable(typeof(ReadingRequest))]
 [JsonSerializable(typeof(ReadingView))]

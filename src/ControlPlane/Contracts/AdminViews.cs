@@ -188,6 +188,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Its backup schedule; null for none.</summary>
     public BackupScheduleSettings? BackupSchedule { get; init; }
 
+    /// <summary>The named schedules that are for it, beside its own; null for none.</summary>
+    public IReadOnlyList<NamedSchedule>? Schedules { get; init; }
+
     /// <summary>The last good backup; null for none.</summary>
     public BackupOutcome? LastBackup { get; init; }
 

@@ -1,3 +1,5 @@
+using Ublk.Wire.Ids;
+
 namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>A part of an <see cref="Endpoint"/>'s path.</summary>
@@ -22,6 +24,9 @@ internal sealed record PathParameter(string Name, Func<string?, string> Check)
     public static PathParameter AccessName { get; } = new("access", AccessRequest.NameOf);
 
     public static PathParameter SnapshotName { get; } = new("snapshot", SnapshotRules.SnapshotName);
+
+    public static PathParameter ScheduleName { get; } =
+        new("schedule", name => RequestRules.Name("schedule", name));
 
     public static PathParameter ReadingId { get; } = new("reading", SnapshotRules.Reading);
 

@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Metadata;
+
 namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>
@@ -6,15 +8,50 @@ namespace Ublk.ControlPlane.Contracts;
 /// <param name="Hourly">One for each hour.</param>
 /// <param name="Daily">One for each day.</param>
 /// <param name="Weekly">One for each week.</param>
-internal sealed record SnapshotScheduleSettings(int Hourly = 0, int Daily = 0, int Weekly = 0);
+internal sealed record SnapshotScheduleSettings(int Hourly = 0, int Daily = 0, int Weekly = 0)
+{
+    /// <summary>One for each month; null for none.</summary>
+    public int? Monthly { get; init; }
 
-/// <summary>A volume's daily backup. All paths are absolute, and on the node that runs it.</summary>
+    /// <summary>One for each year; null for none.</summary>
+    public int? Yearly { get; init; }
+}
+
+/// <summary>A schedule that has a name, for any number of volumes.</summary>
+internal sealed record NamedSchedule
+{
+    /// <summary>Its name among the schedules of its kind. Ignored in a request.</summary>
+    public string? Name { get; init; }
+
+    /// <summary>The volumes that it names.</summary>
+    public IReadOnlyList<string>? Volumes { get; init; }
+
+    /// <summary>KEY=VALUE, KEY!=VALUE or KEY, with commas: it is also for all volumes with these labels.</summary>
+    public string? Selector { get; init; }
+
+    /// <summary>The snapshots that it keeps; null for a backup schedule.</summary>
+    public SnapshotScheduleSettings? Snapshots { get; init; }
+
+    /// <summary>The backups that it makes; null for a snapshot schedule.</summary>
+    public BackupScheduleSettings? Backups { get; init; }
+
+    /// <summary>All volumes that it is for now. Only in the list of schedules.</summary>
+    public IReadOnlyList<string>? Matches { get; init; }
+
+    /// <summary>How its last run for a volume has ended; null before the first. Only in that volume.</summary>
+    public BackupOutcome? LastRun { get; init; }
+}
+
+/// <summary>Regular backups. All paths are absolute, and on the node that runs it.</summary>
 internal sealed record BackupScheduleSettings
 {
     /// <summary>A directory, or s3://BUCKET/PREFIX.</summary>
     public required string Repository { get; init; }
 
-    /// <summary>The time of day in UTC, HH:MM.</summary>
+    /// <summary>How often; null for each day.</summary>
+    public Period? Every { get; init; }
+
+    /// <summary>The time of day in UTC, HH:MM; of an hourly schedule only the minutes count.</summary>
     public required string At { get; init; }
 
     /// <summary>The node that runs it; in a request, the node that receives it, or null.</summary>
@@ -25,8 +62,11 @@ internal sealed record BackupScheduleSettings
     /// </summary>
     public bool? IsStranded { get; init; }
 
-    /// <summary>How many of the newest backups are kept. If all four counts are 0, all are kept.</summary>
+    /// <summary>How many of the newest backups are kept. If no count is above 0, all are kept.</summary>
     public int KeepLast { get; init; }
+
+    /// <summary>For how many hours one backup is kept; null for none.</summary>
+    public int? KeepHourly { get; init; }
 
     /// <summary>For how many days one backup is kept.</summary>
     public int KeepDaily { get; init; }
@@ -36,6 +76,9 @@ internal sealed record BackupScheduleSettings
 
     /// <summary>For how many months one backup is kept.</summary>
     public int KeepMonthly { get; init; }
+
+    /// <summary>For how many years one backup is kept; null for none.</summary>
+    public int? KeepYearly { get; init; }
 
     /// <summary>Whether the newest backup is restored on trial once a month.</summary>
     public bool TrialRestore { get; init; }
@@ -75,6 +118,9 @@ internal sealed record BackupOutcome
     /// The moment that a backup holds, or when the attempt ended; in a request, null for now.
     /// </summary>
     public DateTimeOffset? At { get; init; }
+
+    /// <summary>The data that the backup holds; null if unknown.</summary>
+    public long? DataBytes { get; init; }
 
     /// <summary>Why it failed; null if it succeeded.</summary>
     public string? Problem { get; init; }

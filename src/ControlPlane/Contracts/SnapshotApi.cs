@@ -63,6 +63,34 @@ internal static class SnapshotApi
     public static Endpoint<Nothing, VolumeView> UnscheduleBackups { get; } =
         new($"DELETE /v1/volumes/{VolumeName}/backup-schedule");
 
+    /// <summary>The named schedules of snapshots and of backups</summary>
+    /// <value>The schedules</value>
+    public static Endpoint<Nothing, IReadOnlyList<NamedSchedule>> Schedules { get; } = new($"GET /v1/schedules");
+
+    /// <summary>Create or replace a named snapshot schedule</summary>
+    /// <value>The schedule</value>
+    public static Endpoint<NamedSchedule, NamedSchedule> SetSnapshotSchedule { get; } =
+        new($"PUT /v1/snapshot-schedules/{ScheduleName}", one => SnapshotRules.Checked(one, isOfBackups: false));
+
+    /// <summary>Delete a named snapshot schedule</summary>
+    /// <value>The schedule is deleted</value>
+    public static Endpoint<Nothing, Nothing> DeleteSnapshotSchedule { get; } =
+        new($"DELETE /v1/snapshot-schedules/{ScheduleName}");
+
+    /// <summary>Create or replace a named backup schedule</summary>
+    /// <remarks>Only over the socket, because it names files and a program on a node.</remarks>
+    /// <value>The schedule</value>
+    public static Endpoint<NamedSchedule, NamedSchedule> SetBackupSchedule { get; } =
+        new($"PUT /v1/backup-schedules/{ScheduleName}", one => SnapshotRules.Checked(one, isOfBackups: true))
+        {
+            RemoteRefusal = ScheduleBackups.RemoteRefusal,
+        };
+
+    /// <summary>Delete a named backup schedule</summary>
+    /// <value>The schedule is deleted</value>
+    public static Endpoint<Nothing, Nothing> DeleteBackupSchedule { get; } =
+        new($"DELETE /v1/backup-schedules/{ScheduleName}");
+
     /// <summary>Record how a backup or a trial restore has ended</summary>
     /// <value>The volume</value>
     public static Endpoint<BackupOutcome, VolumeView> RecordBackup { get; } =

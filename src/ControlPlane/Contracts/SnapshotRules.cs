@@ -99,10 +99,28 @@ internal static class SnapshotRules
 
     public static SnapshotScheduleSettings Checked(SnapshotScheduleSettings schedule)
     {
-        Refuse("schedule", ScheduleRules.ProblemOf(
-            new SnapshotScheduleRecord(schedule.Hourly, schedule.Daily, schedule.Weekly)));
+        Refuse("schedule", ScheduleRules.ProblemOf(RecordOf(schedule)));
         return schedule;
     }
+
+    public static NamedSchedule Checked(NamedSchedule schedule, bool isOfBackups)
+    {
+        _ = (schedule.Snapshots, schedule.Backups, isOfBackups) switch
+        {
+            ({ } snapshots, null, false) => (object)Checked(snapshots),
+            (null, { } backups, true) => Checked(backups),
+            _ => throw Wrong(isOfBackups ? "give backups, and no snapshots" : "give snapshots, and no backups"),
+        };
+        Refuse("selector", schedule.Selector is { } selector ? LabelSelector.ProblemOf(selector) : null);
+        return (schedule.Volumes ?? []).Select(Volume).ToArray() is [] && schedule.Selector is null
+            ? throw Wrong("name a volume, or give a selector") : schedule;
+    }
+
+    public static SnapshotScheduleRecord RecordOf(SnapshotScheduleSettings schedule) =>
+        new(schedule.Hourly, schedule.Daily, schedule.Weekly)
+        {
+            Monthly = schedule.Monthly ?? 0, Yearly = schedule.Yearly ?? 0,
+        };
 
     public static BackupScheduleSettings Checked(BackupScheduleSettings schedule)
     {
@@ -139,9 +157,11 @@ internal static class SnapshotRules
     {
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
-        Freezes = schedule.Freeze,
-        Keep = schedule is { KeepLast: 0, KeepDaily: 0, KeepWeekly: 0, KeepMonthly: 0 } ? null
-            : new(schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly),
+        Freezes = schedule.Freeze, Every = schedule.Every == Period.Day ? null : schedule.Every,
+        Keep = new BackupRetention(schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly)
+        {
+            Hourly = schedule.KeepHourly ?? 0, Yearly = schedule.KeepYearly ?? 0,
+        } is var keep && keep != new BackupRetention(0, 0, 0, 0) ? keep : null,
         Trial = !schedule.TrialRestore ? null : new TrialSettings
         {
             RestoreKeyFile = schedule.KeyFile, CheckProgram = schedule.CheckProgram,

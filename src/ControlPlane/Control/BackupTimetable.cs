@@ -12,7 +12,7 @@ internal static class BackupTimetable
     private const long DayMs = ScheduleRules.DayMinutes * MinuteMs;
     private const long TrialRetryMs = 7 * DayMs;
 
-    // After the last of these, a run waits for the next day.
+    // After the last of these, a run waits for the next day, or for its period if that comes first.
     private static readonly int[] s_retryMinutes = [5, 15, 45, 135];
 
     /// <summary>The work that is due: a run, a trial restore, or null for none.</summary>
@@ -32,27 +32,31 @@ internal static class BackupTimetable
             ? BackupWork.Trial : null;
     }
 
-    /// <summary>When the run after a given one is due. However many days pass, only one is made up.</summary>
+    /// <summary>When the run after a given one is due. However many periods pass, only one is made up.</summary>
     /// <param name="failedRuns">The runs that have failed in a row.</param>
     public static long NextRunMs(BackupScheduleRecord schedule, BackupResultRecord last, int failedRuns)
     {
-        long sameDayMs = (last.AtMs / DayMs * DayMs) + (schedule.MinuteOfDay * MinuteMs);
-        long dailyMs = sameDayMs > last.AtMs ? sameDayMs : sameDayMs + DayMs;
+        long NextMs(Period period)
+        {
+            var at = DateTimeOffset.FromUnixTimeMilliseconds(last.AtMs);
+            long offsetMs = schedule.MinuteOfDay % (period == Period.Hour ? 60 : int.MaxValue) * MinuteMs;
+            long sameMs = period.StartOf(at).ToUnixTimeMilliseconds() + offsetMs;
+            return sameMs > last.AtMs ? sameMs : period.StartOf(at, later: 1).ToUnixTimeMilliseconds() + offsetMs;
+        }
+
+        long dueMs = NextMs(failedRuns > 0 && schedule.Period > Period.Day ? Period.Day : schedule.Period);
         int retry = failedRuns % (s_retryMinutes.Length + 1);
-        return retry == 0 ? dailyMs : Math.Min(dailyMs, last.AtMs + (s_retryMinutes[retry - 1] * MinuteMs));
+        return retry == 0 ? dueMs : Math.Min(dueMs, last.AtMs + (s_retryMinutes[retry - 1] * MinuteMs));
     }
 
     // It follows a run, and so falls into the quiet hours that the operator has chosen.
     private static bool IsTrialDue(
         BackupScheduleRecord schedule, BackupResultRecord run, BackupResultRecord? trial, long nowMs) =>
         trial is null || trial.Repository != schedule.Repository ||
-        (trial.Problem is null ? MonthOf(run.AtMs) > MonthOf(trial.AtMs)
+        (trial.Problem is null ? MonthOf(run) > MonthOf(trial)
             : run.AtMs - trial.AtMs >= TrialRetryMs ||
                 (trial.AtMs < schedule.SinceMs && schedule.SinceMs <= nowMs));
 
-    private static int MonthOf(long unixMs)
-    {
-        var time = DateTimeOffset.FromUnixTimeMilliseconds(unixMs);
-        return (time.Year * 12) + time.Month;
-    }
+    private static DateTimeOffset MonthOf(BackupResultRecord result) =>
+        Period.Month.StartOf(DateTimeOffset.FromUnixTimeMilliseconds(result.AtMs));
 }

@@ -5,8 +5,8 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.ControlPlane.Control;
 
 /// <summary>
-/// Decides when a scheduled snapshot is due, and which ones have expired. One snapshot serves its hour, its
-/// day and its week. Periods are in UTC, and a week begins on Monday. No clock and no I/O.
+/// Decides when a scheduled snapshot is due, and which ones have expired. One snapshot serves each of its
+/// periods. No clock and no I/O.
 /// </summary>
 internal static class SnapshotTimetable
 {
@@ -21,7 +21,7 @@ internal static class SnapshotTimetable
 
     /// <summary>Numbers the schedule's shortest periods; each of them gets one snapshot.</summary>
     public static long PeriodOf(SnapshotScheduleRecord schedule, DateTimeOffset time) =>
-        Number(time, RulesOf(schedule).First().Length);
+        RulesOf(schedule).First().Period.StartOf(time).UtcTicks;
 
     /// <summary>Whether the current period lacks its snapshot. Earlier periods are not made up.</summary>
     /// <param name="known">The volume's snapshots, as far as their nodes have answered.</param>
@@ -43,7 +43,7 @@ internal static class SnapshotTimetable
 
         // By name, because a deletion goes by name.
         var kept = RulesOf(schedule)
-            .SelectMany(rule => all.DistinctBy(one => Number(TimeOf(one), rule.Length)).TakeLast(rule.Count))
+            .SelectMany(rule => all.DistinctBy(one => rule.Period.StartOf(TimeOf(one))).TakeLast(rule.Count))
             .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
         return [.. all.Where(one => !kept.Contains(one.Name))];
     }
@@ -57,13 +57,6 @@ internal static class SnapshotTimetable
         snapshot.Name, NameFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
         out DateTimeOffset named) ? named : snapshot.TakenAt;
 
-    // Ticks begin on a Monday at midnight.
-    private static long Number(DateTimeOffset time, long lengthTicks) => time.UtcTicks / lengthTicks;
-
-    private static IEnumerable<(int Count, long Length)> RulesOf(SnapshotScheduleRecord schedule) =>
-        new (int Count, long Length)[]
-        {
-            (schedule.Hourly, TimeSpan.TicksPerHour), (schedule.Daily, TimeSpan.TicksPerDay),
-            (schedule.Weekly, 7 * TimeSpan.TicksPerDay),
-        }.Where(rule => rule.Count > 0);
+    private static IEnumerable<(int Count, Period Period)> RulesOf(SnapshotScheduleRecord schedule) =>
+        schedule.Counts().Zip(Enum.GetValues<Period>()).Where(rule => rule.First > 0);
 }

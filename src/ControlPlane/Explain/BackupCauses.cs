@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -8,7 +9,20 @@ namespace Ublk.ControlPlane.Explain;
 internal static class BackupCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Overdue, NodeAway, Failed, TrialFailed];
+    public static IReadOnlyList<Cause> All { get; } = [.. ((Cause[])[Overdue, NodeAway, Failed, TrialFailed])
+        .Select(cause => (Cause)(s => cause(s).Concat(NamedOf(s).SelectMany(named => cause(named)))))];
+
+    // The volume as if each named schedule were its own.
+    private static IEnumerable<VolumeSituation> NamedOf(VolumeSituation s) => s.Facts.NamedBackups.Select(
+        one => new VolumeSituation(s.Facts with
+        {
+            Record = one,
+            View = s.Facts.View with
+            {
+                BackupSchedule = s.Facts.View.Schedules?
+                    .FirstOrDefault(named => named.Backups is not null && named.Name == one.BackupSchedule!.Name)?.Backups,
+            },
+        }));
 
     private static IEnumerable<Finding> Overdue(VolumeSituation s)
     {
@@ -25,7 +39,8 @@ internal static class BackupCauses
             $"The backups on node {NodeOf(s, schedule)!.Name} fail, take too long, or wait for those of " +
             "other volumes", OperatorCommand.Journal(NodeOf(s, schedule)!.Name));
         yield return Findings.Of(FindingCode.BackupOverdue, Severity.Warning,
-            $"volume {s.Volume} should have a backup every day, but {last}. {why}.", advice);
+            $"volume {s.Volume} should have a backup every {ValueWords.Of(schedule.Period)}" +
+            $"{(schedule.Name is { } name ? $" from schedule {name}" : "")}, but {last}. {why}.", advice);
     }
 
     // Once a backup is overdue, that finding says the same.

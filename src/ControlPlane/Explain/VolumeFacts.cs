@@ -66,6 +66,9 @@ internal sealed record VolumeFacts
     /// <summary>The volume's record in this node's copy of the metadata.</summary>
     public required VolumeRecord Record { get; init; }
 
+    /// <summary>The record once for each named backup schedule, with that schedule and its history.</summary>
+    public IReadOnlyList<VolumeRecord> NamedBackups { get; init; } = [];
+
     /// <summary>
     /// Whether the metadata is available: this node's copy is current and changes are possible.
     /// </summary>

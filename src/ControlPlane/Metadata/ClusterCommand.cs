@@ -53,6 +53,8 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(DeleteSnapshot), "delete-snapshot")]
 [JsonDerivedType(typeof(BeginRollback), "begin-rollback")]
 [JsonDerivedType(typeof(EndRestore), "end-restore")]
+[JsonDerivedType(typeof(SetSchedule), "set-schedule")]
+[JsonDerivedType(typeof(MoveBackups), "move-backups")]
 internal abstract record ClusterCommand
 {
     /// <summary>

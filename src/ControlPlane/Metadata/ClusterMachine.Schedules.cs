@@ -13,32 +13,68 @@ internal static partial class ClusterMachine
 
     private static Change Apply(ClusterState state, ScheduleBackups set)
     {
-        if (Find(state, set.Volume, out VolumeRecord volume) is { } missing)
+        if ((Find(state, set.Volume, out VolumeRecord volume) ?? RefusalOf(state, set.Schedule, name: null))
+            is { } refusal)
         {
-            return missing;
+            return refusal;
         }
 
-        if (ScheduleRules.ProblemOf(set.Schedule) is { } problem)
+        return volume.BackupSchedule == set.Schedule ? Change.Nothing : To(state, volume with
+        {
+            BackupSchedule = set.Schedule, Backups = volume.Backups?.After(volume.BackupSchedule, set.Schedule),
+        });
+    }
+
+    private static Change Apply(ClusterState state, SetSchedule set)
+    {
+        ScheduleRecord? next = set.Schedule;
+        ScheduleRecord? former = state.Schedules.FirstOrDefault(one => one.Is(set.Name, set.IsOfBackups));
+        if (next is not null && (ScheduleRules.ProblemOf(next) ??
+            (next.Is(set.Name, set.IsOfBackups) ? null : "invalid schedule")) is { } problem)
         {
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
-        if (set.Schedule is { } schedule && state.Node(schedule.Node) is null)
+        if (former is null && (next is null || state.Schedules.Count >= ScheduleRecord.MaxCount))
         {
-            return Change.Not(CommandStatus.NotFound, $"there is no node {schedule.Node}");
+            return next is null ? Change.Not(CommandStatus.NotFound, ScheduleRules.Unknown(set.Name, set.IsOfBackups))
+                : Change.Not(CommandStatus.Refused, $"a cluster has at most {ScheduleRecord.MaxCount} named schedules");
         }
 
-        BackupResultRecord? run = volume.Backups?.LastRun;
-
-        // On another node, the same path is another directory.
-        bool isRunKept = run is { Problem: null } && run.Repository == set.Schedule?.Repository &&
-            volume.BackupSchedule?.Node == set.Schedule?.Node;
-        return volume.BackupSchedule == set.Schedule ? Change.Nothing : To(state, volume with
+        return RefusalOf(state, next?.Backups, set.Name) ?? Change.To(state with
         {
-            BackupSchedule = set.Schedule,
-            Backups = volume.Backups is { } known
-                ? known with { LastRun = isRunKept ? run : null, FailedRuns = 0 } : null,
+            RecordedSchedules = [.. state.Schedules.Where(one => one != former).Append(next).OfType<ScheduleRecord>()
+                .OrderBy(one => one.Name, StringComparer.Ordinal)],
+            Volumes = [.. state.Volumes.Select(volume =>
+                set.IsOfBackups && volume.NamedBackups?.GetValueOrDefault(set.Name) is { } history
+                    ? WithHistory(volume, set.Name, next is null ? null : history.After(former?.Backups, next.Backups))
+                    : volume)],
         });
+    }
+
+    private static Change Apply(ClusterState state, MoveBackups move) =>
+        move.Former is null ? Change.Not(CommandStatus.Invalid, "invalid schedule")
+        : state.VolumeWithId(move.Owner) is { } volume && volume.BackupSchedule == move.Former
+        ? Apply(state, new ScheduleBackups(volume.Name, move.Former with { Node = move.Node }))
+        : state.Schedules.FirstOrDefault(one => one.Backups == move.Former) is { } named
+        ? Apply(state, new SetSchedule(
+            named.Name, IsOfBackups: true, named with { Backups = move.Former with { Node = move.Node } }))
+        : Change.Not(CommandStatus.Conflict, "the schedule has changed meanwhile");
+
+    private static Change? RefusalOf(ClusterState state, BackupScheduleRecord? schedule, string? name) =>
+        schedule is null ? null
+        : (schedule.Name == name ? ScheduleRules.ProblemOf(schedule) : "invalid schedule") is { } problem
+        ? Change.Not(CommandStatus.Invalid, problem)
+        : state.Node(schedule.Node) is null
+        ? Change.Not(CommandStatus.NotFound, $"there is no node {schedule.Node}") : null;
+
+    private static VolumeRecord WithHistory(VolumeRecord volume, string schedule, BackupHistory? history)
+    {
+        Dictionary<string, BackupHistory> all =
+            volume.NamedBackups?.ToDictionary(StringComparer.Ordinal) ?? new(StringComparer.Ordinal);
+        _ = all.Remove(schedule);
+        _ = history is not null && all.TryAdd(schedule, history);
+        return volume with { NamedBackups = all.Count > 0 ? all : null };
     }
 
     private static Change Apply(ClusterState state, RecordBackup record)
@@ -54,25 +90,17 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
+        // The command that makes a backup knows its repository, but not the schedule that has begun it.
         BackupHistory known = volume.Backups ?? new BackupHistory();
-        bool isGood = result.Problem is null;
-        BackupHistory next = record.Work switch
-        {
-            BackupWork.Backup when isGood => known with { LastGood = result, LastFailure = null },
-            BackupWork.Backup => known with { LastFailure = result },
-            BackupWork.Trial => known with { LastTrial = result },
-
-            // Not if it is sent again, or if the schedule was changed while it ran.
-            BackupWork.Run when result != known.LastRun &&
-                result.Repository == volume.BackupSchedule?.Repository => known with
-                {
-                    LastRun = result,
-                    LastFailure = isGood ? known.LastFailure : result,
-                    FailedRuns = isGood ? 0 : known.FailedRuns + 1,
-                },
-            _ => known,
-        };
-        return next == known ? Change.Nothing : To(state, volume with { Backups = next });
+        BackupHistory own = record.Schedule is not null && record.Work == BackupWork.Run ? known
+            : known.After(record.Work, result, volume.BackupSchedule);
+        VolumeRecord next = volume.ByBackupSchedule(state)
+            .Where(one => one.BackupSchedule is { Name: { } name } schedule && (name == record.Schedule ||
+                (record.Work == BackupWork.Backup && schedule.Repository == result.Repository)))
+            .Aggregate(own == known ? volume : volume with { Backups = own }, (changed, one) => WithHistory(
+                changed, one.BackupSchedule!.Name!,
+                (one.Backups ?? new()).After(record.Work, result, one.BackupSchedule)));
+        return ReferenceEquals(next, volume) ? Change.Nothing : To(state, next);
     }
 
     private static Change Apply(ClusterState state, EndFilling end) =>

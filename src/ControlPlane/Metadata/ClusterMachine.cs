@@ -63,6 +63,8 @@ internal static partial class ClusterMachine
                 DeleteSnapshot delete => Apply(state, delete),
                 BeginRollback begin => Apply(state, begin),
                 EndRestore end => Apply(state, end),
+                SetSchedule set => Apply(state, set),
+                MoveBackups move => Apply(state, move),
                 _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
             };
         ClusterState after = change.State is not { } changed ? state : changed with

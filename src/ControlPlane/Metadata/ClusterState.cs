@@ -219,6 +219,14 @@ internal sealed record ClusterState
     [JsonPropertyName("accesses")]
     public IReadOnlyList<AccessRecord>? RecordedAccesses { get; init; }
 
+    /// <summary>The named schedules, sorted by name.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<ScheduleRecord> Schedules => RecordedSchedules ?? [];
+
+    /// <summary>The named schedules as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("schedules")]
+    public IReadOnlyList<ScheduleRecord>? RecordedSchedules { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {

@@ -36,6 +36,10 @@ internal static class CommandLevels
         RecordSnapshots or ReportCopies or DeleteSnapshot or BeginRollback or EndRestore or
             CreateVolume { Restore: not null } or CreateVolume { Original: not null } =>
             ClusterRules.SnapshotsLevel,
+        SetSchedule or MoveBackups or RecordBackup { Schedule: not null } or
+            ScheduleSnapshots { Schedule: { Monthly: not 0 } or { Yearly: not 0 } } or
+            ScheduleBackups { Schedule: { Every: not null } or { Keep: { Hourly: not 0 } or { Yearly: not 0 } } } =>
+            ClusterRules.SnapshotsLevel,
         BeginJob { Job.Steps: [{ Kind: JobStepKind.Restore }, ..] } => ClusterRules.SnapshotsLevel,
         SetPolicies or RenameVolume or SetDisks or CreateVolume { Policies: not null } or
             AttachVolume { IsReadOnly: true } or ShareVolume { Standby.IsReadOnly: true } =>

@@ -2,14 +2,46 @@ using System.Text.Json.Serialization;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>For how many hours, days and weeks a volume keeps one scheduled snapshot each.</summary>
+/// <summary>For how many periods of each length a volume keeps one scheduled snapshot.</summary>
 /// <param name="Hourly">Hours; 0 for none.</param>
 /// <param name="Daily">Days; 0 for none.</param>
 /// <param name="Weekly">Weeks; 0 for none.</param>
-internal sealed record SnapshotScheduleRecord(int Hourly, int Daily, int Weekly);
+internal sealed record SnapshotScheduleRecord(int Hourly, int Daily, int Weekly)
+{
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Monthly { get; init; }
 
-/// <summary>The backups that are kept: the newest, and one for so many days, weeks and months.</summary>
-internal sealed record BackupRetention(int Last, int Daily, int Weekly, int Monthly);
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Yearly { get; init; }
+
+    /// <summary>The count of each <see cref="Period"/>, in its order.</summary>
+    public int[] Counts() => [Hourly, Daily, Weekly, Monthly, Yearly];
+
+    /// <summary>What keeps all that either of two schedules keeps.</summary>
+    public SnapshotScheduleRecord With(SnapshotScheduleRecord? other) => other is null ? this
+        : new(Math.Max(Hourly, other.Hourly), Math.Max(Daily, other.Daily), Math.Max(Weekly, other.Weekly))
+        {
+            Monthly = Math.Max(Monthly, other.Monthly), Yearly = Math.Max(Yearly, other.Yearly),
+        };
+}
+
+/// <summary>The backups that are kept: the newest, and one for so many periods of each length.</summary>
+internal sealed record BackupRetention(int Last, int Daily, int Weekly, int Monthly)
+{
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Hourly { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Yearly { get; init; }
+
+    /// <summary>What keeps all that either of two keeps.</summary>
+    public BackupRetention With(BackupRetention other) => new(
+        Math.Max(Last, other.Last), Math.Max(Daily, other.Daily), Math.Max(Weekly, other.Weekly),
+        Math.Max(Monthly, other.Monthly))
+    {
+        Hourly = Math.Max(Hourly, other.Hourly), Yearly = Math.Max(Yearly, other.Yearly),
+    };
+}
 
 /// <summary>The monthly trial restore of a schedule. Paths are on the node that runs it.</summary>
 internal sealed record TrialSettings
@@ -25,14 +57,23 @@ internal sealed record TrialSettings
 }
 
 /// <summary>
-/// A volume's daily backup. Every node has this record, so it names the files with secrets, never a secret.
+/// Regular backups. Every node has this record, so it names the files with secrets, never a secret.
 /// </summary>
 internal sealed record BackupScheduleRecord
 {
     /// <summary>A directory on <see cref="Node"/>, or s3://BUCKET/PREFIX.</summary>
     public required string Repository { get; init; }
 
-    /// <summary>The time of day, in minutes after midnight UTC.</summary>
+    /// <summary>The name of its <see cref="ScheduleRecord"/>; null for a volume's own.</summary>
+    public string? Name { get; init; }
+
+    [JsonIgnore]
+    public Period Period => Every ?? Period.Day;
+
+    /// <summary>The period as it is stored; null for a day.</summary>
+    public Period? Every { get; init; }
+
+    /// <summary>The time of day, in minutes after midnight UTC; of an hourly one only the minutes count.</summary>
     public required int MinuteOfDay { get; init; }
 
     /// <summary>The node that runs it.</summary>
@@ -66,6 +107,9 @@ internal sealed record BackupResultRecord(long AtMs, string Repository)
 
     /// <summary>Why it failed; null on success.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>The data that the backup holds; null if unknown. Older programs may forget it.</summary>
+    public long? DataBytes { get; init; }
 }
 
 /// <summary>What the cluster knows of a volume's backups. The repository has the whole list.</summary>
@@ -85,6 +129,36 @@ internal sealed record BackupHistory
 
     /// <summary>The schedule's runs that have failed in a row.</summary>
     public int FailedRuns { get; init; }
+
+    /// <summary>The history after a result.</summary>
+    /// <param name="schedule">Its schedule; null for none.</param>
+    public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>
+        work switch
+        {
+            BackupWork.Backup when result.Problem is null => this with { LastGood = result, LastFailure = null },
+            BackupWork.Backup => this with { LastFailure = result },
+            BackupWork.Trial => this with { LastTrial = result },
+
+            // Not if it is sent again, or if the schedule was changed while it ran.
+            BackupWork.Run when result != LastRun && result.Repository == schedule?.Repository => this with
+            {
+                LastRun = result,
+                LastFailure = result.Problem is null ? LastFailure : result,
+                FailedRuns = result.Problem is null ? 0 : FailedRuns + 1,
+            },
+            _ => this,
+        };
+
+    /// <summary>
+    /// The history when its schedule is set anew. A failed run is due again; so is any on another node, where
+    /// the same path is another directory.
+    /// </summary>
+    public BackupHistory After(BackupScheduleRecord? former, BackupScheduleRecord? next) => this with
+    {
+        LastRun = LastRun is { Problem: null } && LastRun.Repository == next?.Repository && former?.Node == next.Node
+            ? LastRun : null,
+        FailedRuns = 0,
+    };
 }
 
 /// <summary>What a <see cref="BackupResultRecord"/> is the result of.</summary>
@@ -113,7 +187,11 @@ internal sealed record ScheduleBackups(string Volume, BackupScheduleRecord? Sche
 /// <summary>Records a result in a volume's <see cref="BackupHistory"/>.</summary>
 /// <param name="Id">Its identifier, because the name may be another volume's by now.</param>
 internal sealed record RecordBackup(string Volume, string Id, BackupWork Work, BackupResultRecord Result)
-    : ClusterCommand;
+    : ClusterCommand
+{
+    /// <summary>The named schedule whose work it was; null for none.</summary>
+    public string? Schedule { get; init; }
+}
 
 /// <summary>A volume has all the data of its source; see <see cref="VolumeRecord.Filling"/>.</summary>
 /// <param name="Id">Its identifier, because the name may be another volume's by now.</param>

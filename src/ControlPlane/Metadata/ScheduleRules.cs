@@ -15,9 +15,6 @@ internal static class ScheduleRules
     /// <summary>The minutes of a day.</summary>
     public const int DayMinutes = 24 * 60;
 
-    /// <summary>The age beyond which a backup is overdue: a day, and half a day to make the next.</summary>
-    public const long OverdueMs = 36 * HourMs;
-
     private const long HourMs = 3_600_000;
 
     // The end of the year 9999, where the calendar ends.
@@ -25,15 +22,27 @@ internal static class ScheduleRules
 
     /// <summary>Why a snapshot schedule is invalid; null if it is valid or absent.</summary>
     public static string? ProblemOf(SnapshotScheduleRecord? schedule) =>
-        schedule is null || (schedule is { Hourly: >= 0, Daily: >= 0, Weekly: >= 0 } &&
-            (long)schedule.Hourly + schedule.Daily + schedule.Weekly is >= 1 and <= MaxSnapshots)
+        schedule is null || (schedule.Counts().All(count => count >= 0) &&
+            schedule.Counts().Sum(count => (long)count) is >= 1 and <= MaxSnapshots)
         ? null
         : $"a schedule keeps 1 to {MaxSnapshots} snapshots in all, for example --hourly 24 --daily 7";
+
+    /// <summary>Why a named schedule is invalid, apart from its backups; null if it is valid.</summary>
+    public static string? ProblemOf(ScheduleRecord schedule) =>
+        ClusterRules.ProblemOfName(schedule.Name) ?? ProblemOf(schedule.Snapshots) ??
+        (schedule.Snapshots is null == schedule.Backups is null ? "a schedule is for snapshots or for backups"
+            : schedule is { Volumes: null } or { Volumes: [], Selector: null } ? "name a volume, or give a selector"
+            : schedule.Selector is null ? null : LabelSelector.ProblemOf(schedule.Selector));
+
+    public static string Unknown(string name, bool isOfBackups) =>
+        isOfBackups ? $"there is no backup schedule {name}; see 'qublk backup schedule list'"
+            : $"there is no snapshot schedule {name}; see 'qublk snapshot schedule list'";
 
     /// <summary>Why a backup schedule is invalid; null if it is valid or absent.</summary>
     public static string? ProblemOf(BackupScheduleRecord? schedule) => schedule is null ? null
         : ProblemOfRepository(schedule.Repository) ?? ProblemOf(schedule.Keep) ??
-        (schedule.MinuteOfDay is >= 0 and < DayMinutes && IsTime(schedule.SinceMs)
+        (schedule.MinuteOfDay is >= 0 and < DayMinutes && IsTime(schedule.SinceMs) &&
+            Enum.IsDefined(schedule.Period)
             ? null : "the time of day is out of range: use 00:00 to 23:59") ??
         ProblemOfPaths(schedule.CredentialsFile, schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile,
             schedule.Trial?.CheckProgram, schedule.Trial?.Scratch);
@@ -57,9 +66,14 @@ internal static class ScheduleRules
     /// <summary>Whether a volume has a backup schedule, but no recent good backup.</summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static bool IsOverdue(VolumeRecord volume, long nowMs) => volume.BackupSchedule is { } schedule &&
-        nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs) > OverdueMs;
+        nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs) >
+            OverdueMs(schedule.Period);
 
-    /// <summary>Whether a schedule's node was removed or replaced. No other takes over.</summary>
+    /// <summary>The age beyond which a backup is overdue: its period, and some hours to make the next.</summary>
+    public static long OverdueMs(Period period) =>
+        (long)period.Length().TotalMilliseconds + ((period == Period.Hour ? 2 : 12) * HourMs);
+
+    /// <summary>Whether a schedule's node was removed or replaced, and no other has taken over.</summary>
     public static bool IsStranded(BackupScheduleRecord schedule, ClusterState state) =>
         state.Node(schedule.Node) is not { IsMember: true };
 
@@ -119,7 +133,7 @@ internal static class ScheduleRules
 
     private static string? ProblemOf(BackupRetention? keep)
     {
-        int[] counts = keep is null ? [1] : [keep.Last, keep.Daily, keep.Weekly, keep.Monthly];
+        int[] counts = keep is null ? [1] : [keep.Last, keep.Hourly, keep.Daily, keep.Weekly, keep.Monthly, keep.Yearly];
         return counts.All(count => count is >= 0 and <= MaxKept) && counts.Any(count => count > 0) ? null
             : $"the counts of kept backups are 0 to {MaxKept}, and not all 0";
     }

@@ -191,6 +191,9 @@ internal sealed record VolumeRecord
     /// <summary>The results of its last backups; null if none was recorded.</summary>
     public BackupHistory? Backups { get; init; }
 
+    /// <summary>The same for each named backup schedule that has run for it; null for none.</summary>
+    public IReadOnlyDictionary<string, BackupHistory>? NamedBackups { get; init; }
+
     [JsonIgnore]
     public VolumePolicies Policies => StoredPolicies ?? VolumePolicies.None;
 

@@ -242,6 +242,7 @@ internal sealed class ObservedCluster
     public VolumeFacts FactsOf(VolumeRecord volume, VolumeView view) => new()
     {
         Record = volume,
+        NamedBackups = [.. volume.ByBackupSchedule(State).Where(one => one.BackupSchedule!.Name is not null)],
         MetadataAnswer = _known.Leader is not null,
         AskedNode = _known.Self,
         View = view,

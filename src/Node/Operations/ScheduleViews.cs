@@ -8,11 +8,15 @@ internal static class ScheduleViews
 {
     /// <summary>Adds to a view what its record says about schedules and backups.</summary>
     public static VolumeView WithSchedules(this VolumeView view, VolumeRecord volume, ClusterState state) =>
-        volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } ? view
+        volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } && state.Schedules is [] ? view
         : view with
         {
-            SnapshotSchedule = volume.SnapshotSchedule is { } snapshots
-                ? new(snapshots.Hourly, snapshots.Daily, snapshots.Weekly) : null,
+            SnapshotSchedule = SettingsOf(volume.SnapshotSchedule),
+            Schedules = state.Schedules.Where(one => one.AppliesTo(volume)).Select(one => ViewOf(one, state) with
+            {
+                LastRun = one.Backups is null ? null
+                    : OutcomeOf(volume.NamedBackups?.GetValueOrDefault(one.Name)?.LastRun, isTrial: false),
+            }).ToArray() is [_, ..] named ? named : null,
             BackupSchedule = volume.BackupSchedule is { } backups ? SettingsOf(backups, state) : null,
             LastBackup = OutcomeOf(volume.Backups?.LastGood, isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
@@ -38,6 +42,22 @@ internal static class ScheduleViews
         };
     }
 
+    /// <summary>A named schedule, without the volumes that were deleted.</summary>
+    public static NamedSchedule ViewOf(ScheduleRecord schedule, ClusterState state) => new()
+    {
+        Name = schedule.Name, Selector = schedule.Selector, Snapshots = SettingsOf(schedule.Snapshots),
+        Volumes = [.. schedule.Volumes.Select(id => state.VolumeWithId(id)?.Name).OfType<string>()],
+        Backups = schedule.Backups is { } backups ? SettingsOf(backups, state) : null,
+    };
+
+    private static int? Given(int? count) => count > 0 ? count : null;
+
+    private static SnapshotScheduleSettings? SettingsOf(SnapshotScheduleRecord? schedule) => schedule is null ? null
+        : new(schedule.Hourly, schedule.Daily, schedule.Weekly)
+        {
+            Monthly = Given(schedule.Monthly), Yearly = Given(schedule.Yearly),
+        };
+
     private static BackupScheduleSettings SettingsOf(BackupScheduleRecord schedule, ClusterState state) =>
         new()
         {
@@ -45,6 +65,9 @@ internal static class ScheduleViews
             At = $"{schedule.MinuteOfDay / 60:00}:{schedule.MinuteOfDay % 60:00}",
             Node = ScheduleRules.NodeNameOf(schedule, state),
             IsStranded = ScheduleRules.IsStranded(schedule, state) ? true : null,
+            Every = schedule.Every,
+            KeepHourly = Given(schedule.Keep?.Hourly),
+            KeepYearly = Given(schedule.Keep?.Yearly),
             KeepLast = schedule.Keep?.Last ?? 0,
             KeepDaily = schedule.Keep?.Daily ?? 0,
             KeepWeekly = schedule.Keep?.Weekly ?? 0,
@@ -62,6 +85,6 @@ internal static class ScheduleViews
         : new BackupOutcome
         {
             Repository = result.Repository, IsTrial = isTrial, Backup = result.Id, Problem = result.Problem,
-            At = DateTimeOffset.FromUnixTimeMilliseconds(result.AtMs),
+            At = DateTimeOffset.FromUnixTimeMilliseconds(result.AtMs), DataBytes = result.DataBytes,
         };
 }

@@ -77,7 +77,7 @@ public sealed class RollbackTests
         await alpha.DoAsync("volume", "attach", "clone", "--nbd", "--wait");
         byte[] expected = [.. db.Taken[name]];
         (await alpha.FillAsync("clone", 1, seed: 8)).CopyTo(expected, 0);
-        Assert.Contains("no differences", (await alpha.DoAsync("volume", "scrub", "clone")).Output);
+        Assert.Contains("found no", (await alpha.DoAsync("volume", "scrub", "clone")).Output);
         AreSame(expected, await alpha.BytesAsync("clone"));
         AreSame(db.Taken[name], await alpha.BytesAsync($"db@{name}"));
     }

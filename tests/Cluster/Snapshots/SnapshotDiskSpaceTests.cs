@@ -60,7 +60,7 @@ public sealed class SnapshotDiskSpaceTests
             Assert.Contains("db@one", await node.NamesAsync(), StringComparer.Ordinal);
             _ = await node.FillAsync("db", 96, seed: 3);
             await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one on node alpha was dropped");
-            Assert.DoesNotContain("db@one", await node.NamesAsync(), StringComparer.Ordinal);
+            await node.UntilLoggedAsync("snapshot-lost: snapshot db@one");
         });
     }
 
@@ -92,7 +92,7 @@ public sealed class SnapshotDiskSpaceTests
             await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one");
             _ = await node.FillAsync("db", 24, seed: 3);
             Assert.Empty(node.SnapshotFiles());
-            await node.TakeAsync(s_one).IsRefusedAsync(ExitCode.Busy, "has no room");
+            await node.TakeAsync(s_one with { Name = "two" }).IsRefusedAsync(ExitCode.Busy, "has no room");
         });
     }
 

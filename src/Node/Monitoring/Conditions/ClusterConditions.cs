@@ -41,11 +41,13 @@ internal static class ClusterConditions
         foreach (VolumeRecord volume in state.Volumes)
         {
             var condition = new Condition("backup-overdue", volume.Name);
-            if (ScheduleRules.IsOverdue(volume, nowMs))
+            IReadOnlyList<VolumeRecord> each = volume.ByBackupSchedule(state);
+            if (each.FirstOrDefault(one => ScheduleRules.IsOverdue(one, nowMs))?.BackupSchedule is { } late)
             {
                 yield return new ConditionObservation(
                     condition, true, $"volume {volume.Name} has had no good backup for " +
-                    $"{Durations.Format(ScheduleRules.OverdueMs / 1000)}; {VolumeConditions.Advice(volume)}");
+                    $"{Durations.Format(ScheduleRules.OverdueMs(late.Period) / 1000)}; " +
+                    VolumeConditions.Advice(volume));
             }
             else if (open.Contains(condition))
             {
@@ -54,7 +56,8 @@ internal static class ClusterConditions
             }
 
             condition = new Condition("backup-stranded", volume.Name);
-            if (volume.BackupSchedule is { } schedule && ScheduleRules.IsStranded(schedule, state))
+            if (each.Select(one => one.BackupSchedule!).FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
+                is { } schedule)
             {
                 yield return new ConditionObservation(condition, true,
                     $"{ScheduleRules.Stranded(volume.Name, ScheduleRules.NodeNameOf(schedule, state))}; " +

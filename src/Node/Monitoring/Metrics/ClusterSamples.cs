@@ -36,10 +36,18 @@ internal static class ClusterSamples
                 facts.Record.Replicas.Count(replica => facts.Record.IsExcluded(replica.Id)));
         }
 
-        if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null })
+        if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null } ||
+            facts.NamedBackups.Count > 0)
         {
             yield return new(
                 MetricCatalog.BackupSuccess, [volume], (facts.Record.Backups?.LastGood?.AtMs ?? 0) / 1000.0);
+        }
+
+        if (facts.View.Snapshots is { } snapshots)
+        {
+            yield return new(MetricCatalog.Snapshots, [volume], snapshots.Count);
+            yield return new(MetricCatalog.SnapshotBytes, [volume], snapshots.OwnBytes);
+            yield return new(MetricCatalog.SnapshotTime, [volume], snapshots.NewestAt.ToUnixTimeSeconds());
         }
 
         foreach (ReplicaView replica in facts.View.Replicas)

@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Snapshots;
 using static Ublk.Node.Monitoring.Metrics.MetricKind;
 
 namespace Ublk.Node.Monitoring.Metrics;
@@ -102,6 +104,15 @@ internal static class MetricCatalog
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
 
+    public static Metric Snapshots { get; } = new(
+        "qublk_volume_snapshots", Gauge, "The snapshots of a volume that has any.", "volume");
+
+    public static Metric SnapshotBytes { get; } = new(
+        "qublk_volume_snapshot_bytes", Gauge, "The room that their copies take on the nodes that answer.", "volume");
+
+    public static Metric SnapshotTime { get; } = new(
+        "qublk_volume_newest_snapshot_timestamp_seconds", Gauge, "When the newest was taken.", "volume");
+
     public static Metric VolumeInfo { get; } = new(
         "qublk_volume_info", Gauge, "Always 1; gives the ID, which stays when a volume is renamed.", "volume",
         "id");
@@ -130,7 +141,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfCluster { get; } =
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
-        VolumeInfo, VolumeLabel, WantedReplicas, Limit,
+        VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

@@ -19,8 +19,13 @@ internal static class BackupLines
         [
             .. Verb("prune", volume.Name, schedule),
             "--keep-last", $"{keep.Last}", "--keep-daily", $"{keep.Daily}",
-            "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}", "--yes",
+            "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}",
+            .. Option("--keep-hourly", keep.Hourly > 0 ? $"{keep.Hourly}" : null),
+            .. Option("--keep-yearly", keep.Yearly > 0 ? $"{keep.Yearly}" : null), "--yes",
         ];
+
+    /// <summary>Opens the repository, and lists the backups of a name that no volume can have.</summary>
+    public static string[] Probe(BackupScheduleRecord schedule) => Verb("list", "0", schedule);
 
     /// <summary>Restores the volume's newest backup on trial.</summary>
     /// <param name="scratch">The directory for the image.</param>

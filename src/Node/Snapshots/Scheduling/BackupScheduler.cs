@@ -58,15 +58,20 @@ internal sealed class BackupScheduler(
 
         string? problem = working.IsCanceled ? $"it was stopped after {s_limit.TotalHours} hours"
             : working.Exception?.InnerException?.Message ?? await working;
-        BackupResultRecord? good = metadata.State.Volume(volume.Name)?.Backups?.LastGood;
+        BackupResultRecord? good = NewestOf(volume, metadata.State)?.Backups?.LastGood;
         var result = new BackupResultRecord(NowMs, schedule.Repository)
         {
             Id = problem is null && good?.Repository == schedule.Repository ? good.Id : null,
             Problem = problem is null ? null : ScheduleRules.Fitted(problem),
         };
         context.Tell(work == BackupWork.Trial ? NoteOfTrial(volume, result) : NoteOfRun(volume, result));
-        await RecordAsync(new RecordBackup(volume.Name, volume.Id, work, result), ending);
+        await RecordAsync(
+            new RecordBackup(volume.Name, volume.Id, work, result) { Schedule = schedule.Name }, ending);
     }
+
+    private static VolumeRecord? NewestOf(VolumeRecord volume, ClusterState state) =>
+        state.Volume(volume.Name)?.ByBackupSchedule(state)
+            .FirstOrDefault(one => one.BackupSchedule!.Name == volume.BackupSchedule!.Name);
 
     private static ControlNote NoteOfRun(VolumeRecord volume, BackupResultRecord result)
     {
@@ -149,7 +154,7 @@ internal sealed class BackupScheduler(
     private async Task UntilChangedAsync(VolumeRecord volume, CancellationToken over)
     {
         ClusterState state = metadata.State;
-        while (state.Volume(volume.Name) is { Standing: VolumeStanding.Ready } now && now.Id == volume.Id &&
+        while (NewestOf(volume, state) is { Standing: VolumeStanding.Ready } now && now.Id == volume.Id &&
             ScheduleRules.AreAlike(now.BackupSchedule, volume.BackupSchedule))
         {
             state = await metadata.ChangedAsync(state.Revision, over);

@@ -32,7 +32,15 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
         var context = new SnapshotSchedulerContext(
             snapshots.SnapshotsAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync, Publish);
         var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
+        var mover = new BackupMover(node, time);
         await Task.WhenAll(
+            loop.RepeatAsync(
+                async () =>
+                {
+                    await mover.LookAsync(ending);
+                    return [];
+                },
+                ending),
             loop.RunAsync(new SnapshotScheduler(context, time), () => node.Metadata.IsLeader, ending),
             loop.RunAsync(new BackupScheduler(node.Metadata, backups, time), node.Identity.Node, ending));
     }
@@ -41,7 +49,8 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     private async Task RunAsync(SnapshotScheduler scheduler, Func<bool> isLeader, CancellationToken ending)
     {
         static VolumeRecord[] Scheduled(ClusterState state) =>
-            [.. state.Volumes.Where(volume => volume.SnapshotSchedule is not null && IsUsable(volume))];
+            [.. state.Volumes.Where(IsUsable).Select(volume => volume.WithAllSnapshots(state))
+                .Where(volume => volume.SnapshotSchedule is not null)];
         await RepeatAsync(
             async () =>
             {
@@ -60,7 +69,8 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     private Task RunAsync(BackupScheduler scheduler, uint node, CancellationToken ending)
     {
         (VolumeRecord Volume, BackupWork Work)? NextIn(ClusterState state) => scheduler.NextOf(
-            state.Volumes.Where(volume => volume.BackupSchedule?.Node == node && IsUsable(volume)));
+            state.Volumes.Where(IsUsable).SelectMany(volume => volume.ByBackupSchedule(state))
+                .Where(volume => volume.BackupSchedule!.Node == node));
         bool isFirst = true;
         return RepeatAsync(
             async () =>

@@ -23,13 +23,21 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
             SnapshotApi.UnscheduleBackups, call => ScheduleBackupsAsync(call.Volume, null, call.Ended));
         routes.Map(
             SnapshotApi.RecordBackup, (call, request) => RecordBackupAsync(call.Volume, request, call.Ended));
+        routes.Map(SnapshotApi.Schedules, async call =>
+        {
+            (ClusterState state, _) = await cluster.NewestAsync(call.Ended);
+            return (IReadOnlyList<NamedSchedule>)[.. state.Schedules.Select(one => ViewOf(one, state))];
+        });
+        routes.Map(SnapshotApi.SetSnapshotSchedule, SetAsync);
+        routes.Map(SnapshotApi.SetBackupSchedule, SetAsync);
+        routes.Map(SnapshotApi.DeleteSnapshotSchedule, call => DeleteAsync(call, isOfBackups: false));
+        routes.Map(SnapshotApi.DeleteBackupSchedule, call => DeleteAsync(call, isOfBackups: true));
     }
 
     public Task<VolumeView> ScheduleSnapshotsAsync(
         string volume, SnapshotScheduleSettings? schedule, CancellationToken cancellationToken)
     {
-        SnapshotScheduleRecord? wanted =
-            schedule is null ? null : new(schedule.Hourly, schedule.Daily, schedule.Weekly);
+        SnapshotScheduleRecord? wanted = schedule is null ? null : SnapshotRules.RecordOf(schedule);
         return ChangeAsync(
             volume,
             record => record.SnapshotSchedule == wanted ? null : new ScheduleSnapshots(volume, wanted),
@@ -39,21 +47,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
     public Task<VolumeView> ScheduleBackupsAsync(
         string volume, BackupScheduleSettings? schedule, CancellationToken cancellationToken)
     {
-        // Only root on a node chooses what that node runs, and only there can the paths be checked.
-        if (schedule?.Node is { } node && node != cluster.Node.Identity.Name)
-        {
-            throw new CommandException(ExitCode.Usage,
-                $"a backup schedule is set on the node that runs it; this is node " +
-                $"{cluster.Node.Identity.Name}, so run the command on node {node}");
-        }
-
-        if (schedule is not null)
-        {
-            cluster.RequireDataNode("it runs no backups");
-        }
-
-        BackupScheduleRecord? wanted =
-            schedule is null ? null : SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
+        BackupScheduleRecord? wanted = schedule is null ? null : RecordOf(schedule);
         return ChangeAsync(
             volume,
             record => ScheduleRules.IsSettled(record, wanted) ? null : new ScheduleBackups(volume, wanted),
@@ -69,7 +63,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         var made = new BackupResultRecord(
             Math.Min(result.At?.ToUnixTimeMilliseconds() ?? nowMs, nowMs), result.Repository)
         {
-            Id = result.Backup, Problem = result.Problem,
+            Id = result.Backup, Problem = result.Problem, DataBytes = result.DataBytes,
         };
         BackupWork work = result.IsTrial ? BackupWork.Trial : BackupWork.Backup;
 
@@ -79,6 +73,52 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         return ChangeAsync(
             volume, record => IsOutdone(record) ? null : new RecordBackup(volume, record.Id, work, made),
             cancellationToken);
+    }
+
+    private static NamedSchedule ViewOf(ScheduleRecord schedule, ClusterState state) =>
+        ScheduleViews.ViewOf(schedule, state) with
+        {
+            Matches = [.. state.Volumes.Where(schedule.AppliesTo).Select(volume => volume.Name)],
+        };
+
+    private async Task<NamedSchedule> SetAsync(AdminCall call, NamedSchedule request)
+    {
+        string name = call[PathParameter.ScheduleName];
+        ClusterState state = await cluster.Metadata.ReadAsync(call.Ended);
+        var wanted = new ScheduleRecord(
+            name, [.. (request.Volumes ?? []).Select(volume => ClusterAccess.VolumeIn(state, volume).Id).Distinct()],
+            request.Selector)
+        {
+            Snapshots = request.Snapshots is { } snapshots ? SnapshotRules.RecordOf(snapshots) : null,
+            Backups = request.Backups is { } backups ? RecordOf(backups) with { Name = name } : null,
+        };
+        _ = await cluster.ExecuteAsync(new SetSchedule(name, wanted.Backups is not null, wanted), call.Ended);
+        return ViewOf(wanted, cluster.Metadata.State);
+    }
+
+    // The check comes first, because the command would raise the cluster's level even if it finds nothing.
+    private Task DeleteAsync(AdminCall call, bool isOfBackups)
+    {
+        string name = call[PathParameter.ScheduleName];
+        return cluster.UpdateAsync(
+            state => Task.FromResult<ClusterCommand?>(state.Schedules.Any(one => one.Is(name, isOfBackups))
+                ? new SetSchedule(name, isOfBackups, null)
+                : throw new CommandException(ExitCode.NotFound, ScheduleRules.Unknown(name, isOfBackups))),
+            call.Ended);
+    }
+
+    // Only root on a node chooses what the nodes run, and only there can the paths be checked.
+    private BackupScheduleRecord RecordOf(BackupScheduleSettings schedule)
+    {
+        if (schedule.Node is { } node && node != cluster.Node.Identity.Name)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"a backup schedule is set on the node that runs it; this is node " +
+                $"{cluster.Node.Identity.Name}, so run the command on node {node}");
+        }
+
+        cluster.RequireDataNode("it runs no backups");
+        return SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
     }
 
     // A request that changes nothing sends no command: that would raise the cluster's level for good.

@@ -199,6 +199,7 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
 [JsonSerializable(typeof(PeerCopyScrubRequest))]
 [JsonSerializable(typeof(CopyScrubReport))]
 [JsonSerializable(typeof(double))]
+[JsonSerializable(typeof(BackupScheduleRecord))]
 [JsonSerializable(typeof(RangePage))]
 [JsonSerializable(typeof(SnapshotStoreReport))]
 internal sealed partial class SnapshotJson : JsonSerializerContext;

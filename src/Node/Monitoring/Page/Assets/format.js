@@ -19,6 +19,13 @@ export function duration(seconds) {
     : seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
 }
 
+/** The time since a moment, by the browser's clock. */
+export function age(at) {
+  const minutes = Math.max(1, Math.round((Date.now() - new Date(at)) / 60000));
+  return minutes < 120 ? `${minutes} min` : minutes < 2880 ? duration(minutes * 60)
+    : count(Math.round(minutes / 1440), 'day');
+}
+
 export function count(value, noun) {
   return `${value.toLocaleString('en')} ${noun}${value === 1 ? '' : 's'}`;
 }

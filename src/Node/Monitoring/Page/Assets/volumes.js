@@ -1,5 +1,5 @@
 import { h } from './dom.js';
-import { bytes, count, duration } from './format.js';
+import { age, bytes, count, duration } from './format.js';
 import { button, command, empty, icon, prose, status } from './parts.js';
 
 export const firstRows = 25;
@@ -66,9 +66,17 @@ function row({ volume, findings }, nodes, isOpen) {
     h('div', { class: 'what' },
       h('h3', {}, button('open', name, { class: 'opener', 'aria-expanded': `${isOpen}` }, name)),
       h('p', {}, status(healthTones[health] ?? 'unknown', health), ' ',
-        h('span', { class: 'dim' }, bytes(volume.sizeBytes)))),
+        h('span', { class: 'dim' }, bytes(volume.sizeBytes))),
+      protection(volume)),
     places(volume, nodes),
     isOpen ? details(volume, findings) : isTroubled && gist(volume, findings[0]));
+}
+
+function protection({ snapshots, lastBackup }) {
+  const parts = [
+    snapshots && `snapshot ${age(snapshots.newestAt)} ago`, lastBackup && `backup ${age(lastBackup.at)} ago`,
+  ].filter(Boolean);
+  return parts.length > 0 && h('p', { class: 'dim protection' }, parts.join(', '));
 }
 
 // The first clause of a finding names the trouble; its cause and remedy are in the details.
@@ -118,7 +126,7 @@ function place(volume, replica, isHost, isSilent) {
 }
 
 function details(volume, findings) {
-  const { attachment, replicas } = volume;
+  const { attachment, replicas, snapshots, lastBackup } = volume;
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd],
     ['Access', attachment?.requested?.isReadOnly && 'read-only'],
@@ -130,6 +138,11 @@ function details(volume, findings) {
     ['Scrub', volume.scrubSeconds && `every ${duration(volume.scrubSeconds)}`],
     ['Request limit', volume.limitIops && `${volume.limitIops.toLocaleString('en')}/s`],
     ['Bandwidth limit', volume.limitBytesPerSecond && `${bytes(volume.limitBytesPerSecond)}/s`],
+    ['Snapshots', snapshots && `${snapshots.count}, which take ${bytes(snapshots.ownBytes)}`],
+    ['Last backup', lastBackup && [
+      lastBackup.dataBytes !== undefined && bytes(lastBackup.dataBytes), `in ${lastBackup.repository}`,
+    ].filter(Boolean).join(' ')],
+    ['Schedules', volume.schedules?.map(schedule => schedule.name).join(', ')],
     ['Deletion', volume.isProtected && 'protected'],
     ['Labels', Object.entries(volume.labels ?? {}).map(label => label.join('=')).join(', ')],
     ['If one more replica is lost', nextLosses[volume.nextLoss]],

@@ -1,0 +1,56 @@
+using System.Text.Json.Nodes;
+using Ublk.Cli.Apply;
+using Ublk.Cli.Volume;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Cli.Backup;
+
+/// <summary>A volume's settings as a backup keeps them: with the keys and words of a volume file.</summary>
+internal static class BackedUpSettings
+{
+    private const string Label = "label";
+
+    public static IReadOnlyList<string> Of(VolumeView volume) =>
+    [
+        $"{VolumeKeys.Replicas} {volume.GoalReplicas()}", $"{VolumeKeys.Quorum} {volume.GoalQuorum()}",
+        $"{VolumeKeys.Checksums} {(volume.HasChecksums ? "true" : "false")}",
+        .. VolumeSetting.All.Where(one => one.IsExported(volume)).Select(one => $"{one.Key} {one.WordOf(volume)}"),
+        .. volume.Labels?.Select(label => $"{Label} {label.Key} {label.Value}") ?? [],
+    ];
+
+    /// <summary>Completes what an operator has asked for. Keys of a later release are left out.</summary>
+    public static VolumeSpec Under(VolumeSpec wanted, IReadOnlyList<string> lines)
+    {
+        var (json, labels) = (new JsonObject { [VolumeKeys.Name] = wanted.Name }, new JsonObject());
+        foreach (string[] words in lines.Select(line => line.Split(' ')))
+        {
+            if (words is [Label, var key, var text])
+            {
+                labels[key] = text;
+            }
+            else if (words is [var known, var word] && (VolumeSetting.All.Any(one => one.Key == known) ||
+                known is VolumeKeys.Replicas or VolumeKeys.Quorum or VolumeKeys.Checksums))
+            {
+                json[known] = word;
+            }
+        }
+
+        json[VolumeKeys.Labels] = labels;
+        foreach (VolumeSetting given in VolumeSetting.All.Where(one => one.WordOf(wanted.Settings) is not null))
+        {
+            json[given.Key] = given.WordOf(wanted.Settings);
+        }
+
+        VolumeSpec kept = VolumeFile.Parse(
+            "the backup's settings", new JsonObject { [VolumeKeys.Volumes] = new JsonArray(json) }.ToJsonString()).Volumes[0];
+        bool isCounted = wanted is not { Replicas: null, Nodes: null };
+        return wanted with
+        {
+            Replicas = isCounted ? wanted.Replicas : kept.Replicas,
+            WriteQuorum = wanted.WriteQuorum ?? (isCounted ? null : kept.WriteQuorum),
+            HasChecksums = wanted.HasChecksums ?? kept.HasChecksums, Settings = kept.Settings,
+            Labels = wanted.Labels.UnionBy(kept.Labels, label => label.Key, StringComparer.Ordinal)
+                .ToDictionary(StringComparer.Ordinal),
+        };
+    }
+}

@@ -1,0 +1,127 @@
+using System.CommandLine;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Uring;
+
+namespace Ublk.Cli.Snapshot;
+
+/// <summary>What <c>snapshot schedule</c> and <c>backup schedule</c> share: schedules that have a name.</summary>
+internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBackups)
+{
+    private readonly Argument<string[]> _volumes = new("VOLUME")
+    {
+        Description = "Name of the volume; with --name, any number of volumes", Arity = ArgumentArity.ZeroOrMore,
+    };
+
+    private readonly Option<string?> _name = new("--name")
+    {
+        Description = "Name of a schedule for any number of volumes, beside those that they have (default: the " +
+            "volume's own schedule)",
+        HelpName = "NAME",
+    };
+
+    private readonly Option<string[]> _selector = new("--selector", "-l")
+    {
+        Description = "With --name: it is for all volumes with these labels, now and later",
+        HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
+    };
+
+    private string Kind => isOfBackups ? "backup" : "snapshot";
+
+    /// <summary>The words of a command line that say what a schedule is for.</summary>
+    public static string WordsOf(NamedSchedule schedule) => string.Join(' ', (string[])
+    [
+        .. schedule.Volumes ?? [], "--name", schedule.Name!,
+        .. schedule.Selector is { } selector ? ["--selector", ShellWord.Quote(selector)] : Array.Empty<string>(),
+    ]);
+
+    /// <summary>Makes a command the verb that sets a schedule.</summary>
+    /// <param name="read">Reads what the schedule does.</param>
+    /// <param name="setOwn">Sets a volume's own schedule.</param>
+    public Command Sets(
+        Command command, Func<AdminSession, Task<NamedSchedule>> read,
+        Func<AdminSession, string, NamedSchedule, Task<int>> setOwn)
+    {
+        _volumes.CompletionSources.Add(_ => names.Volumes);
+        command.Arguments.Add(_volumes);
+        command.Options.Add(_name);
+        command.Options.Add(_selector);
+        return command.Runs(async session => session.Value(_name) is not { } name
+            ? await setOwn(session, OnlyVolume(session), await read(session))
+            : await SetAsync(session, name, await read(session) with
+            {
+                Volumes = [.. VolumesOf(session)],
+                Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
+            }));
+    }
+
+    public Command Clear(string description, Func<AdminSession, string, Task<int>> clearOwn)
+    {
+        var volume = new Argument<string?>("VOLUME")
+        {
+            Description = "The volume whose own schedule ends", Arity = ArgumentArity.ZeroOrOne,
+        };
+        volume.CompletionSources.Add(_ => names.Volumes);
+        var name = new Option<string?>("--name") { Description = "The named schedule that ends", HelpName = "NAME" };
+        return new Command("clear", description) { volume, name }.Runs(
+            session => (session.Parse.GetValue(volume), session.Value(name)) switch
+            {
+                ({ } own, null) => clearOwn(session, own),
+                (null, { } named) => ClearAsync(session, named),
+                _ => throw RequestRules.Wrong("name a volume, or a schedule with --name"),
+            });
+    }
+
+    public Command List() => new Command("list", "List the named schedules").Runs(async session => session.Answer(
+        await AllAsync(session), AdminJson.Default.IReadOnlyListNamedSchedule, (all, output) =>
+        {
+            if (all.Count == 0)
+            {
+                output.Say($"no named {Kind} schedules; a volume's own is shown by 'qublk {Kind} schedule show VOLUME'");
+                return;
+            }
+
+            output.Table(["NAME", "SELECTOR", "VOLUMES", "SCHEDULE"], all.Select(one => new[]
+            {
+                one.Name!, one.Selector ?? "-", string.Join(',', one.Matches!.DefaultIfEmpty("-")),
+                SnapshotTables.Describe(one),
+            }));
+        }));
+
+    private IEnumerable<string> VolumesOf(AdminSession session) =>
+        (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
+
+    private string OnlyVolume(AdminSession session) =>
+        VolumesOf(session).ToArray() is [var only] && session.Value(_selector) is null or [] ? RequestRules.Volume(only)
+            : throw RequestRules.Wrong("name one volume; a schedule for several, or with a selector, needs --name");
+
+    private async Task<IReadOnlyList<NamedSchedule>> AllAsync(AdminSession session) =>
+    [
+        .. (await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended))
+            .Where(one => one.Backups is not null == isOfBackups),
+    ];
+
+    private async Task<int> SetAsync(AdminSession session, string name, NamedSchedule wanted)
+    {
+        Endpoint<NamedSchedule, NamedSchedule> set =
+            (isOfBackups ? SnapshotApi.SetBackupSchedule : SnapshotApi.SetSnapshotSchedule).For(name);
+        wanted = set.Checked(wanted);
+        NamedSchedule? before = (await AllAsync(session)).FirstOrDefault(one => one.Name == name);
+        NamedSchedule after = await session.Cluster.CallAsync(set, wanted, session.Ended);
+        return session.Answer(
+            before is null || (WordsOf(before), before.Snapshots, before.Backups) != (WordsOf(after), after.Snapshots, after.Backups),
+            after, AdminJson.Default.NamedSchedule, (view, output) => output.Say(
+                $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
+                (view.Matches is [_, ..] matches ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet")));
+    }
+
+    private async Task<int> ClearAsync(AdminSession session, string name)
+    {
+        bool isThere = (await AllAsync(session)).Any(one => one.Name == name);
+        await (!isThere ? Task.CompletedTask : session.Cluster.CallAsync(
+            (isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule).For(name), session.Ended));
+        return session.Answer(isThere, name, isThere ? $"{Kind} schedule {name} has ended; the {Kind}s that it has made stay"
+            : ScheduleRules.Unknown(name, isOfBackups));
+    }
+}

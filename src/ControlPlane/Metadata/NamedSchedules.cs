@@ -1,0 +1,66 @@
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>
+/// A schedule of snapshots, or of backups, for any number of volumes. Each kind has names of its own.
+/// </summary>
+/// <param name="Volumes">The IDs of the volumes that it names.</param>
+/// <param name="Selector">Chooses further volumes, now and later; null for none.</param>
+internal sealed record ScheduleRecord(string Name, IReadOnlyList<string> Volumes, string? Selector)
+{
+    /// <summary>Most named schedules of a cluster.</summary>
+    public const int MaxCount = 100;
+
+    public SnapshotScheduleRecord? Snapshots { get; init; }
+
+    public BackupScheduleRecord? Backups { get; init; }
+
+    public bool Is(string name, bool isOfBackups) => Name == name && Backups is not null == isOfBackups;
+
+    public bool AppliesTo(VolumeRecord volume) => Volumes.Contains(volume.Id) ||
+        (Selector is not null && !DrillVolume.Is(volume) && LabelSelector.Matches(Selector, volume.Policies.Labels));
+}
+
+/// <summary>Sets or clears a named schedule. Requires <see cref="ClusterRules.SnapshotsLevel"/>.</summary>
+/// <param name="Schedule">Null clears it.</param>
+internal sealed record SetSchedule(string Name, bool IsOfBackups, ScheduleRecord? Schedule) : ClusterCommand;
+
+/// <summary>Gives a backup schedule to another node, unless it has changed meanwhile.</summary>
+/// <param name="Owner">The ID of the volume whose own schedule it is; null for a named one.</param>
+internal sealed record MoveBackups(string? Owner, BackupScheduleRecord Former, uint Node) : ClusterCommand;
+
+/// <summary>What a volume's own schedules and the named ones ask of it together.</summary>
+internal static class NamedSchedules
+{
+    /// <summary>
+    /// The volume with the snapshot schedule that serves all of its schedules: one snapshot serves them all,
+    /// and stays as long as any keeps it.
+    /// </summary>
+    public static VolumeRecord WithAllSnapshots(this VolumeRecord volume, ClusterState state) =>
+        state.Schedules.Where(one => one.Snapshots is not null && one.AppliesTo(volume)).Aggregate(
+            volume, (merged, one) => merged with { SnapshotSchedule = one.Snapshots!.With(merged.SnapshotSchedule) });
+
+    /// <summary>
+    /// The volume once for each of its backup schedules, with that schedule and its history. Those that share
+    /// a repository prune only what none of them keeps.
+    /// </summary>
+    public static IReadOnlyList<VolumeRecord> ByBackupSchedule(this VolumeRecord volume, ClusterState state)
+    {
+        VolumeRecord[] each =
+        [
+            .. volume.BackupSchedule is null ? [] : (VolumeRecord[])[volume],
+            .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume)).Select(one => volume with
+            {
+                BackupSchedule = one.Backups, Backups = volume.NamedBackups?.GetValueOrDefault(one.Name),
+            }),
+        ];
+        return each.Length < 2 ? each : [.. each.Select(one => one with
+        {
+            BackupSchedule = one.BackupSchedule! with
+            {
+                Keep = each.Select(other => other.BackupSchedule!)
+                    .Where(other => other.Repository == one.BackupSchedule.Repository).Select(other => other.Keep)
+                    .Aggregate((some, more) => more is null ? null : some?.With(more)),
+            },
+        })];
+    }
+}

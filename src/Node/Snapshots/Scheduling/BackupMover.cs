@@ -1,0 +1,83 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Hosting;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Replication.Primary;
+
+namespace Ublk.Node.Snapshots.Scheduling;
+
+/// <summary>
+/// Gives a backup schedule whose node is lost or leaving to another node that can reach its repository. Only
+/// the metadata leader runs it.
+/// </summary>
+internal sealed class BackupMover(RunningNode node, TimeProvider time)
+{
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromMinutes(5);
+
+    // When each schedule was last offered to the other nodes.
+    private Dictionary<(string? Owner, BackupScheduleRecord Schedule), long?> _offered = [];
+
+    /// <summary>Asks whether a node has what a schedule needs.</summary>
+    public static Rpc<BackupScheduleRecord, bool> Probe { get; } =
+        new("v1/backups/probe", SnapshotJson.Default.BackupScheduleRecord, SnapshotJson.Default.Boolean)
+        {
+            Limit = TimeSpan.FromMinutes(1),
+        };
+
+    public static async Task<bool> CanRunAsync(BackupScheduleRecord schedule, TimeProvider time, CancellationToken ended) =>
+        ScheduleRules.ProblemOf(schedule) is null &&
+        ((string?[])[schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile, schedule.Trial?.CheckProgram])
+            .All(path => path is null || File.Exists(path)) &&
+        await ChildCommand.RunAsync(BackupLines.Probe(schedule), time, ended) is null;
+
+    public async Task LookAsync(CancellationToken ending)
+    {
+        ClusterState state = node.Metadata.IsLeader ? node.Metadata.State : ClusterState.Empty;
+        _offered = state.Volumes.Select(volume => ((string?)volume.Id, volume.BackupSchedule))
+            .Concat(state.Schedules.Select(named => ((string?)null, named.Backups)))
+            .Where(one => one.Item2 is { } schedule && !Stays(state.Node(schedule.Node)))
+            .Select(one => (one.Item1, one.Item2!)).ToDictionary(key => key, _offered.GetValueOrDefault);
+        foreach ((string? owner, BackupScheduleRecord schedule) in _offered
+            .Where(one => one.Value is not { } at || time.GetElapsedTime(at) > s_retryPause)
+            .Select(one => one.Key).ToArray())
+        {
+            _offered[(owner, schedule)] = time.GetTimestamp();
+            if (await node.Levels.AllKnowAsync(ClusterRules.SnapshotsLevel, ending) &&
+                await NextNodeAsync(state, schedule, ending) is { } next &&
+                await node.Metadata.ExecuteAsync(new MoveBackups(owner, schedule, next.Id), ending)
+                    is { Status: CommandStatus.Done })
+            {
+                string subject = schedule.Name ?? state.VolumeWithId(owner)!.Name;
+                node.Services.Tell(subject, "backup-moved",
+                    $"node {next.Name} makes the backups of {(owner is null ? "schedule" : "volume")} {subject} to " +
+                    $"{schedule.Repository} now, because node {ScheduleRules.NodeNameOf(schedule, state)} is " +
+                    "lost or leaving");
+            }
+        }
+    }
+
+    private bool Stays(NodeRecord? one) =>
+        one is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
+        (one.Maintenance is not null || !node.Control.IsLost(one.Id));
+
+    private async Task<NodeRecord?> NextNodeAsync(ClusterState state, BackupScheduleRecord schedule, CancellationToken ending)
+    {
+        foreach (NodeRecord other in state.Nodes.Where(one => one.TakesData && Stays(one)))
+        {
+            try
+            {
+                if (await node.Rpcs.AskAsync(other, Probe, schedule, ending))
+                {
+                    return other;
+                }
+            }
+            catch (CommandException)
+            {
+                // The next node may answer.
+            }
+        }
+
+        return null;
+    }
+}
