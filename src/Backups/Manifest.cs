@@ -41,7 +41,9 @@ internal sealed record Manifest(
 
     public string Id => BackupNames.Of(Source.Volume, Source.TakenAt);
 
-    /// <summary>The volume's settings, each as a key, a blank and a value. Older programs skip them.</summary>
+    /// <summary>
+    /// The volume's settings, each as a key, a blank and a value. Older programs skip them.
+    /// </summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
     /// <summary>The bytes of all chunks that are not holes.</summary>
@@ -92,7 +94,8 @@ internal sealed record Manifest(
             Field("volume"), BackupNames.ParseTime(Field("taken")) ?? throw Bad("taken"),
             Field("consistency") == "frozen", fields.GetValueOrDefault("snapshot"));
         return ChangeMark.TryParse(Field("mark"), out ChangeMark mark)
-            ? new Manifest(source, size, (int)block, mark, chunks) { Settings = settings } : throw Bad("mark");
+            ? new Manifest(source, size, (int)block, mark, chunks) { Settings = settings }
+            : throw Bad("mark");
     }
 
     public int LengthOf(long number) => LengthOf(number, SizeBytes);

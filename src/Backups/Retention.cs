@@ -8,8 +8,9 @@ namespace Ublk.Backups;
 internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole);
 
 /// <summary>
-/// Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, ISO weeks,
-/// months and years, in UTC. Only periods with a backup count, so nothing expires while no backups are made.
+/// Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, ISO
+/// weeks, months and years, in UTC. Only periods with a backup count, so nothing expires while no backups are
+/// made.
 /// </summary>
 internal sealed record Retention(
     int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0, int Hourly = 0, int Yearly = 0)

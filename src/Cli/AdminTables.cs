@@ -337,8 +337,8 @@ internal static class AdminTables
         ? restore.Problem is null ? $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}"
             : $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'"
         : volume.Filling is null ? null
-        : $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, repeat it, or " +
-        $"give up: qublk volume delete {volume.Name}";
+        : $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, " +
+            $"repeat it, or give up: qublk volume delete {volume.Name}";
 
     private static string Exclusion(VolumeView volume) =>
         (volume.Replicas.Where(one => one.Decides).ToArray() is [{ } lone]

@@ -80,7 +80,8 @@ internal static class AdminVerb
     /// <summary>Lets a command delete replicas that have snapshots.</summary>
     public static Option<bool> DropSnapshots { get; } = new("--drop-snapshots")
     {
-        Description = "Do not wait until the other replicas have copied the snapshots of one that leaves; some " +
+        Description =
+            "Do not wait until the other replicas have copied the snapshots of one that leaves; some " +
             "may then be lost",
     };
 

@@ -52,7 +52,8 @@ internal sealed class DaemonParts(
         snapshots.Map(services.Routes);
         new RollbackService(operations, snapshots, time).Map(services.Routes);
         new RestoreWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
-        context.Rpcs.Map(BackupMover.Probe, (schedule, ended) => BackupMover.CanRunAsync(schedule, time, ended));
+        context.Rpcs.Map(
+            BackupMover.Probe, (schedule, ended) => BackupMover.CanRunAsync(schedule, time, ended));
         new ScheduleService(operations.Cluster, time).Map(services.Routes);
         new FillService(operations, time).Map(services.Routes);
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);

@@ -14,7 +14,8 @@ internal static class BackedUpSettings
     [
         $"{VolumeKeys.Replicas} {volume.GoalReplicas()}", $"{VolumeKeys.Quorum} {volume.GoalQuorum()}",
         $"{VolumeKeys.Checksums} {(volume.HasChecksums ? "true" : "false")}",
-        .. VolumeSetting.All.Where(one => one.IsExported(volume)).Select(one => $"{one.Key} {one.WordOf(volume)}"),
+        .. VolumeSetting.All.Where(one => one.IsExported(volume))
+            .Select(one => $"{one.Key} {one.WordOf(volume)}"),
         .. volume.Labels?.Select(label => $"{Label} {label.Key} {label.Value}") ?? [],
     ];
 
@@ -36,13 +37,15 @@ internal static class BackedUpSettings
         }
 
         json[VolumeKeys.Labels] = labels;
-        foreach (VolumeSetting given in VolumeSetting.All.Where(one => one.WordOf(wanted.Settings) is not null))
+        foreach (VolumeSetting given in
+            VolumeSetting.All.Where(one => one.WordOf(wanted.Settings) is not null))
         {
             json[given.Key] = given.WordOf(wanted.Settings);
         }
 
         VolumeSpec kept = VolumeFile.Parse(
-            "the backup's settings", new JsonObject { [VolumeKeys.Volumes] = new JsonArray(json) }.ToJsonString()).Volumes[0];
+            "the backup's settings",
+            new JsonObject { [VolumeKeys.Volumes] = new JsonArray(json) }.ToJsonString()).Volumes[0];
         bool isCounted = wanted is not { Replicas: null, Nodes: null };
         return wanted with
         {

@@ -92,7 +92,8 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     {
         int?[] counts = [.. _counts.Select(session.Value)];
         Retention? keep = counts.All(count => count is null) ? null
-            : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0, counts[5] ?? 0);
+            : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0,
+                counts[5] ?? 0);
         RefuseIf(keep == new Retention(), "that would keep no backup; give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],

@@ -69,11 +69,11 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private async Task<int> RunAsync(RepositorySession session)
     {
-        ReadingRequest request = SnapshotRules.Checked(
-            SnapshotRules.Source(session.Parse.GetRequiredValue(_source)) with
-            {
-                Freeze = session.Value(_freeze), Local = session.Value(_local), Node = session.Value(_node),
-            });
+        ReadingRequest source = SnapshotRules.Source(session.Parse.GetRequiredValue(_source));
+        ReadingRequest request = SnapshotRules.Checked(source with
+        {
+            Freeze = session.Value(_freeze), Local = session.Value(_local), Node = session.Value(_node),
+        });
         using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
         var outcome =
             new BackupOutcome { Repository = session.Parse.GetRequiredValue(RepositoryOptions.Repository) };
@@ -96,7 +96,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
         outcome = outcome with { Backup = report.Backup, At = report.TakenAt };
 
         // An older daemon refuses a member that it does not know.
-        if (await session.RecordAsync(cluster, request.Volume, outcome with { DataBytes = report.DataBytes }) is not null &&
+        if (await session.RecordAsync(
+            cluster, request.Volume, outcome with { DataBytes = report.DataBytes }) is not null &&
             await session.RecordAsync(cluster, request.Volume, outcome) is { } why)
         {
             session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");

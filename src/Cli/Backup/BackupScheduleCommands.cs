@@ -45,7 +45,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             output.Row("backups", "no schedule");
         }
 
-        SnapshotTables.Protection(volume with { SnapshotSchedule = null, Snapshots = null, Schedules = named }, output);
+        SnapshotTables.Protection(
+            volume with { SnapshotSchedule = null, Snapshots = null, Schedules = named }, output);
         if (ScheduleNotice.Of(volume, nodes) is { } notice)
         {
             output.Say(notice);

@@ -71,7 +71,8 @@ internal sealed class BackupScheduleOptions
     public void AddTo(Command command) => Array.ForEach(
         (Option[])
         [
-            _every, _at, _last, _hourly, _daily, _weekly, _monthly, _yearly, _freeze, _trial, _check, _scratch,
+            _every, _at, _last, _hourly, _daily, _weekly, _monthly, _yearly, _freeze, _trial, _check,
+            _scratch,
             RepositoryOptions.KeyFile, RepositoryOptions.NamingKeyFile, RepositoryOptions.CredentialsFile,
         ],
         command.Options.Add);
@@ -90,7 +91,8 @@ internal sealed class BackupScheduleOptions
             KeepLast = session.Value(_last), KeepDaily = session.Value(_daily),
             KeepWeekly = session.Value(_weekly), KeepMonthly = session.Value(_monthly),
             KeepHourly = session.Value(_hourly) is not 0 and int hours ? hours : null,
-            KeepYearly = session.Value(_yearly) is not 0 and int years ? years : null, Every = session.Value(_every),
+            KeepYearly = session.Value(_yearly) is not 0 and int years ? years : null,
+            Every = session.Value(_every),
             TrialRestore = session.Value(_trial), Scratch = PathOf(_scratch),
             CheckProgram = session.Value(_check) is { } check ? TrialRestore.FindProgram(check) : null,
             KeyFile = PathOf(RepositoryOptions.KeyFile),

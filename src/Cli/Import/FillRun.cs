@@ -64,7 +64,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             spec = BackedUpSettings.Under(wanted, settings);
         }
 
-        VolumeRequest request = RequestFor(spec, image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
+        VolumeRequest request =
+            RequestFor(spec, image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
         if (found is not null)
         {
             Remark($"an earlier run has left volume {Name} unfinished; starting anew");
@@ -127,12 +128,14 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
 
         (string volume, string name) = SnapshotRules.Snapshot(title);
-        SnapshotView snapshot = await session.Cluster.CallAsync(SnapshotApi.Snapshot.For(volume, name), session.Ended);
+        SnapshotView snapshot = await session.Cluster.CallAsync(
+            SnapshotApi.Snapshot.For(volume, name), session.Ended);
         VolumeView original = await session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended);
         try
         {
             return original.Snapshots is null ? null : await session.Cluster.CallAsync(
-                VolumeApi.CreateVolume, RequestFor(wanted, snapshot.SizeBytes, original.BlockBytes) with { From = title },
+                VolumeApi.CreateVolume,
+                RequestFor(wanted, snapshot.SizeBytes, original.BlockBytes) with { From = title },
                 session.Ended);
         }
         catch (CommandException unrecorded) when (unrecorded.Reason == Reasons.OldProgram)
@@ -149,10 +152,12 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
 
         Remark($"the cluster copies {source.Name} to volume {Name}, also if this command ends");
-        clone = await wait.BrieflyAsync(ReadAsync, one => one.Restore is { Job: null, Problem: null }, TimeSpan.MaxValue);
+        clone = await wait.BrieflyAsync(
+            ReadAsync, one => one.Restore is { Job: null, Problem: null }, TimeSpan.MaxValue);
         if (clone.Restore?.Job is { } id)
         {
-            _ = await session.WatchAsync(wait, await session.Cluster.CallAsync(ClusterApi.Job.For(id), session.Ended));
+            _ = await session.WatchAsync(
+                wait, await session.Cluster.CallAsync(ClusterApi.Job.For(id), session.Ended));
             clone = await ReadAsync();
         }
 

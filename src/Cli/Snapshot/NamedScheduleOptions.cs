@@ -6,17 +6,21 @@ using Ublk.Uring;
 
 namespace Ublk.Cli.Snapshot;
 
-/// <summary>What <c>snapshot schedule</c> and <c>backup schedule</c> share: schedules that have a name.</summary>
+/// <summary>
+/// What <c>snapshot schedule</c> and <c>backup schedule</c> share: schedules that have a name.
+/// </summary>
 internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBackups)
 {
     private readonly Argument<string[]> _volumes = new("VOLUME")
     {
-        Description = "Name of the volume; with --name, any number of volumes", Arity = ArgumentArity.ZeroOrMore,
+        Description = "Name of the volume; with --name, any number of volumes",
+        Arity = ArgumentArity.ZeroOrMore,
     };
 
     private readonly Option<string?> _name = new("--name")
     {
-        Description = "Name of a schedule for any number of volumes, beside those that they have (default: the " +
+        Description =
+            "Name of a schedule for any number of volumes, beside those that they have (default: the " +
             "volume's own schedule)",
         HelpName = "NAME",
     };
@@ -33,7 +37,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     public static string WordsOf(NamedSchedule schedule) => string.Join(' ', (string[])
     [
         .. schedule.Volumes ?? [], "--name", schedule.Name!,
-        .. schedule.Selector is { } selector ? ["--selector", ShellWord.Quote(selector)] : Array.Empty<string>(),
+        .. schedule.Selector is { } selector
+            ? ["--selector", ShellWord.Quote(selector)] : Array.Empty<string>(),
     ]);
 
     /// <summary>Makes a command the verb that sets a schedule.</summary>
@@ -63,7 +68,10 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             Description = "The volume whose own schedule ends", Arity = ArgumentArity.ZeroOrOne,
         };
         volume.CompletionSources.Add(_ => names.Volumes);
-        var name = new Option<string?>("--name") { Description = "The named schedule that ends", HelpName = "NAME" };
+        var name = new Option<string?>("--name")
+        {
+            Description = "The named schedule that ends", HelpName = "NAME",
+        };
         return new Command("clear", description) { volume, name }.Runs(
             session => (session.Parse.GetValue(volume), session.Value(name)) switch
             {
@@ -73,12 +81,14 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             });
     }
 
-    public Command List() => new Command("list", "List the named schedules").Runs(async session => session.Answer(
+    public Command List() =>
+        new Command("list", "List the named schedules").Runs(async session => session.Answer(
         await AllAsync(session), AdminJson.Default.IReadOnlyListNamedSchedule, (all, output) =>
         {
             if (all.Count == 0)
             {
-                output.Say($"no named {Kind} schedules; a volume's own is shown by 'qublk {Kind} schedule show VOLUME'");
+                output.Say($"no named {Kind} schedules; a volume's own is shown by 'qublk {Kind} schedule " +
+                    "show VOLUME'");
                 return;
             }
 
@@ -93,8 +103,10 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
 
     private string OnlyVolume(AdminSession session) =>
-        VolumesOf(session).ToArray() is [var only] && session.Value(_selector) is null or [] ? RequestRules.Volume(only)
-            : throw RequestRules.Wrong("name one volume; a schedule for several, or with a selector, needs --name");
+        VolumesOf(session).ToArray() is [var only] && session.Value(_selector) is null or []
+            ? RequestRules.Volume(only)
+            : throw RequestRules.Wrong(
+                "name one volume; a schedule for several, or with a selector, needs --name");
 
     private async Task<IReadOnlyList<NamedSchedule>> AllAsync(AdminSession session) =>
     [
@@ -110,18 +122,23 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         NamedSchedule? before = (await AllAsync(session)).FirstOrDefault(one => one.Name == name);
         NamedSchedule after = await session.Cluster.CallAsync(set, wanted, session.Ended);
         return session.Answer(
-            before is null || (WordsOf(before), before.Snapshots, before.Backups) != (WordsOf(after), after.Snapshots, after.Backups),
+            before is null ||
+                (WordsOf(before), before.Snapshots, before.Backups) !=
+                (WordsOf(after), after.Snapshots, after.Backups),
             after, AdminJson.Default.NamedSchedule, (view, output) => output.Say(
                 $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
-                (view.Matches is [_, ..] matches ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet")));
+                (view.Matches is [_, ..] matches
+                    ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet")));
     }
 
     private async Task<int> ClearAsync(AdminSession session, string name)
     {
         bool isThere = (await AllAsync(session)).Any(one => one.Name == name);
         await (!isThere ? Task.CompletedTask : session.Cluster.CallAsync(
-            (isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule).For(name), session.Ended));
-        return session.Answer(isThere, name, isThere ? $"{Kind} schedule {name} has ended; the {Kind}s that it has made stay"
+            (isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule).For(name),
+            session.Ended));
+        return session.Answer(
+            isThere, name, isThere ? $"{Kind} schedule {name} has ended; the {Kind}s that it has made stay"
             : ScheduleRules.Unknown(name, isOfBackups));
     }
 }

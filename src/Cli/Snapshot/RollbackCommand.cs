@@ -19,7 +19,8 @@ internal static class RollbackCommand
         {
             Description = "Take no snapshot of the present first; what was written since is then lost",
         };
-        return new Command("rollback", "Give a detached volume the contents of a snapshot; all snapshots stay")
+        return new Command(
+            "rollback", "Give a detached volume the contents of a snapshot; all snapshots stay")
         {
             snapshots, noUndo, AdminVerb.Yes,
         }.Changes(session => RunAsync(session, SnapshotRules.Checked(
@@ -37,11 +38,15 @@ internal static class RollbackCommand
         SnapshotView[] found = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
             one => session.Cluster.CallAsync(SnapshotApi.Snapshot.For(one.Volume, one.Name), session.Ended)));
         string[] others =
-            [.. found.SelectMany(one => one.Group ?? []).Except(found.Select(one => one.Volume), StringComparer.Ordinal)];
+            [.. found.SelectMany(one => one.Group ?? [])
+                .Except(found.Select(one => one.Volume), StringComparer.Ordinal)];
         session.Confirm(
-            string.Join("; ", found.Select(one => $"volume {one.Volume} will be as it was at {one.TakenAt:u}")) +
-            (request.SkipsUndo ? ", and what was written since is lost" : ", after a snapshot of the present") +
-            (others.Length == 0 ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
+            string.Join(
+                "; ", found.Select(one => $"volume {one.Volume} will be as it was at {one.TakenAt:u}")) +
+            (request.SkipsUndo
+                ? ", and what was written since is lost" : ", after a snapshot of the present") +
+            (others.Length == 0
+                ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
             "volume", found[0].Volume);
         return await session.FollowAsync(
             await session.Cluster.CallAsync(SnapshotApi.RollBack, request, session.Ended));

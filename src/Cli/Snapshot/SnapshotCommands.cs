@@ -41,7 +41,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
         {
             Description = "While older nodes allow only one copy: let the volume's own host keep it",
         };
-        Option<string?> node = names.NodeOption("A node whose replica takes it (default: the cluster chooses)");
+        Option<string?> node = names.NodeOption(
+            "A node whose replica takes it (default: the cluster chooses)");
         var copies = new Option<int?>("--copies")
         {
             Description = "How many replicas keep a copy (default: all that have room)", HelpName = "N",
@@ -130,7 +131,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
         static string Set(IEnumerable<string> volumes) =>
             string.Join(',', volumes.Order(StringComparer.Ordinal));
         return Difference.Among(
-            ("node", found.Copies?.FirstOrDefault(copy => copy.Node == request.Node)?.Node ?? found.Node, request.Node),
+            ("node", found.Copies?.FirstOrDefault(copy => copy.Node == request.Node)?.Node ?? found.Node,
+                request.Node),
             ("consistency", ValueWords.Of(found.Consistency),
                 request.Freeze ? ValueWords.Of(SnapshotConsistency.Frozen) : null),
             ("group", Set(found.Group ?? []), request.Volumes.Count > 1 ? Set(request.Volumes) : null));

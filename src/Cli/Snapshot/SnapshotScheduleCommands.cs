@@ -15,7 +15,8 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         {
             Set(), Show(), _named.List(),
             _named.Clear(
-                "End a schedule; its snapshots stay", (session, volume) => ChangeAsync(session, volume, schedule: null)),
+                "End a schedule; its snapshots stay",
+                (session, volume) => ChangeAsync(session, volume, schedule: null)),
         };
 
     private static Option<int> Count(string name, string periods) => new(name)
@@ -56,7 +57,8 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         Array.ForEach(counts, command.Options.Add);
         return _named.Sets(
             command,
-            session => Task.FromResult(new NamedSchedule { Snapshots = Read([.. counts.Select(session.Value)]) }),
+            session =>
+                Task.FromResult(new NamedSchedule { Snapshots = Read([.. counts.Select(session.Value)]) }),
             (session, volume, wanted) => ChangeAsync(session, volume, wanted.Snapshots));
 
         // An older daemon refuses a member that it does not know.

@@ -23,7 +23,8 @@ internal static class SnapshotTables
                 (isNew ? "" : $"; it exists already, since {one.TakenAt:u}"));
             if (one.State == SnapshotState.AtRisk)
             {
-                output.Remark($"warning: snapshot {NameOf(one)} has fewer copies than a write has. The other " +
+                output.Remark(
+                    $"warning: snapshot {NameOf(one)} has fewer copies than a write has. The other " +
                     "replicas copy it when they are upgraded and in sync, and have room");
             }
         }
@@ -45,14 +46,16 @@ internal static class SnapshotTables
                     NameOf(one), $"{one.TakenAt:u}", string.Join(',', NodesOf(one).DefaultIfEmpty("-")),
                     Sizes.Format(one.SizeBytes),
                     Sizes.Format(one.OwnBytes), ValueWords.Of(one.Consistency),
-                    one.IsScheduled ? "scheduled" : "manual", one.State is { } state ? ValueWords.Of(state) : "-",
+                    one.IsScheduled ? "scheduled" : "manual",
+                    one.State is { } state ? ValueWords.Of(state) : "-",
                 }));
             output.Remark(NoBackup);
         }
 
         foreach (string node in all.Unanswered)
         {
-            output.Remark($"node {node} did not answer, so snapshots that only it knows of are not listed; see 'qublk status'");
+            output.Remark($"node {node} did not answer, so snapshots that only it knows of are not listed; " +
+                "see 'qublk status'");
         }
     }
 
@@ -68,7 +71,8 @@ internal static class SnapshotTables
 
         output.Row("consistency", Consistency(one));
         output.Row("node", string.Join(", ", one.Copies?.Select(
-            copy => copy.Node + (copy.OwnBytes is null ? " (does not answer)" : "")).DefaultIfEmpty("none") ?? [one.Node]));
+            copy => copy.Node + (copy.OwnBytes is null ? " (does not answer)" : "")).DefaultIfEmpty("none") ??
+                [one.Node]));
         if (one.State is { } state)
         {
             output.Row("state", ValueWords.Of(state));
@@ -89,7 +93,8 @@ internal static class SnapshotTables
     {
         if (volume.Snapshots is { } kept)
         {
-            output.Row("kept snapshots", $"{kept.Count}, which take {Sizes.Format(kept.OwnBytes)}; the newest " +
+            output.Row(
+                "kept snapshots", $"{kept.Count}, which take {Sizes.Format(kept.OwnBytes)}; the newest " +
                 $"is of {kept.NewestAt:u}" + (kept.AtRisk > 0 ? $"; {kept.AtRisk} at risk" : "") +
                 (kept.Lost > 0 ? $"; {kept.Lost} lost" : ""));
         }
@@ -144,7 +149,9 @@ internal static class SnapshotTables
                 volume.LastTrialRestore is { } trial
                     ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
                 ScheduleOf(volume) is not { } schedule ? "-"
-                    : schedule.IsStranded is true ? "STOPPED" : $"{(schedule.Every is null ? $"{schedule.At} UTC" : When(schedule))} on {schedule.Node}",
+                    : schedule.IsStranded is true ? "STOPPED"
+                    : schedule.Every is null ? $"{schedule.At} UTC on {schedule.Node}"
+                    : $"{When(schedule)} on {schedule.Node}",
                 volume.LastBackup?.Repository ?? ScheduleOf(volume)?.Repository ?? "-",
             }));
         foreach (VolumeView volume in volumes)
@@ -210,8 +217,14 @@ internal static class SnapshotTables
     private static string Consistency(SnapshotView one) => one.Consistency == SnapshotConsistency.Frozen
         ? "consistent, as its filesystem was frozen" : "crash-consistent";
 
-    private static string[] NodesOf(SnapshotView one) => [.. one.Copies?.Select(copy => copy.Node) ?? [one.Node]];
+    private static string[] NodesOf(SnapshotView one) =>
+        [.. one.Copies?.Select(copy => copy.Node) ?? [one.Node]];
 
     private static string Places(SnapshotView one) =>
-        NodesOf(one) switch { [] => "no node", [var only] => $"node {only}", var all => $"nodes {Phrase.And(all)}" };
+        NodesOf(one) switch
+        {
+            [] => "no node",
+            [var only] => $"node {only}",
+            var all => $"nodes {Phrase.And(all)}",
+        };
 }

@@ -26,7 +26,9 @@ internal sealed record NamedSchedule
     /// <summary>The volumes that it names.</summary>
     public IReadOnlyList<string>? Volumes { get; init; }
 
-    /// <summary>KEY=VALUE, KEY!=VALUE or KEY, with commas: it is also for all volumes with these labels.</summary>
+    /// <summary>
+    /// KEY=VALUE, KEY!=VALUE or KEY, with commas: it is also for all volumes with these labels.
+    /// </summary>
     public string? Selector { get; init; }
 
     /// <summary>The snapshots that it keeps; null for a backup schedule.</summary>
@@ -38,7 +40,9 @@ internal sealed record NamedSchedule
     /// <summary>All volumes that it is for now. Only in the list of schedules.</summary>
     public IReadOnlyList<string>? Matches { get; init; }
 
-    /// <summary>How its last run for a volume has ended; null before the first. Only in that volume.</summary>
+    /// <summary>
+    /// How its last run for a volume has ended; null before the first. Only in that volume.
+    /// </summary>
     public BackupOutcome? LastRun { get; init; }
 }
 

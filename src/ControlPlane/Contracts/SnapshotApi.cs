@@ -65,12 +65,14 @@ internal static class SnapshotApi
 
     /// <summary>The named schedules of snapshots and of backups</summary>
     /// <value>The schedules</value>
-    public static Endpoint<Nothing, IReadOnlyList<NamedSchedule>> Schedules { get; } = new($"GET /v1/schedules");
+    public static Endpoint<Nothing, IReadOnlyList<NamedSchedule>> Schedules { get; } =
+        new($"GET /v1/schedules");
 
     /// <summary>Create or replace a named snapshot schedule</summary>
     /// <value>The schedule</value>
     public static Endpoint<NamedSchedule, NamedSchedule> SetSnapshotSchedule { get; } =
-        new($"PUT /v1/snapshot-schedules/{ScheduleName}", one => SnapshotRules.Checked(one, isOfBackups: false));
+        new($"PUT /v1/snapshot-schedules/{ScheduleName}",
+            one => SnapshotRules.Checked(one, isOfBackups: false));
 
     /// <summary>Delete a named snapshot schedule</summary>
     /// <value>The schedule is deleted</value>

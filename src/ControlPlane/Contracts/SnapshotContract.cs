@@ -287,7 +287,8 @@ internal sealed record RollbackRequest(IReadOnlyList<string> Snapshots)
 /// <param name="Lost">How many have none.</param>
 /// <param name="NewestAt">When the newest was taken.</param>
 /// <param name="OwnBytes">The room that their copies take on the nodes that answer.</param>
-internal sealed record SnapshotSummary(int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes);
+internal sealed record SnapshotSummary(
+    int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes);
 
 /// <summary>A rollback or a clone that has not ended.</summary>
 /// <param name="Snapshot">Its source, as VOLUME@NAME.</param>

@@ -109,7 +109,8 @@ internal static class SnapshotRules
         {
             ({ } snapshots, null, false) => (object)Checked(snapshots),
             (null, { } backups, true) => Checked(backups),
-            _ => throw Wrong(isOfBackups ? "give backups, and no snapshots" : "give snapshots, and no backups"),
+            _ => throw Wrong(
+                isOfBackups ? "give backups, and no snapshots" : "give snapshots, and no backups"),
         };
         Refuse("selector", schedule.Selector is { } selector ? LabelSelector.ProblemOf(selector) : null);
         return (schedule.Volumes ?? []).Select(Volume).ToArray() is [] && schedule.Selector is null
@@ -158,7 +159,8 @@ internal static class SnapshotRules
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
         Freezes = schedule.Freeze, Every = schedule.Every == Period.Day ? null : schedule.Every,
-        Keep = new BackupRetention(schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly)
+        Keep = new BackupRetention(
+            schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly)
         {
             Hourly = schedule.KeepHourly ?? 0, Yearly = schedule.KeepYearly ?? 0,
         } is var keep && keep != new BackupRetention(0, 0, 0, 0) ? keep : null,

@@ -32,7 +32,9 @@ internal static class BackupTimetable
             ? BackupWork.Trial : null;
     }
 
-    /// <summary>When the run after a given one is due. However many periods pass, only one is made up.</summary>
+    /// <summary>
+    /// When the run after a given one is due. However many periods pass, only one is made up.
+    /// </summary>
     /// <param name="failedRuns">The runs that have failed in a row.</param>
     public static long NextRunMs(BackupScheduleRecord schedule, BackupResultRecord last, int failedRuns)
     {
@@ -41,7 +43,8 @@ internal static class BackupTimetable
             var at = DateTimeOffset.FromUnixTimeMilliseconds(last.AtMs);
             long offsetMs = schedule.MinuteOfDay % (period == Period.Hour ? 60 : int.MaxValue) * MinuteMs;
             long sameMs = period.StartOf(at).ToUnixTimeMilliseconds() + offsetMs;
-            return sameMs > last.AtMs ? sameMs : period.StartOf(at, later: 1).ToUnixTimeMilliseconds() + offsetMs;
+            return sameMs > last.AtMs
+                ? sameMs : period.StartOf(at, later: 1).ToUnixTimeMilliseconds() + offsetMs;
         }
 
         long dueMs = NextMs(failedRuns > 0 && schedule.Period > Period.Day ? Period.Day : schedule.Period);

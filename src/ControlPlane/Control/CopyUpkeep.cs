@@ -28,7 +28,9 @@ internal abstract record CopyAction
 /// <param name="state">It must have been read before the copies.</param>
 internal sealed class CopyUpkeep(ClusterState state, VolumeRecord volume, uint node, LocalCopy[] copies)
 {
-    /// <summary>Whether the node knows all copies beside a replica; not if their disk cannot be read.</summary>
+    /// <summary>
+    /// Whether the node knows all copies beside a replica; not if their disk cannot be read.
+    /// </summary>
     public required Func<uint, bool> IsKnown { get; init; }
 
     /// <summary>The steps that are due, the most urgent first.</summary>

@@ -31,7 +31,9 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
     public double Part => (double)Volatile.Read(ref _doneBytes) / Math.Max(1, Volatile.Read(ref _totalBytes));
 
     /// <summary>Where the volume may differ from the snapshot.</summary>
-    /// <param name="present">A cut of the volume by the writer that restores it, before its first write.</param>
+    /// <param name="present">
+    /// A cut of the volume by the writer that restores it, before its first write.
+    /// </param>
     public async Task<IReadOnlyList<ByteRange>> RangesAsync(IFrozenImage present, CancellationToken ended) =>
         await present.ChangedAsync(snapshot.Mark, ended) ??
         DataRanges.Union(await present.DataAsync(ended), await snapshot.DataAsync(ended));

@@ -20,7 +20,8 @@ internal static class BackupCauses
             View = s.Facts.View with
             {
                 BackupSchedule = s.Facts.View.Schedules?
-                    .FirstOrDefault(named => named.Backups is not null && named.Name == one.BackupSchedule!.Name)?.Backups,
+                    .FirstOrDefault(named => named.Backups is not null &&
+                        named.Name == one.BackupSchedule!.Name)?.Backups,
             },
         }));
 

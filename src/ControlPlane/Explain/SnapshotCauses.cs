@@ -20,8 +20,8 @@ internal static class SnapshotCauses
 
         yield return restore.Problem is not { } problem
             ? Findings.Of(FindingCode.Restoring, Severity.Warning,
-                $"volume {s.Volume} is getting the contents of snapshot {restore.Title}, and cannot be used " +
-                "before it has all of them. A job does that, and goes on after any interruption.",
+                $"volume {s.Volume} is getting the contents of snapshot {restore.Title}, and cannot be " +
+                "used before it has all of them. A job does that, and goes on after any interruption.",
                 OperatorCommand.Status)
             : Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
                 $"volume {s.Volume} has only a part of snapshot {restore.Title}, and cannot be used" +

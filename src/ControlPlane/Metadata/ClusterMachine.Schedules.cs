@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -21,7 +20,8 @@ internal static partial class ClusterMachine
 
         return volume.BackupSchedule == set.Schedule ? Change.Nothing : To(state, volume with
         {
-            BackupSchedule = set.Schedule, Backups = volume.Backups?.After(volume.BackupSchedule, set.Schedule),
+            BackupSchedule = set.Schedule,
+            Backups = volume.Backups?.After(volume.BackupSchedule, set.Schedule),
         });
     }
 
@@ -37,17 +37,21 @@ internal static partial class ClusterMachine
 
         if (former is null && (next is null || state.Schedules.Count >= ScheduleRecord.MaxCount))
         {
-            return next is null ? Change.Not(CommandStatus.NotFound, ScheduleRules.Unknown(set.Name, set.IsOfBackups))
-                : Change.Not(CommandStatus.Refused, $"a cluster has at most {ScheduleRecord.MaxCount} named schedules");
+            return next is null
+                ? Change.Not(CommandStatus.NotFound, ScheduleRules.Unknown(set.Name, set.IsOfBackups))
+                : Change.Not(CommandStatus.Refused,
+                    $"a cluster has at most {ScheduleRecord.MaxCount} named schedules");
         }
 
         return RefusalOf(state, next?.Backups, set.Name) ?? Change.To(state with
         {
-            RecordedSchedules = [.. state.Schedules.Where(one => one != former).Append(next).OfType<ScheduleRecord>()
+            RecordedSchedules =
+                [.. state.Schedules.Where(one => one != former).Append(next).OfType<ScheduleRecord>()
                 .OrderBy(one => one.Name, StringComparer.Ordinal)],
             Volumes = [.. state.Volumes.Select(volume =>
                 set.IsOfBackups && volume.NamedBackups?.GetValueOrDefault(set.Name) is { } history
-                    ? WithHistory(volume, set.Name, next is null ? null : history.After(former?.Backups, next.Backups))
+                    ? WithHistory(
+                        volume, set.Name, next is null ? null : history.After(former?.Backups, next.Backups))
                     : volume)],
         });
     }

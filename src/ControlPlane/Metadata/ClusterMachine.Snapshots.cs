@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Primary;
 using Ublk.Wire.Ids;
 
@@ -102,7 +101,8 @@ internal static partial class ClusterMachine
 
     private static Change? RefusalToLose(
         ClusterState state, Func<SnapshotKey, bool> isLost, VolumeRecord? except = null) =>
-        state.Volumes.FirstOrDefault(volume => volume != except && volume.Standing != VolumeStanding.Deleting &&
+        state.Volumes.FirstOrDefault(
+            volume => volume != except && volume.Standing != VolumeStanding.Deleting &&
             volume.Restore is { Problem: null } restore && isLost(restore.Source)) is { } user
         ? Change.Not(CommandStatus.Refused,
             $"volume {user.Name} is getting the contents of snapshot {user.Restore!.Title}; wait for that " +
@@ -127,7 +127,8 @@ internal static partial class ClusterMachine
     {
         foreach (T? part in parts ?? [null])
         {
-            Change change = part is null ? Change.Not(CommandStatus.Invalid, "a part of the command is missing")
+            Change change = part is null
+                ? Change.Not(CommandStatus.Invalid, "a part of the command is missing")
                 : apply(state, part);
             if (change.Status != CommandStatus.Done)
             {

@@ -48,34 +48,37 @@ internal static partial class ClusterMachine
             made.Add(replica.ToRecord((uint)made.Count + 1, place: made.Count));
         }
 
-        var volume = new VolumeRecord
-        {
-            Name = create.Name,
-            Id = create.Id,
-            BlockBytes = create.BlockBytes,
-            HasChecksums = create.HasChecksums,
-            Acknowledges = create.Acknowledges,
-            OnQuorumLoss = create.OnQuorumLoss,
-            Failover = create.Failover,
-            Degrade = create.Degrade,
-            Filling = create.Filling,
-            Restore = create.Restore,
-            Epoch = create.Original is null ? 0ul : ClusterRules.EpochsAtOnce, // A clone's replicas claim one.
-            StoredPolicies = create.Policies?.ToStore(),
-            Standing = VolumeStanding.Creating,
-            Replicas = made,
-            LastReplica = (uint)made.Count,
-            Configuration = new ConfigurationRecord
-            {
-                Number = 1,
-                Group = new GroupRecord([.. made.Select(replica => replica.Id)], create.WriteQuorum),
-                SizeBytes = create.SizeBytes,
-            },
-            InForce = 1,
-            Version = state.Revision + 1,
-        };
-        return Change.To(WithVolume(state, volume));
+        return Change.To(WithVolume(state, VolumeOf(create, made, state.Revision + 1)));
     }
+
+    private static VolumeRecord VolumeOf(CreateVolume create, List<ReplicaRecord> made, ulong at) => new()
+    {
+        Name = create.Name,
+        Id = create.Id,
+        BlockBytes = create.BlockBytes,
+        HasChecksums = create.HasChecksums,
+        Acknowledges = create.Acknowledges,
+        OnQuorumLoss = create.OnQuorumLoss,
+        Failover = create.Failover,
+        Degrade = create.Degrade,
+        Filling = create.Filling,
+        Restore = create.Restore,
+
+        // A clone's replicas claim an epoch.
+        Epoch = create.Original is null ? 0ul : ClusterRules.EpochsAtOnce,
+        StoredPolicies = create.Policies?.ToStore(),
+        Standing = VolumeStanding.Creating,
+        Replicas = made,
+        LastReplica = (uint)made.Count,
+        Configuration = new ConfigurationRecord
+        {
+            Number = 1,
+            Group = new GroupRecord([.. made.Select(replica => replica.Id)], create.WriteQuorum),
+            SizeBytes = create.SizeBytes,
+        },
+        InForce = 1,
+        Version = at,
+    };
 
     private static Change Apply(ClusterState state, ChangeVolume change)
     {

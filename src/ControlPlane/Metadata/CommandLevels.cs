@@ -38,7 +38,10 @@ internal static class CommandLevels
             ClusterRules.SnapshotsLevel,
         SetSchedule or MoveBackups or RecordBackup { Schedule: not null } or
             ScheduleSnapshots { Schedule: { Monthly: not 0 } or { Yearly: not 0 } } or
-            ScheduleBackups { Schedule: { Every: not null } or { Keep: { Hourly: not 0 } or { Yearly: not 0 } } } =>
+            ScheduleBackups
+            {
+                Schedule: { Every: not null } or { Keep: { Hourly: not 0 } or { Yearly: not 0 } },
+            } =>
             ClusterRules.SnapshotsLevel,
         BeginJob { Job.Steps: [{ Kind: JobStepKind.Restore }, ..] } => ClusterRules.SnapshotsLevel,
         SetPolicies or RenameVolume or SetDisks or CreateVolume { Policies: not null } or

@@ -1,6 +1,8 @@
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>Chooses volumes by their labels: KEY=VALUE, KEY!=VALUE and KEY, with commas, must all hold.</summary>
+/// <summary>
+/// Chooses volumes by their labels: KEY=VALUE, KEY!=VALUE and KEY, with commas, must all hold.
+/// </summary>
 internal static class LabelSelector
 {
     /// <summary>Why a selector is invalid; null if it is valid.</summary>

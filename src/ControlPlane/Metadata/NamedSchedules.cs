@@ -17,7 +17,8 @@ internal sealed record ScheduleRecord(string Name, IReadOnlyList<string> Volumes
     public bool Is(string name, bool isOfBackups) => Name == name && Backups is not null == isOfBackups;
 
     public bool AppliesTo(VolumeRecord volume) => Volumes.Contains(volume.Id) ||
-        (Selector is not null && !DrillVolume.Is(volume) && LabelSelector.Matches(Selector, volume.Policies.Labels));
+        (Selector is not null && !DrillVolume.Is(volume) &&
+            LabelSelector.Matches(Selector, volume.Policies.Labels));
 }
 
 /// <summary>Sets or clears a named schedule. Requires <see cref="ClusterRules.SnapshotsLevel"/>.</summary>
@@ -37,7 +38,8 @@ internal static class NamedSchedules
     /// </summary>
     public static VolumeRecord WithAllSnapshots(this VolumeRecord volume, ClusterState state) =>
         state.Schedules.Where(one => one.Snapshots is not null && one.AppliesTo(volume)).Aggregate(
-            volume, (merged, one) => merged with { SnapshotSchedule = one.Snapshots!.With(merged.SnapshotSchedule) });
+            volume,
+            (merged, one) => merged with { SnapshotSchedule = one.Snapshots!.With(merged.SnapshotSchedule) });
 
     /// <summary>
     /// The volume once for each of its backup schedules, with that schedule and its history. Those that share
@@ -48,7 +50,8 @@ internal static class NamedSchedules
         VolumeRecord[] each =
         [
             .. volume.BackupSchedule is null ? [] : (VolumeRecord[])[volume],
-            .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume)).Select(one => volume with
+            .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume))
+                .Select(one => volume with
             {
                 BackupSchedule = one.Backups, Backups = volume.NamedBackups?.GetValueOrDefault(one.Name),
             }),
@@ -58,7 +61,8 @@ internal static class NamedSchedules
             BackupSchedule = one.BackupSchedule! with
             {
                 Keep = each.Select(other => other.BackupSchedule!)
-                    .Where(other => other.Repository == one.BackupSchedule.Repository).Select(other => other.Keep)
+                    .Where(other => other.Repository == one.BackupSchedule.Repository)
+                    .Select(other => other.Keep)
                     .Aggregate((some, more) => more is null ? null : some?.With(more)),
             },
         })];

@@ -41,5 +41,6 @@ internal static class Periods
 
     /// <summary>The longest that it can be.</summary>
     public static TimeSpan Length(this Period period) => period == Period.Hour ? TimeSpan.FromHours(1)
-        : TimeSpan.FromDays(period switch { Period.Day => 1, Period.Week => 7, Period.Month => 31, _ => 366 });
+        : TimeSpan.FromDays(
+            period switch { Period.Day => 1, Period.Week => 7, Period.Month => 31, _ => 366 });
 }

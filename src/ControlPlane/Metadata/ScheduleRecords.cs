@@ -73,7 +73,9 @@ internal sealed record BackupScheduleRecord
     /// <summary>The period as it is stored; null for a day.</summary>
     public Period? Every { get; init; }
 
-    /// <summary>The time of day, in minutes after midnight UTC; of an hourly one only the minutes count.</summary>
+    /// <summary>
+    /// The time of day, in minutes after midnight UTC; of an hourly one only the minutes count.
+    /// </summary>
     public required int MinuteOfDay { get; init; }
 
     /// <summary>The node that runs it.</summary>
@@ -135,7 +137,8 @@ internal sealed record BackupHistory
     public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>
         work switch
         {
-            BackupWork.Backup when result.Problem is null => this with { LastGood = result, LastFailure = null },
+            BackupWork.Backup when result.Problem is null =>
+                this with { LastGood = result, LastFailure = null },
             BackupWork.Backup => this with { LastFailure = result },
             BackupWork.Trial => this with { LastTrial = result },
 
@@ -155,7 +158,8 @@ internal sealed record BackupHistory
     /// </summary>
     public BackupHistory After(BackupScheduleRecord? former, BackupScheduleRecord? next) => this with
     {
-        LastRun = LastRun is { Problem: null } && LastRun.Repository == next?.Repository && former?.Node == next.Node
+        LastRun = LastRun is { Problem: null } && LastRun.Repository == next?.Repository &&
+            former?.Node == next.Node
             ? LastRun : null,
         FailedRuns = 0,
     };

@@ -31,7 +31,8 @@ internal static class ScheduleRules
     public static string? ProblemOf(ScheduleRecord schedule) =>
         ClusterRules.ProblemOfName(schedule.Name) ?? ProblemOf(schedule.Snapshots) ??
         (schedule.Snapshots is null == schedule.Backups is null ? "a schedule is for snapshots or for backups"
-            : schedule is { Volumes: null } or { Volumes: [], Selector: null } ? "name a volume, or give a selector"
+            : schedule is { Volumes: null } or { Volumes: [], Selector: null }
+                ? "name a volume, or give a selector"
             : schedule.Selector is null ? null : LabelSelector.ProblemOf(schedule.Selector));
 
     public static string Unknown(string name, bool isOfBackups) =>
@@ -69,7 +70,9 @@ internal static class ScheduleRules
         nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs) >
             OverdueMs(schedule.Period);
 
-    /// <summary>The age beyond which a backup is overdue: its period, and some hours to make the next.</summary>
+    /// <summary>
+    /// The age beyond which a backup is overdue: its period, and some hours to make the next.
+    /// </summary>
     public static long OverdueMs(Period period) =>
         (long)period.Length().TotalMilliseconds + ((period == Period.Hour ? 2 : 12) * HourMs);
 
@@ -133,7 +136,8 @@ internal static class ScheduleRules
 
     private static string? ProblemOf(BackupRetention? keep)
     {
-        int[] counts = keep is null ? [1] : [keep.Last, keep.Hourly, keep.Daily, keep.Weekly, keep.Monthly, keep.Yearly];
+        int[] counts = keep is null
+            ? [1] : [keep.Last, keep.Hourly, keep.Daily, keep.Weekly, keep.Monthly, keep.Yearly];
         return counts.All(count => count is >= 0 and <= MaxKept) && counts.Any(count => count > 0) ? null
             : $"the counts of kept backups are 0 to {MaxKept}, and not all 0";
     }

@@ -18,7 +18,8 @@ internal static class SnapshotCopies
         Math.Min(volume.WholeGroup.WriteQuorum, wantedCopies ?? int.MaxValue);
 
     /// <summary>
-    /// The replicas that are to copy a snapshot. The newest come first: they are the ones that replace others.
+    /// The replicas that are to copy a snapshot. The newest come first: they are the ones that replace
+    /// others.
     /// </summary>
     public static IEnumerable<ReplicaRecord> TakersOf(
         this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume)

@@ -1,10 +1,11 @@
 using System.Text.Json.Serialization;
-using Ublk.ControlPlane.Contracts;
 using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>Where a copy of a snapshot lies: beside a replica, which may have left its volume since.</summary>
+/// <summary>
+/// Where a copy of a snapshot lies: beside a replica, which may have left its volume since.
+/// </summary>
 internal readonly record struct CopyPlace(uint Node, uint Replica)
 {
     public static CopyPlace Of(ReplicaRecord replica) => new(replica.Node, replica.Id);
@@ -80,7 +81,8 @@ internal sealed record NewSnapshot(string Volume, SnapshotRecord Snapshot);
 
 /// <summary>Records all of some snapshots, or none. One that is known only gains the copies.</summary>
 /// <param name="IsAdoption">Whether their files were found, so that a name may be in use.</param>
-internal sealed record RecordSnapshots(IReadOnlyList<NewSnapshot> Snapshots, bool IsAdoption) : ClusterCommand;
+internal sealed record RecordSnapshots(IReadOnlyList<NewSnapshot> Snapshots, bool IsAdoption)
+    : ClusterCommand;
 
 /// <summary>A node tells which snapshots have a copy at one place now, and which have none.</summary>
 /// <param name="Owner">The ID of their volume.</param>

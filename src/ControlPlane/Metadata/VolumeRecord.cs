@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -204,7 +203,9 @@ internal sealed record VolumeRecord
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
 
-    /// <summary>Whether a writer that has this record may confirm a cut, which must not show a half.</summary>
+    /// <summary>
+    /// Whether a writer that has this record may confirm a cut, which must not show a half.
+    /// </summary>
     /// <param name="hasRestored">Whether that writer has ever written for a restore.</param>
     public bool MayBeCut(bool hasRestored) => IsComplete && !hasRestored;
 

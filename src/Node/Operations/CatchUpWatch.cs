@@ -41,7 +41,10 @@ internal sealed class CatchUpWatch(ClusterAccess cluster, JobRegistry jobs, Time
         VolumeRecord[] unused = !cluster.Metadata.IsLeader ? [] :
         [
             .. cluster.Metadata.State.Volumes.Where(volume => !DrillVolume.Is(volume) && volume is
-                { Standing: VolumeStanding.Ready, IsComplete: true, Attachment: null or { IsTemporary: true } }),
+                {
+                    Standing: VolumeStanding.Ready, IsComplete: true,
+                    Attachment: null or { IsTemporary: true },
+                }),
         ];
         _looks = unused.ToDictionary(volume => volume.Id, NextLookAt, StringComparer.Ordinal);
         if (!unused.Any(IsDue))

@@ -7,7 +7,8 @@ namespace Ublk.Node.Operations;
 
 /// <summary>How a new volume gets the contents of a snapshot.</summary>
 /// <param name="Shareable">The copies whose blocks a new replica on the same disk can share.</param>
-internal sealed record ClonePlan(RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
+internal sealed record ClonePlan(
+    RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
 {
     /// <summary>Null if the request is not for a clone.</summary>
     /// <exception cref="CommandException">The snapshot cannot be cloned so.</exception>
@@ -41,5 +42,6 @@ internal sealed record ClonePlan(RestoreRecord Restore, IReadOnlyList<(ReplicaRe
 
     /// <summary>What a replica on a disk would share; null if it cannot.</summary>
     public long? SharedOn(uint node, string disk) =>
-        Shareable.Where(copy => copy.Beside.IsOn(node, disk)).Select(copy => (long?)copy.Bytes).FirstOrDefault();
+        Shareable.Where(copy => copy.Beside.IsOn(node, disk)).Select(copy => (long?)copy.Bytes)
+            .FirstOrDefault();
 }

@@ -334,7 +334,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken);
         if (state.Volume(volume) is { Attachment: { IsTemporary: true } attachment } record &&
-            record is { Filling: null } or { Restore: not null } && (isOwn || state.Level >= ClusterRules.JobsLevel))
+            record is { Filling: null } or { Restore: not null } &&
+            (isOwn || state.Level >= ClusterRules.JobsLevel))
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken);
         }

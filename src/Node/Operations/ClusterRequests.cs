@@ -108,7 +108,8 @@ internal static class ClusterRequests
             {
                 try
                 {
-                    return await cluster.Node.Rpcs.AskAsync(node!, SnapshotRpcs.Pending, volume.Id, cancellationToken);
+                    return await cluster.Node.Rpcs.AskAsync(
+                        node!, SnapshotRpcs.Pending, volume.Id, cancellationToken);
                 }
                 catch (CommandException)
                 {

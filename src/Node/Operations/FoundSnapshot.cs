@@ -14,7 +14,8 @@ internal sealed record FoundCopy(NodeRecord Node, StoredSnapshot Stored)
 
 /// <summary>A snapshot, and its copies on the nodes that have answered, in the order of its record.</summary>
 /// <param name="Record">Made from the copies if the metadata lacks it.</param>
-internal sealed record FoundSnapshot(VolumeRecord Volume, SnapshotRecord Record, IReadOnlyList<FoundCopy> Copies)
+internal sealed record FoundSnapshot(
+    VolumeRecord Volume, SnapshotRecord Record, IReadOnlyList<FoundCopy> Copies)
 {
     public bool IsRecorded => Volume.Snapshots.Any(one => one.Id == Record.Id);
 
@@ -32,7 +33,8 @@ internal sealed record FoundSnapshot(VolumeRecord Volume, SnapshotRecord Record,
         {
             Volume = Volume.Name, Name = Record.Name, TakenAt = Record.TakenAt, SizeBytes = Record.SizeBytes,
             Node = first?.Node.Name ?? copies.FirstOrDefault()?.Node ?? "", Mark = Record.Mark,
-            Method = first?.Stored.Record.Method ?? SnapshotMethod.Copy, OwnBytes = first?.Stored.OwnBytes ?? 0,
+            Method = first?.Stored.Record.Method ?? SnapshotMethod.Copy,
+            OwnBytes = first?.Stored.OwnBytes ?? 0,
             Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
             Digest = Record.Digest is "" ? null : Record.Digest,

@@ -208,7 +208,8 @@ internal sealed class ReplicaChange(
     });
 
     private Task AwaitCopiesAsync() =>
-        step.DropsSnapshots ? Task.CompletedTask : new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
+        step.DropsSnapshots
+            ? Task.CompletedTask : new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
 
     // Its files are a source of snapshots until the others have their copies. Whoever drains a node must not
     // hear of success while it has the last one.
@@ -223,9 +224,11 @@ internal sealed class ReplicaChange(
 
         ObservedCluster observed = await cluster.ReadAsync(work.Ending);
         return observed.ReportOf(leaving.Node) is not null && SnapshotCopies.ProblemOfLeaving(
-            observed.State, leaving.Node, (volume, place) => volume.Id == step.Volume && place.Replica == leaving.Id)
+            observed.State, leaving.Node,
+            (volume, place) => volume.Id == step.Volume && place.Replica == leaving.Id)
             is { } problem
-            ? throw new CommandException(ExitCode.Busy, $"replica {leaving.Id} has left, but {problem}") : result;
+            ? throw new CommandException(ExitCode.Busy, $"replica {leaving.Id} has left, but {problem}")
+            : result;
     }
 
     // Returns what to add to the step's result: nothing if the files are gone.

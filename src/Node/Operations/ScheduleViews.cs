@@ -8,11 +8,13 @@ internal static class ScheduleViews
 {
     /// <summary>Adds to a view what its record says about schedules and backups.</summary>
     public static VolumeView WithSchedules(this VolumeView view, VolumeRecord volume, ClusterState state) =>
-        volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } && state.Schedules is [] ? view
+        volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } && state.Schedules is []
+            ? view
         : view with
         {
             SnapshotSchedule = SettingsOf(volume.SnapshotSchedule),
-            Schedules = state.Schedules.Where(one => one.AppliesTo(volume)).Select(one => ViewOf(one, state) with
+            Schedules = state.Schedules.Where(one => one.AppliesTo(volume))
+                .Select(one => ViewOf(one, state) with
             {
                 LastRun = one.Backups is null ? null
                     : OutcomeOf(volume.NamedBackups?.GetValueOrDefault(one.Name)?.LastRun, isTrial: false),
@@ -23,8 +25,11 @@ internal static class ScheduleViews
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
         };
 
-    /// <summary>Adds to a view what is known of its snapshots, and of the contents that it is getting.</summary>
-    public static VolumeView WithSnapshots(this VolumeView view, VolumeRecord volume, ObservedCluster observed)
+    /// <summary>
+    /// Adds to a view what is known of its snapshots, and of the contents that it is getting.
+    /// </summary>
+    public static VolumeView WithSnapshots(
+        this VolumeView view, VolumeRecord volume, ObservedCluster observed)
     {
         ClusterState state = observed.State;
         SnapshotRecord[] all = [.. volume.Snapshots];
@@ -52,7 +57,8 @@ internal static class ScheduleViews
 
     private static int? Given(int? count) => count > 0 ? count : null;
 
-    private static SnapshotScheduleSettings? SettingsOf(SnapshotScheduleRecord? schedule) => schedule is null ? null
+    private static SnapshotScheduleSettings? SettingsOf(SnapshotScheduleRecord? schedule) =>
+        schedule is null ? null
         : new(schedule.Hourly, schedule.Daily, schedule.Weekly)
         {
             Monthly = Given(schedule.Monthly), Yearly = Given(schedule.Yearly),

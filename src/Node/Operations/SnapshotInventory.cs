@@ -25,15 +25,19 @@ internal sealed record SnapshotInventory(
         .. Cluster.State.Volumes.Where(volume => (Volume ?? volume.Id) == volume.Id).GroupJoin(
             Reports.OrderBy(report => report.Key).SelectMany(report => report.Value.Snapshots.Select(
                 stored => new FoundCopy(Cluster.State.Node(report.Key)!, stored))),
-            volume => volume.Id, copy => copy.Stored.Record.Replica.Volume, SnapshotsOf, StringComparer.Ordinal)
+            volume => volume.Id, copy => copy.Stored.Record.Replica.Volume, SnapshotsOf,
+            StringComparer.Ordinal)
             .SelectMany(each => each),
     ];
 
     /// <summary>The copies that no other replica would get if theirs left.</summary>
     public IEnumerable<(FoundSnapshot Snapshot, ReplicaName Replica)> Unrecorded => All
-        .Where(one => !one.IsRecorded).SelectMany(one => one.Copies, (one, copy) => (one, copy.Stored.Record.Replica));
+        .Where(one => !one.IsRecorded)
+        .SelectMany(one => one.Copies, (one, copy) => (one, copy.Stored.Record.Replica));
 
-    /// <summary>A name may have been given again while the first snapshot was unknown. It means the newer.</summary>
+    /// <summary>
+    /// A name may have been given again while the first snapshot was unknown. It means the newer.
+    /// </summary>
     /// <exception cref="CommandException">There is none.</exception>
     public FoundSnapshot Required(string volume, string name) =>
         All.LastOrDefault(one => one.Volume.Name == volume && one.Record.Name == name) ??
@@ -54,7 +58,8 @@ internal sealed record SnapshotInventory(
     {
         (ClusterState state, _) = await cluster.NewestAsync(cancellationToken);
         VolumeRecord? record = volume is null ? null : ClusterAccess.VolumeIn(state, volume);
-        SnapshotInventory inventory = await AskAsync(cluster, state, record?.Id, _ => true, cancellationToken);
+        SnapshotInventory inventory = await AskAsync(
+            cluster, state, record?.Id, _ => true, cancellationToken);
         return record is null ? inventory : inventory with
         {
             Unanswered = [.. inventory.Unanswered.Where(
@@ -106,7 +111,8 @@ internal sealed record SnapshotInventory(
     {
         SnapshotInventory inventory = await AskAsync(
             cluster, cluster.Metadata.State, null, one => one.Id == node, cancellationToken);
-        FoundSnapshot[] lost = [.. inventory.Unrecorded.Where(one => leaves(one.Replica)).Select(one => one.Snapshot)];
+        FoundSnapshot[] lost =
+            [.. inventory.Unrecorded.Where(one => leaves(one.Replica)).Select(one => one.Snapshot)];
         if (lost.Length > 0)
         {
             throw new CommandException(ExitCode.Busy,
@@ -120,11 +126,14 @@ internal sealed record SnapshotInventory(
 
     private static IEnumerable<FoundSnapshot> SnapshotsOf(VolumeRecord volume, IEnumerable<FoundCopy> copies)
     {
-        ILookup<string, FoundCopy> found = copies.ToLookup(copy => copy.Stored.Snapshot, StringComparer.Ordinal);
+        ILookup<string, FoundCopy> found =
+            copies.ToLookup(copy => copy.Stored.Snapshot, StringComparer.Ordinal);
         IEnumerable<SnapshotRecord> unrecorded = found
             .Where(same => volume.AllSnapshots.All(one => one.Id != same.Key))
-            .Select(same => same.First().Stored.Record.ToSnapshot(same.Key, [.. same.Select(copy => copy.Place)]));
-        return volume.Snapshots.Concat(unrecorded).OrderBy(one => one.TakenAt).Select(one => new FoundSnapshot(
+            .Select(same =>
+                same.First().Stored.Record.ToSnapshot(same.Key, [.. same.Select(copy => copy.Place)]));
+        return volume.Snapshots.Concat(unrecorded).OrderBy(one => one.TakenAt)
+            .Select(one => new FoundSnapshot(
             volume, one,
             [.. found[one.Id].OrderBy(copy => one.Copies.TakeWhile(place => place != copy.Place).Count())]));
     }

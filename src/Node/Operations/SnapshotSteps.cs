@@ -8,12 +8,15 @@ namespace Ublk.Node.Operations;
 /// <summary>The parts of jobs that concern a volume's snapshots. The nodes do the work.</summary>
 internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, JobWork work)
 {
-    /// <summary>Provides a writer until the volume's restore has ended, however long nodes are away.</summary>
+    /// <summary>
+    /// Provides a writer until the volume's restore has ended, however long nodes are away.
+    /// </summary>
     public async Task<string> RestoreAsync()
     {
         VolumeRecord volume = await target.ReadAsync();
         string result = $"it has the contents of snapshot {volume.Restore?.Title}" +
-            (volume.Restore?.Undo is { } undo ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}" : "");
+            (volume.Restore?.Undo is { } undo
+                ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}" : "");
         for (bool isLate = true; ; volume = await target.ReadAsync(), isLate = false)
         {
             if (volume.Restore is not { } restore)
@@ -69,8 +72,8 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
         await AwaitCopiesAsync();
         return damaged.Length > 0
             ? throw new CommandException(ExitCode.BadImage,
-                $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; see " +
-                $"'qublk snapshot list {volume.Name}'")
+                $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; " +
+                $"see 'qublk snapshot list {volume.Name}'")
             : nodes.Length == 0 ? ""
             : $"; verified {reports.Sum(one => one?.Checked ?? 0)} copies of snapshots, and repaired " +
                 $"{reports.Sum(one => one?.Repaired ?? 0)}" + string.Concat(nodes.Zip(reports)

@@ -72,7 +72,9 @@ internal sealed class VolumeService(
     }
 
     /// <summary>Creates a volume with the given ID, in one attempt.</summary>
-    /// <param name="clone">Null for an empty volume. If it has shareable copies, each replica needs one.</param>
+    /// <param name="clone">
+    /// Null for an empty volume. If it has shareable copies, each replica needs one.
+    /// </param>
     public async Task<VolumeView> PlaceVolumeAsync(
         VolumeRequest request, string id, CancellationToken cancellationToken, ClonePlan? clone = null)
     {
@@ -100,11 +102,13 @@ internal sealed class VolumeService(
             CancellationToken.None);
         events.Add("volume-created", volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
-        _ = volume.Restore is null ? null : await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
+        _ = volume.Restore is null
+            ? null : await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
         return await cluster.ChangedVolumeAsync(volume.Name, cancellationToken);
     }
 
-    private CreateVolume CommandFor(VolumeRequest request, string id, ClonePlan? clone, ObservedCluster observed)
+    private CreateVolume CommandFor(
+        VolumeRequest request, string id, ClonePlan? clone, ObservedCluster observed)
     {
         bool shares = clone is { Shareable.Count: > 0 };
         ReplicaGoal goal = GoalOf(request, observed.State);
@@ -255,9 +259,11 @@ internal sealed class VolumeService(
     }
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
-    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone) => new(
+    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone) =>
+        new(
         observed.State,
-        clone is not null ? [.. observed.Rooms.Where(room => clone.SharedOn(room.Node, room.Disk) is not null)]
+        clone is not null
+            ? [.. observed.Rooms.Where(room => clone.SharedOn(room.Node, room.Disk) is not null)]
             : request.Name != DrillVolume.Name ? observed.Rooms : [.. observed.Rooms
             .OrderBy(room => room.Obstacle is not null).DistinctBy(room => room.Node)],
         request.SizeBytes, request.Class == "" ? null : request.Class);

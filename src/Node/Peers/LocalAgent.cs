@@ -75,7 +75,8 @@ internal sealed class LocalAgent : INodeAgent
             DecidesRemovals = true,
             Jobs = [.. Jobs.Values],
             Replicas = [.. storage.Replicas.Select(status =>
-                snapshots.TryGetValue(status.Name, out long bytes) ? status with { SnapshotBytes = bytes } : status)],
+                snapshots.TryGetValue(status.Name, out long bytes)
+                    ? status with { SnapshotBytes = bytes } : status)],
             Attachments = await _volumes.ReportAsync(),
             Lost = _volumes.Lost,
             Control = _control.Notes,

@@ -32,13 +32,15 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         return own.Turns.RunAsync(async () =>
         {
             if (own.Run is null && served.IsServed &&
-                (await cluster.Metadata.ReadAsync(ended)).VolumeWithId(name.Id) is { Restore.Problem: null } volume)
+                (await cluster.Metadata.ReadAsync(ended))
+                    .VolumeWithId(name.Id) is { Restore.Problem: null } volume)
             {
                 own.Run = Task.Run(() => RunAsync(served, volume, own), ending);
             }
 
             Task run = own.Run ?? Task.Delay(s_answerLimit / 10, time, ended);
-            await run.WaitAsync(s_answerLimit, time, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await run.WaitAsync(s_answerLimit, time, ended)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (run.IsCompleted)
             {
                 own.Run = null;
@@ -56,7 +58,8 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         try
         {
             await using var snapshot = new ReplicatedImage(cluster.Node.Rpcs, cluster.Node.Services, source);
-            using var target = new Target(served, () => cluster.Metadata.State.VolumeWithId(volume.Id)?.Restore?.Id == id);
+            using var target = new Target(
+                served, () => cluster.Metadata.State.VolumeWithId(volume.Id)?.Restore?.Id == id);
             own.Restore = new VolumeRestore(snapshot, target);
             await own.Restore.RunAsync(await RangesAsync(served, volume, own.Restore), ending);
         }
@@ -75,13 +78,16 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         IReadOnlyList<PlaceReport> places = (await served.ReportAsync()).Places;
         StreamPoint point = await served.Writer.PositionAsync(holds: false);
         Task<IReadOnlyList<ByteRange>>[] asked = [.. volume.Replicas
-            .Where(replica => places.Any(one => one.Place == replica.Place && one.Stage == ReplicaStage.InSync))
+            .Where(
+                replica => places.Any(one => one.Place == replica.Place && one.Stage == ReplicaStage.InSync))
             .Select(async replica =>
             {
                 NodeRecord node = cluster.Metadata.State.Node(replica.Node)!;
-                var request = new PeerCutRequest(HexIds.NextText(), volume.Name, new(volume.Id, replica.Id), point);
+                var request = new PeerCutRequest(
+                    HexIds.NextText(), volume.Name, new(volume.Id, replica.Id), point);
                 await using var present = new RemoteReading(
-                    cluster.Node.Rpcs, node, await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Cut, request, ending));
+                    cluster.Node.Rpcs, node,
+                    await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Cut, request, ending));
                 return await restore.RangesAsync(present, ending);
             })];
         return asked.Length == 0 ? throw new CommandException(ExitCode.Busy, "no replica is in sync yet")
@@ -121,19 +127,22 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             if (await SubmitAsync(operation, range, bytes) is not BlockStatus.Ok and var status)
             {
                 throw new CommandException(ExitCode.Failure, served.Loss ??
-                    $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}; see 'qublk volume " +
-                    $"explain {served.Name}'");
+                    $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}; see 'qublk " +
+                    $"volume explain {served.Name}'");
             }
         }
 
-        private async Task<BlockStatus> SubmitAsync(BlockOperation operation, ByteRange range, Memory<byte> bytes)
+        private async Task<BlockStatus> SubmitAsync(
+            BlockOperation operation, ByteRange range, Memory<byte> bytes)
         {
             await _slots.WaitAsync(CancellationToken.None);
             try
             {
                 return isWanted()
-                    ? await served.SubmitAsync(operation, range, bytes, Timeout.InfiniteTimeSpan, CancellationToken.None)
-                    : throw new CommandException(ExitCode.Busy, "another rollback has taken this one's place");
+                    ? await served.SubmitAsync(
+                        operation, range, bytes, Timeout.InfiniteTimeSpan, CancellationToken.None)
+                    : throw new CommandException(
+                        ExitCode.Busy, "another rollback has taken this one's place");
             }
             finally
             {

@@ -8,7 +8,8 @@ using Ublk.Node.Volumes;
 namespace Ublk.Node.Snapshots;
 
 /// <summary>Checks a rollback, takes the snapshot that undoes it, and begins its job.</summary>
-internal sealed class RollbackService(ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
+internal sealed class RollbackService(
+    ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
 {
     private readonly ClusterAccess _cluster = operations.Cluster;
 
@@ -17,7 +18,8 @@ internal sealed class RollbackService(ClusterOperations operations, SnapshotServ
 
     private async Task<JobView> RollBackAsync(RollbackRequest request, CancellationToken cancellationToken)
     {
-        await _cluster.NeedLevelAsync(_cluster.Metadata.State, ClusterRules.SnapshotsLevel, cancellationToken);
+        await _cluster.NeedLevelAsync(
+            _cluster.Metadata.State, ClusterRules.SnapshotsLevel, cancellationToken);
         FoundSnapshot[] targets = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
             async one => (await SnapshotInventory.OfAsync(_cluster, one.Volume, cancellationToken))
                 .Required(one.Volume, one.Name)));
@@ -33,14 +35,17 @@ internal sealed class RollbackService(ClusterOperations operations, SnapshotServ
         }
 
         // A volume that is half rolled back keeps the snapshot of its first rollback.
-        string[] whole = [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];
+        string[] whole =
+            [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];
         IReadOnlyList<SnapshotView> undo =
             request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
         _ = await _cluster.ExecuteAsync(
             new BeginRollback([.. parts.Select(part =>
-                undo.FirstOrDefault(one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume)
+                undo.FirstOrDefault(
+                    one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume)
                 is { } kept
-                    ? new Rollback(part.Restore with { Undo = kept.Name }, SnapshotRules.Mark(kept.Mark).Epoch) : part)]),
+                    ? new Rollback(part.Restore with { Undo = kept.Name },
+                        SnapshotRules.Mark(kept.Mark).Epoch) : part)]),
             cancellationToken);
         ClusterState state = _cluster.Metadata.State;
         return await operations.Jobs.BeginAsync(
@@ -55,13 +60,14 @@ internal sealed class RollbackService(ClusterOperations operations, SnapshotServ
             volume => _cluster.Metadata.State.Volume(volume)?.Snapshot(candidate) is not null));
         try
         {
-            return await snapshots.CreateUnusedAsync(new() { Volumes = volumes, Name = name }, cancellationToken);
+            return await snapshots.CreateUnusedAsync(
+                new() { Volumes = volumes, Name = name }, cancellationToken);
         }
         catch (CommandException failure)
         {
             throw new CommandException(failure.Code,
-                $"nothing was rolled back, because the present contents cannot be kept: {failure.Message}. To " +
-                "roll back without keeping them, add --no-undo");
+                "nothing was rolled back, because the present contents cannot be kept: " +
+                $"{failure.Message}. To roll back without keeping them, add --no-undo");
         }
     }
 }

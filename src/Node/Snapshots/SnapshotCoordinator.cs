@@ -77,19 +77,22 @@ internal sealed class SnapshotCoordinator(
         });
         await NarrowAsync(Cuts);
         return await EachAsync((member, index) => nodes.AskAsync(
-            member.Writer, SnapshotRpcs.Confirm, new PeerPointRequest(member.Volume, Cuts[index][0].Facts.Point),
+            member.Writer, SnapshotRpcs.Confirm,
+            new PeerPointRequest(member.Volume, Cuts[index][0].Facts.Point),
             cancellationToken));
     });
 
     /// <summary>Saves the cuts, and keeps those that are equal. A failure leaves none.</summary>
     /// <returns>The copies of each member.</returns>
-    public Task<FoundCopy[][]> KeepAsync(bool isScheduled, int? copies, CancellationToken cancellationToken) =>
+    public Task<FoundCopy[][]> KeepAsync(
+        bool isScheduled, int? copies, CancellationToken cancellationToken) =>
         AllOrNothingAsync(async () =>
         {
             await SaveAsync(cancellationToken);
             await NarrowAsync(await EachAsync((member, index) => EqualAsync(member, Cuts[index])));
             string[]? group = members.Count > 1 ? [.. members.Select(member => member.Volume.Name)] : null;
-            return await EachAsync((member, index) => SurvivorsAsync(Cuts[index].Select(async cut => new FoundCopy(
+            return await EachAsync(
+                (member, index) => SurvivorsAsync(Cuts[index].Select(async cut => new FoundCopy(
                 cut.Node, await nodes.AskAsync(
                     cut.Node, SnapshotRpcs.Keep,
                     new PeerKeepRequest(cut.Facts.Id, TakenAt, member.Consistency, isScheduled, group)
@@ -171,7 +174,8 @@ internal sealed class SnapshotCoordinator(
         }
 
         bool wereHeld = !(await ReleaseAsync()).Contains(false);
-        SourceCut[][] made = await EachAsync((member, index) => EnoughAsync(asked[index], member.Needed, s_pause));
+        SourceCut[][] made = await EachAsync(
+            (member, index) => EnoughAsync(asked[index], member.Needed, s_pause));
         Cuts = [.. made.Select(cuts => CutAgreement.AtOnePoint(cuts, cut => cut.Facts.Point))];
         return members is [var only] ? isLast || Cuts[0].Length >= Math.Min(only.Needed, made[0].Length)
             : wereHeld && Cuts.Select(cuts => (StreamPoint?)cuts[0].Facts.Point).SequenceEqual(points);
@@ -179,13 +183,15 @@ internal sealed class SnapshotCoordinator(
 
     private Task<SourceCut> BeginCut(VolumeName volume, CutSource source, StreamPoint point)
     {
-        var request = new PeerCutRequest(HexIds.NextText(), volume.Name, new(volume.Id, source.Replica), point, name);
+        var request = new PeerCutRequest(
+            HexIds.NextText(), volume.Name, new(volume.Id, source.Replica), point, name);
         Task<SourceCut> asked = AskAsync();
         _holds.Add((source.Node, request.Id, asked));
         return asked;
 
         async Task<SourceCut> AskAsync() =>
-            new(source.Node, await nodes.AskAsync(source.Node, SnapshotRpcs.Cut, request, CancellationToken.None));
+            new(source.Node,
+                await nodes.AskAsync(source.Node, SnapshotRpcs.Cut, request, CancellationToken.None));
     }
 
     private async Task<SourceCut[]> EnoughAsync(Task<SourceCut>[] asked, int needed, TimeSpan grace)
@@ -196,7 +202,8 @@ internal sealed class SnapshotCoordinator(
             _ = await Task.WhenAny(open);
         }
 
-        await ((Task)Task.WhenAll(asked)).WaitAsync(grace, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ((Task)Task.WhenAll(asked)).WaitAsync(grace, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return await SurvivorsAsync(asked.Where(one => one.IsCompleted));
     }
 
@@ -206,15 +213,18 @@ internal sealed class SnapshotCoordinator(
     {
         for (int round = 1, last = int.MaxValue; ; round++)
         {
-            (SourceCut Cut, bool IsSaved)[][] answers = await EachAsync((_, index) => SurvivorsAsync(Cuts[index].Select(
-                async cut => (cut, await nodes.AskAsync(cut.Node, SnapshotRpcs.Save, cut.Facts.Id, cancellationToken)))));
+            (SourceCut Cut, bool IsSaved)[][] answers = await EachAsync(
+                (_, index) => SurvivorsAsync(Cuts[index].Select(
+                async cut => (cut,
+                    await nodes.AskAsync(cut.Node, SnapshotRpcs.Save, cut.Facts.Id, cancellationToken)))));
             cancellationToken.ThrowIfCancellationRequested();
             bool isEnough = members.Zip(answers).All(pair =>
                 pair.Second.Count(one => one.IsSaved) >= Math.Min(pair.First.Needed, pair.Second.Length));
             last = isEnough ? Math.Min(last, 2 * round) : int.MaxValue;
             bool isOver = round >= last || answers.All(each => each.All(one => one.IsSaved));
             await NarrowAsync(
-                [.. answers.Select(each => each.Where(one => one.IsSaved || !isOver).Select(one => one.Cut).ToArray())]);
+                [.. answers.Select(
+                    each => each.Where(one => one.IsSaved || !isOver).Select(one => one.Cut).ToArray())]);
             if (isOver)
             {
                 return;
@@ -230,11 +240,13 @@ internal sealed class SnapshotCoordinator(
         }
 
         (SourceCut Cut, string Digest)[] digests = await SurvivorsAsync(cuts.Select(async cut =>
-            (cut, await nodes.AskAsync(cut.Node, SnapshotRpcs.Digest, cut.Facts.Id, CancellationToken.None))));
-        return CutAgreement.OfOneDigest(digests, one => one.Digest) is [_, ..] equal ? [.. equal.Select(one => one.Cut)]
+            (cut,
+                await nodes.AskAsync(cut.Node, SnapshotRpcs.Digest, cut.Facts.Id, CancellationToken.None))));
+        return CutAgreement.OfOneDigest(digests, one => one.Digest) is [_, ..] equal
+            ? [.. equal.Select(one => one.Cut)]
             : throw new CommandException(ExitCode.BadImage,
-                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none has a " +
-                $"majority; compare them: qublk volume scrub {member.Volume.Name}");
+                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none " +
+                $"has a majority; compare them: qublk volume scrub {member.Volume.Name}");
     }
 
     // Goes on with only these cuts. A source replica that does not hear of it has its lease, so one that has
@@ -243,7 +255,8 @@ internal sealed class SnapshotCoordinator(
     {
         Cuts = cuts;
         List<Task> told = [];
-        foreach (var hold in _holds.FindAll(hold => !cuts.Any(each => each.Any(cut => cut.Facts.Id == hold.Id))))
+        foreach (var hold in
+            _holds.FindAll(hold => !cuts.Any(each => each.Any(cut => cut.Facts.Id == hold.Id))))
         {
             _ = _holds.Remove(hold);
             bool hasAnswered = hold.Asked.IsCompleted;

@@ -195,7 +195,8 @@ internal sealed class SnapshotPlanner(
                 one => new CutSource(look.State.Node(ReplicaIn(volume, one.Replica).Node)!, one.Replica))],
             request.Freeze && !volume.Attachment!.IsTemporary)
         {
-            Needed = SnapshotCopies.NeededBy(volume, request.Copies), IsUnused = volume.Attachment!.IsTemporary,
+            Needed = SnapshotCopies.NeededBy(volume, request.Copies),
+            IsUnused = volume.Attachment!.IsTemporary,
         };
     }
 

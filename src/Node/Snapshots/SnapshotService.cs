@@ -74,7 +74,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     {
         if (request.Snapshot is { } name)
         {
-            return await OpenAsync(request, await FindAsync(request.Volume, name, cancellationToken), cancellationToken);
+            return await OpenAsync(
+                request, await FindAsync(request.Volume, name, cancellationToken), cancellationToken);
         }
 
         var temporary = new SnapshotRequest
@@ -140,7 +141,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         {
             try
             {
-                HoldFacts hold = await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Open, stored.Id, cancellationToken);
+                HoldFacts hold = await cluster.Node.Rpcs.AskAsync(
+                    node, SnapshotRpcs.Open, stored.Id, cancellationToken);
                 return ViewOf(request, node, hold, stored.Record.TakenAt, stored.Record.Consistency);
             }
             catch (CommandException refusal)
@@ -157,7 +159,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     }
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
-        SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken, bool mustBeUnused = false)
+        SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
+        bool mustBeUnused = false)
     {
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time);
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
@@ -170,10 +173,12 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         FoundCopy[][] kept = await cut.KeepAsync(isScheduled, request.Copies, cancellationToken);
         NewSnapshot[] made = [.. kept.Select(copies => new NewSnapshot(
             copies[0].Stored.Record.Replica.Volume,
-            copies[0].Stored.Record.ToSnapshot(copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)])))];
+            copies[0].Stored.Record.ToSnapshot(
+                copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)])))];
         if (planner.IsReplicated && await TryRecordAsync(made, cut))
         {
-            await Task.WhenAll(made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
+            await Task.WhenAll(
+                made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
         }
 
         ClusterState state = cluster.Metadata.State;
@@ -225,12 +230,16 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
         }
 
-        _ = found.IsRecorded ? await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken) : null;
+        _ = found.IsRecorded ? await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken)
+            : null;
         await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
-            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead), cancellationToken))))
-            .ConfigureAwait(found.IsRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
+            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
+            cancellationToken))))
+            .ConfigureAwait(
+                found.IsRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
     }
 
-    private async Task<FoundSnapshot> FindAsync(string volume, string name, CancellationToken cancellationToken) =>
+    private async Task<FoundSnapshot> FindAsync(
+        string volume, string name, CancellationToken cancellationToken) =>
         (await SnapshotInventory.OfAsync(cluster, volume, cancellationToken)).Required(volume, name);
 }

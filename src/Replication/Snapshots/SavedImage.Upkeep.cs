@@ -60,7 +60,8 @@ public sealed partial class SavedImage
     /// <summary>Makes a file share its blocks below a size, which must be whole grains.</summary>
     internal void CloneInto(FileHandle file, long sizeBytes)
     {
-        if (!SnapshotWriter.StepsOf(Data(), sizeBytes).All(step => SnapshotWriter.TryClone(file, _file, step)))
+        if (!SnapshotWriter.StepsOf(Data(), sizeBytes)
+            .All(step => SnapshotWriter.TryClone(file, _file, step)))
         {
             throw new SnapshotException($"the filesystem cannot share the blocks of {_path}");
         }
@@ -74,7 +75,8 @@ public sealed partial class SavedImage
         long cloned = SnapshotWriter.ClonedOf(SizeBytes);
         CloneInto(image, cloned);
         byte[] rest = new byte[SizeBytes - cloned];
-        Write(image, rest.AsSpan(0, rest.Length == 0 ? 0 : UseFile(file => Read(file, cloned, rest))), cloned);
+        Write(
+            image, rest.AsSpan(0, rest.Length == 0 ? 0 : UseFile(file => Read(file, cloned, rest))), cloned);
         SnapshotWriter.Check(image.Sync(), "sync");
         if (checksumsPath is not null)
         {
@@ -90,7 +92,8 @@ public sealed partial class SavedImage
         // A deletion shortens the file, and what was cloned after that would be holes.
         _ = UseFile(_ => 0);
 
-        static void Write(FileHandle file, ReadOnlySpan<byte> bytes, long offsetBytes) => SnapshotWriter.Check(
+        static void Write(FileHandle file, ReadOnlySpan<byte> bytes, long offsetBytes) =>
+            SnapshotWriter.Check(
             file.WriteAt(bytes, offsetBytes) is var result && result >= 0 && result < bytes.Length
                 ? -Errno.ENOSPC : result,
             "copy");

@@ -21,7 +21,9 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     private long _unsyncedBytes;
 
     /// <summary>Creates a snapshot's files. They are synced, or deleted on failure.</summary>
-    /// <param name="earlier">A snapshot on the same disk, whose checksums they begin with if they can.</param>
+    /// <param name="earlier">
+    /// A snapshot on the same disk, whose checksums they begin with if they can.
+    /// </param>
     /// <param name="write">Fills them; it is told whether they have those checksums.</param>
     public static async Task<T> CreateAsync<T>(
         string imagePath, string versionsPath, ChangeTable table, SavedImage? earlier,

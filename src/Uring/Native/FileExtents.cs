@@ -39,8 +39,16 @@ public static class FileExtents
     /// </summary>
     /// <param name="otherPath">The other file; it need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, string otherPath) => Math.Max(
-        0, BlockImage.AllocatedBytesOf(path) - Common(path, otherPath).Sum(range => range.End - range.Start));
+    public static long BytesBeyond(string path, string otherPath)
+    {
+        long bytes = BlockImage.AllocatedBytesOf(path);
+        foreach ((long start, long end) in Common(path, otherPath))
+        {
+            bytes -= end - start;
+        }
+
+        return Math.Max(0, bytes);
+    }
 
     /// <summary>The ascending ranges in which two files have the same blocks.</summary>
     /// <param name="otherPath">The other file; it need not exist.</param>

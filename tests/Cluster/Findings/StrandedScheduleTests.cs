@@ -4,7 +4,9 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>No node takes a backup schedule over, so everything says when its node goes.</summary>
+/// <summary>
+/// No other node reaches the repository of a schedule, so everything says when its node goes.
+/// </summary>
 public sealed class StrandedScheduleTests
 {
     private const string Stranded = "db gets no more backups: node gamma, which ran its schedule";
@@ -17,12 +19,14 @@ public sealed class StrandedScheduleTests
         {
             (TestNode alpha, TestNode gamma) = (cluster.Alpha, cluster.Gamma);
             string repository = $"{Path.GetDirectoryName(alpha.Log)}/repository";
+            string hidden = $"{repository}-away";
             await alpha.CreateAsync("db", "--node", "alpha");
             await alpha.DoAsync("backup", "init", repository);
             await gamma.DoAsync("backup", "schedule", "set", repository, "db", "--keep-daily", "7");
             await gamma.UntilLoggedAsync("backup-done");
             string token = await cluster.TokenAsync();
 
+            Directory.Move(repository, hidden);
             await gamma.DestroyAsync();
             await cluster.UntilMissedAsync(gamma);
             Assert.Contains("gets no backups while node gamma", (await alpha.DoAsync("status")).Output);
@@ -34,16 +38,20 @@ public sealed class StrandedScheduleTests
             string joined = (await gamma.DoAsync("node", "join", token, "--replaces", "gamma")).Error;
             await IsStrandedAsync(alpha, joined);
             await UntilToldAsync(cluster, "backup-stranded");
+            Directory.Move(hidden, repository);
             await gamma.TypeAdviceAsync(joined, "backup schedule set");
             await UntilToldAsync(cluster, "backup-rescheduled");
             Assert.DoesNotContain(
                 "backup-node-away", (await gamma.DoAsync("volume", "explain", "db")).Output);
 
+            await gamma.UntilLoggedAsync("backup-done");
+            Directory.Move(repository, hidden);
             Assert.Contains(
                 "the backups of volume db end when node gamma",
                 (await alpha.DoAsync("node", "drain", "gamma")).Error);
             string removed = (await alpha.DoAsync("node", "remove", "gamma", "--yes")).Error;
             await IsStrandedAsync(alpha, removed);
+            Directory.Move(hidden, repository);
             await alpha.TypeAdviceAsync(removed, "backup schedule set");
             await alpha.UntilLoggedAsync("backup-done");
         });

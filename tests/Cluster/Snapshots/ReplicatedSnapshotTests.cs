@@ -76,7 +76,8 @@ public sealed class ReplicatedSnapshotTests
         await RotAsync(Path.ChangeExtension(SnapshotCluster.ImageOf(gamma, "one")!, "versions"), 20);
         await TestCluster.UntilInSyncAsync(alpha, "db");
         Assert.Contains(
-            "verified 6 copies of snapshots, and repaired 3", (await alpha.DoAsync("volume", "scrub", "db")).Output);
+            "verified 6 copies of snapshots, and repaired 3",
+            (await alpha.DoAsync("volume", "scrub", "db")).Output);
         await db.AllCopiesAreRightAsync();
 
         // No copy has this block any more, so a rollback cannot end; its undo can.
@@ -93,14 +94,17 @@ public sealed class ReplicatedSnapshotTests
     });
 
     [Fact]
-    public Task AFullDiskDropsSurplusCopiesFirstAndTellsOfTheLast() => SnapshotCluster.RunAsync("ext4", async db =>
+    public Task AFullDiskDropsSurplusCopiesFirstAndTellsOfTheLast() =>
+        SnapshotCluster.RunAsync("ext4", async db =>
     {
         TestNode alpha = db.Alpha;
         await db.ChangeAsync();
-        SnapshotView single = (await alpha.TakeAsync(Of("db", "single") with { Copies = 1, Node = "gamma" }))[0];
+        SnapshotView single =
+            (await alpha.TakeAsync(Of("db", "single") with { Copies = 1, Node = "gamma" }))[0];
         Assert.Equal((SnapshotState.Safe, "gamma"), (single.State, single.Copies!.Single().Node));
         _ = await db.ChangeAndTakeAsync("all");
-        await Wait.UntilAsync(() => Task.FromResult(db.Nodes.Sum(one => one.SnapshotCount()) == 4), () => "no copies");
+        await Wait.UntilAsync(
+            () => Task.FromResult(db.Nodes.Sum(one => one.SnapshotCount()) == 4), () => "no copies");
 
         // The reserve is an eighth of the disk, and one copy frees enough for it.
         long Reserve(int node) => new DriveInfo(db.Disks[node].Mount).TotalSize / 8;

@@ -1,6 +1,7 @@
 using Ublk.Cli;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
@@ -14,7 +15,8 @@ public sealed class RollbackTests
     {
         TestNode alpha = db.Alpha;
         _ = await db.ChangeAndTakeAsync("one");
-        await alpha.ServeAsync(new VolumeRequest { Name = "log", SizeBytes = Mebibyte + 512, BlockBytes = 512 });
+        await alpha.ServeAsync(
+            new VolumeRequest { Name = "log", SizeBytes = Mebibyte + 512, BlockBytes = 512 });
         byte[] log = [.. await alpha.FillAsync("log", 1, seed: 5), .. new byte[512]];
         await db.ChangeAsync();
         byte[] both = [.. db.Present];
@@ -26,7 +28,8 @@ public sealed class RollbackTests
         (await alpha.AskAsync("snapshot", "rollback", "db@one")).Refused(2, "needs --yes");
         (await alpha.AskAsync("snapshot", "rollback", "db@none", "--yes")).Refused(5, "no snapshot db@none");
         await alpha.DoAsync("volume", "detach", "db");
-        (await alpha.AskAsync("snapshot", "rollback", "db,log@both", "--yes")).Refused(6, "volume log is attached");
+        (await alpha.AskAsync("snapshot", "rollback", "db,log@both", "--yes"))
+            .Refused(6, "volume log is attached");
         Assert.Equal(["db@one", "db@both", "log@both"], await alpha.NamesAsync());
 
         // The volume keeps its size, and the undo is the command that is printed.
@@ -72,7 +75,8 @@ public sealed class RollbackTests
     private static async Task CloneAsync(SnapshotCluster db, string name, bool isInstant)
     {
         TestNode alpha = db.Alpha;
-        Outcome made = await alpha.DoAsync("volume", "create", "clone", "--from", $"db@{name}", "--checksums");
+        Outcome made = await alpha.DoAsync(
+            "volume", "create", "clone", "--from", $"db@{name}", "--checksums");
         Assert.Equal(isInstant, !made.Error.Contains("the cluster copies", StringComparison.Ordinal));
         await alpha.DoAsync("volume", "attach", "clone", "--nbd", "--wait");
         byte[] expected = [.. db.Taken[name]];
@@ -91,9 +95,11 @@ public sealed class RollbackTests
             await db.ChangeAsync();
             string name = $"{victim.Name}-{extension}";
             Task taking = Task.CompletedTask;
-            await KillAtFileAsync(db.Nodes, extension, victim, () => taking = db.Nodes[1].TakeAsync(Of("db", name)));
+            await KillAtFileAsync(
+                db.Nodes, extension, victim, () => taking = db.Nodes[1].TakeAsync(Of("db", name)));
             Exception? failure = await Record.ExceptionAsync(() => taking);
-            Assert.True(failure is null || victim == db.Nodes[1], $"a replica's death fails no snapshot: {failure}");
+            Assert.True(
+                failure is null || victim == db.Nodes[1], $"a replica's death fails no snapshot: {failure}");
             await victim.StartAsync();
 
             // What a dead coordinator has left is adopted or given up, after its lease.
@@ -101,7 +107,8 @@ public sealed class RollbackTests
                 async () => (await db.Alpha.NamesAsync()).Length is var count &&
                     db.Nodes.All(node => node.SnapshotCount() == count),
                 () => "the nodes do not agree");
-            if ((await db.Alpha.NamesAsync()).Contains($"db@{name}", StringComparer.Ordinal) || failure is null)
+            if ((await db.Alpha.NamesAsync()).Contains($"db@{name}", StringComparer.Ordinal) ||
+                failure is null)
             {
                 db.Taken[name] = [.. db.Present];
                 await db.AllCopiesAreRightAsync();
@@ -135,11 +142,14 @@ public sealed class RollbackTests
         TestNode asked = db.Nodes.First(node => node != victim);
         using AdminClient client = asked.Client();
         await TestCluster.UntilVotersAsync(asked, 3);
-        await TestCluster.UntilAsync(asked, status => status.TryGetProperty("leader", out _), "there is a leader");
+        await TestCluster.UntilAsync(
+            asked, status => status.TryGetProperty("leader", out _), "there is a leader");
         _ = await client.CallAsync(SnapshotApi.RollBack, new([$"db@{name}"]) { SkipsUndo = true }, default);
         _ = await client.CallAsync(
-            VolumeApi.CreateVolume, new() { Name = victim.Name, SizeBytes = db.Present.Length, From = $"db@{name}" }, default);
-        while (await client.CallAsync(VolumeApi.Volume.For("db"), default) is { Restore: not null, FilledBytes: null })
+            VolumeApi.CreateVolume,
+            new() { Name = victim.Name, SizeBytes = db.Present.Length, From = $"db@{name}" }, default);
+        while (await client.CallAsync(VolumeApi.Volume.For("db"), default) is
+            { Restore: not null, FilledBytes: null })
         {
             // The first write is awaited without a pause, because the whole rollback takes a moment.
         }
@@ -156,7 +166,8 @@ public sealed class RollbackTests
         foreach (string volume in (string[])["db", victim.Name])
         {
             await TestCluster.UntilVolumeAsync(
-                asked, volume, view => !view.TryGetProperty("restore", out _) && !view.TryGetProperty("attachment", out _),
+                asked, volume,
+                view => !view.TryGetProperty("restore", out _) && !view.TryGetProperty("attachment", out _),
                 "its restore has ended");
             AreSame(db.Taken[name], await asked.BytesAsync(volume));
         }
@@ -189,4 +200,25 @@ public sealed class RollbackTests
             }
         }
     }
+
+    [Fact]
+    public Task ARollbackWaitsForTheOnlyCopy() => SnapshotCluster.RunAsync("ext4", async db =>
+    {
+        (TestNode alpha, TestNode gamma) = (db.Alpha, db.Nodes[2]);
+        _ = await alpha.TakeAsync(Of("db", "single") with { Copies = 1, Node = "gamma" });
+        byte[] then = [.. db.Present];
+        await db.ChangeAsync();
+        await alpha.DoAsync("volume", "detach", "db");
+        await gamma.KillAsync();
+        await TestCluster.UntilAsync(
+            alpha, status => status.Member("leader")?.GetString() is "alpha" or "beta", "is led");
+        await alpha.DoAsync("snapshot", "rollback", "db@single", "--yes", "--no-wait");
+        _ = await alpha.TellsAsync("db", "restoring");
+        (await alpha.AskAsync("snapshot", "delete", "db@single", "--yes")).Refused(6, "wait for that job");
+        await gamma.StartAsync();
+        await Wait.UntilAsync(
+            async () => (await alpha.AskAsync("volume", "attach", "db", "--nbd")).Code == 0,
+            () => "the rollback does not end");
+        AreSame(then, await alpha.BytesAsync("db"));
+    });
 }

@@ -43,7 +43,10 @@ internal sealed class SnapshotCluster(TestCluster cluster, string kind)
             await Task.WhenAll(cluster.Nodes.Select(own.WipeAsync));
             await cluster.JoinAsync(3);
             await cluster.Alpha.ServeAsync(
-                new VolumeRequest { Name = "db", SizeBytes = own.Present.Length, HasChecksums = hasChecksums });
+                new VolumeRequest
+                {
+                    Name = "db", SizeBytes = own.Present.Length, HasChecksums = hasChecksums,
+                });
             (await cluster.Alpha.FillAsync("db", Mebibytes - 8, seed: 0)).CopyTo(own.Present, 0);
             await test(own);
         });
@@ -78,17 +81,22 @@ internal sealed class SnapshotCluster(TestCluster cluster, string kind)
         }
     }
 
-    /// <summary>Waits until each node has a copy of each snapshot and nothing else, and compares the files.</summary>
+    /// <summary>
+    /// Waits until each node has a copy of each snapshot and nothing else, and compares the files.
+    /// </summary>
     public async Task AllCopiesAreRightAsync()
     {
         using AdminClient client = Alpha.Client();
         string seen = "";
         await Wait.UntilAsync(
-            async () => (await client.CallAsync(SnapshotApi.VolumeSnapshots.For("db"), default)).Snapshots is var all &&
+            async () => (await client.CallAsync(SnapshotApi.VolumeSnapshots.For("db"), default))
+                .Snapshots is var all &&
                 (seen = string.Join(' ', all.Select(one => $"{one.Name}:{one.Copies!.Count}"))) is not null &&
-                all.Count == Taken.Count && all.All(one => one.Copies!.Count(copy => copy.OwnBytes is not null) == 3) &&
+                all.Count == Taken.Count &&
+                all.All(one => one.Copies!.Count(copy => copy.OwnBytes is not null) == 3) &&
                 Nodes.All(node => node.SnapshotCount() == Taken.Count),
-            () => $"the copies are {seen}, and the files {string.Join(' ', Nodes.Select(one => one.SnapshotCount()))}");
+            () => $"the copies are {seen}, and the files " +
+                $"{string.Join(' ', Nodes.Select(one => one.SnapshotCount()))}");
         foreach ((string name, byte[] bytes) in Taken)
         {
             foreach (TestNode node in Nodes)
@@ -103,7 +111,8 @@ internal sealed class SnapshotCluster(TestCluster cluster, string kind)
     public async Task ReplaceAsync(TestNode lost)
     {
         TestNode other = Nodes.First(node => node != lost);
-        string token = (await other.DoAsync("token", "create", "--json")).Json.GetProperty("token").GetString()!;
+        string token = (await other.DoAsync("token", "create", "--json")).Json.GetProperty("token")
+            .GetString()!;
         await WipeAsync(lost);
         await Wait.UntilAsync(
             async () => (await lost.AskAsync("node", "join", token, "--replaces", lost.Name)).Code == 0,

@@ -130,7 +130,8 @@ public sealed class SnapshotTests
         Assert.Contains("was deleted", (await Assert.ThrowsAsync<IOException>(kept.BytesAsync)).Message);
         Assert.Equal(["db@one"], await alpha.NamesAsync());
         await Wait.UntilAsync(
-            () => Task.FromResult(cluster.Nodes.All(node => node.SnapshotCount() == 1)), () => "the copies differ");
+            () => Task.FromResult(cluster.Nodes.All(node => node.SnapshotCount() == 1)),
+            () => "the copies differ");
     }
 
     // One volume needs all its replicas for each write, and the other has another host.

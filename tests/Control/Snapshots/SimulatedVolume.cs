@@ -24,7 +24,8 @@ internal sealed record Contents(ulong[] Words, ulong[]? Versions, ulong Sequence
     {
         for (int at = 0; at < buffer.Length; at += Block)
         {
-            MemoryMarshal.Cast<byte, ulong>(buffer.Span.Slice(at, Block)).Fill(Words[(offsetBytes + at) / Block]);
+            MemoryMarshal.Cast<byte, ulong>(buffer.Span.Slice(at, Block))
+                .Fill(Words[(offsetBytes + at) / Block]);
         }
 
         return default;
@@ -33,20 +34,24 @@ internal sealed record Contents(ulong[] Words, ulong[]? Versions, ulong Sequence
     public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
         Task.FromResult(Ranges(block => Words[block] != 0));
 
-    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken cancellationToken) =>
+    public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
+        ChangeMark since, CancellationToken cancellationToken) =>
         Task.FromResult(Versions is null ? null : Ranges(block => Versions[block] > since.Sequence));
 
     public ValueTask DisposeAsync() => default;
 
     private IReadOnlyList<ByteRange> Ranges(Func<int, bool> isChosen) => DataRanges.Union(
-        Enumerable.Range(0, Words.Length).Where(isChosen).Select(block => new ByteRange(block * Block, Block)), []);
+        Enumerable.Range(0, Words.Length).Where(isChosen)
+            .Select(block => new ByteRange(block * Block, Block)), []);
 }
 
 /// <summary>
-/// What replication promises: a disk with a volatile cache. tests/Simulation shows that it keeps that promise,
-/// and that a replica's cut is the volume at its position.
+/// What replication promises: a disk with a volatile cache. tests/Simulation shows that it keeps that
+/// promise, and that a replica's cut is the volume at its position.
 /// </summary>
-/// <param name="beforeRequest">Lets other things happen, and throws if the writer has ended meanwhile.</param>
+/// <param name="beforeRequest">
+/// Lets other things happen, and throws if the writer has ended meanwhile.
+/// </param>
 internal sealed class SimulatedVolume(Random random, Action beforeRequest) : IRestoredVolume
 {
     private const int MostBlocks = 6;
@@ -72,9 +77,12 @@ internal sealed class SimulatedVolume(Random random, Action beforeRequest) : IRe
         _flushed = [.. _words];
     }
 
-    /// <summary>A new epoch begins, after a power cut or not: it has each unflushed write, or lacks it.</summary>
+    /// <summary>
+    /// A new epoch begins, after a power cut or not: it has each unflushed write, or lacks it.
+    /// </summary>
     public void Recover() =>
-        _flushed = [.. _words = [.. _words.Select((word, block) => random.Next(2) == 0 ? word : _flushed[block])]];
+        _flushed =
+            [.. _words = [.. _words.Select((word, block) => random.Next(2) == 0 ? word : _flushed[block])]];
 
     public async Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer)
     {

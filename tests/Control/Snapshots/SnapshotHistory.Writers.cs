@@ -14,18 +14,24 @@ internal sealed partial class SnapshotHistory
 
     // What a reader must see: the host's last write, or the snapshot of the last rollback that has begun.
     private ulong[] _expected;
+    private ulong[] _former = [];
     private Writer? _restoring;
     private bool _isCalm;
     private bool _isNested;
     private int _rollbacks;
 
-    private bool IsExpected(Contents contents) =>
-        contents.Words.Select((word, block) => word == _expected.ElementAtOrDefault(block)).All(isSame => isSame);
+    private static bool Has(Contents contents, ulong[] words) =>
+        contents.Words.Select((word, block) => word == words.ElementAtOrDefault(block)).All(isSame => isSame);
+
+    private bool IsExpected(Contents contents) => Has(contents, _expected);
 
     private Writer? Attach(bool hasFrontend)
     {
         if (AnyOf(_world.Members.Where(one => one.IsUp)) is not { } node || !_world.Execute(
-            new AttachVolume("db", node.Id, (ulong)++_ids, _world.Volume.Epoch, 0) { IsDevice = hasFrontend, TakesOver = true }))
+            new AttachVolume("db", node.Id, (ulong)++_ids, _world.Volume.Epoch, 0)
+            {
+                IsDevice = hasFrontend, TakesOver = true,
+            }))
         {
             return null;
         }
@@ -60,7 +66,8 @@ internal sealed partial class SnapshotHistory
             return null;
         }
 
-        bool isWhole = IsExpected(_volume.Now);
+        // A writer that has not heard of a rollback yet may cut what was before it.
+        bool isWhole = IsExpected(_volume.Now) || (!_world.Volume.IsComplete && Has(_volume.Now, _former));
         List<(SimulatedNode Node, Contents Cut)> cuts = [];
         foreach (SimulatedNode node in _world.Members.Where(one => one.Works && !Chance(8)).ToArray())
         {
@@ -81,7 +88,8 @@ internal sealed partial class SnapshotHistory
             writer.Node.View = _world.State;
         }
 
-        if (equal.Length == 0 || _writer != writer || !writer.Node.View.Volumes[0].MayBeCut(writer.HasRestored))
+        if (equal.Length == 0 || _writer != writer ||
+            !writer.Node.View.Volumes[0].MayBeCut(writer.HasRestored))
         {
             return null;
         }
@@ -96,7 +104,8 @@ internal sealed partial class SnapshotHistory
             equal[rotten].Cut = equal[rotten].Cut with { Words = [ulong.MaxValue, .. truth.Words[1..]] };
         }
 
-        return Keep(truth, CutAgreement.OfOneDigest(equal, one => one.Cut.Digest)) is { } record ? (record, writer) : null;
+        return Keep(truth, CutAgreement.OfOneDigest(equal, one => one.Cut.Digest)) is { } record
+            ? (record, writer) : null;
     }
 
     private SnapshotRecord? Keep(Contents truth, (SimulatedNode Node, Contents Cut)[] cuts)
@@ -104,7 +113,8 @@ internal sealed partial class SnapshotHistory
         var record = new SnapshotRecord
         {
             Id = NextId(), Name = $"s{_ids}", TakenAt = DateTimeOffset.UnixEpoch.AddSeconds(_ids), Mark = "",
-            SizeBytes = truth.SizeBytes, Digest = truth.Digest, Copies = [.. cuts.Select(one => new CopyPlace(one.Node.Id, one.Node.Id))],
+            SizeBytes = truth.SizeBytes, Digest = truth.Digest,
+            Copies = [.. cuts.Select(one => new CopyPlace(one.Node.Id, one.Node.Id))],
         };
         _taken[record.Id] = truth;
         foreach ((SimulatedNode node, Contents cut) in cuts)
@@ -119,7 +129,8 @@ internal sealed partial class SnapshotHistory
             _ = _discarded.Add(record.Id);
             Array.ForEach(cuts, one => one.Node.Copies.RemoveAll(copy => copy.Record == record));
         }
-        else if (!Chance(8) && _world.Execute(new RecordSnapshots([new(SnapshotWorld.VolumeId, record)], IsAdoption: false)))
+        else if (!Chance(8) &&
+            _world.Execute(new RecordSnapshots([new(SnapshotWorld.VolumeId, record)], IsAdoption: false)))
         {
             _ = record.IsSafe(_world.State, _world.Volume) && _confirmed.Add(record.Id);
             return record;
@@ -143,9 +154,11 @@ internal sealed partial class SnapshotHistory
 
         undo = undo is { Writer.HasFrontend: false } ? undo : null;
         var restore = new RestoreRecord(NextId(), new(SnapshotWorld.VolumeId, target.Id), target.Name);
+        _former = _world.Volume.IsComplete ? _expected : _former;
         if (_world.Execute(new BeginRollback([new(restore, undo?.Writer.Epoch)])))
         {
-            Expect(undo is null || IsExpected(_taken[undo.Value.Record.Id]), "the undo has what the rollback replaces");
+            Expect(undo is null || IsExpected(_taken[undo.Value.Record.Id]),
+                "the undo has what the rollback replaces");
             _expected = _taken[target.Id].Words;
         }
     }
@@ -169,14 +182,16 @@ internal sealed partial class SnapshotHistory
             throw harm;
         }
 
-        if (run.IsCompletedSuccessfully && (_isCalm || !Chance(8)) && _world.Execute(new EndRestore(record.Id, null)))
+        if (run.IsCompletedSuccessfully && (_isCalm || !Chance(8)) &&
+            _world.Execute(new EndRestore(record.Id, null)))
         {
             _rollbacks++;
         }
 
         // A replica that is newer than the snapshot cannot tell what has changed.
         async Task RunAsync() => await restore.RunAsync(
-            await restore.RangesAsync(Chance(4) ? _volume.Now with { Versions = null } : _volume.Now, default), default);
+            await restore.RangesAsync(
+                Chance(4) ? _volume.Now with { Versions = null } : _volume.Now, default), default);
     }
 
     // Anything may happen between two requests of a restore.
@@ -193,7 +208,8 @@ internal sealed partial class SnapshotHistory
             _isNested = false;
         }
 
-        _restoring!.HasRestored = _writer == _restoring ? true : throw new IOException("the writer has ended");
+        _restoring!.HasRestored = _writer == _restoring
+            ? true : throw new IOException("the writer has ended");
     }
 
     private sealed record Writer(SimulatedNode Node, bool HasFrontend, ulong Epoch)

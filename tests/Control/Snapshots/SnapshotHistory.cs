@@ -20,8 +20,8 @@ internal sealed partial class SnapshotHistory
     private readonly HashSet<string> _confirmed = new(StringComparer.Ordinal);
     private readonly HashSet<string> _deleted = new(StringComparer.Ordinal);
     private readonly HashSet<string> _discarded = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _mayReturn = new(StringComparer.Ordinal);
     private IReadOnlyList<SnapshotRecord>? _remembered;
-    private bool _hasForgotten;
 
     // The disks that were lost since all nodes last had nothing to do.
     private int _losses;
@@ -86,7 +86,8 @@ internal sealed partial class SnapshotHistory
             _ => Settle,
         };
         step();
-        Expect(_confirmed.All(one => _deleted.Contains(one) || _world.CopiesOf(one).Any()), "a confirmed snapshot survives");
+        Expect(_confirmed.All(one => _deleted.Contains(one) || _world.CopiesOf(one).Any()),
+            "a confirmed snapshot survives");
     }
 
     private void Crash(SimulatedNode node)
@@ -122,7 +123,8 @@ internal sealed partial class SnapshotHistory
     {
         foreach (SimulatedNode node in _world.Nodes.Except(_world.Members).Where(one => one.Works))
         {
-            if (!node.Copies.Exists(copy => SnapshotCopies.IsStillNeeded(_world.State, _world.Volume, copy.Record.Id)))
+            if (!node.Copies.Exists(
+                copy => SnapshotCopies.IsStillNeeded(_world.State, _world.Volume, copy.Record.Id)))
             {
                 node.Copies.Clear();
             }
@@ -135,7 +137,8 @@ internal sealed partial class SnapshotHistory
         Settle();
         foreach (SimulatedNode node in _world.Members)
         {
-            _ = node.Copies.RemoveAll(copy => _world.State.Snapshot(new(SnapshotWorld.VolumeId, copy.Record.Id))
+            _ = node.Copies.RemoveAll(
+                copy => _world.State.Snapshot(new(SnapshotWorld.VolumeId, copy.Record.Id))
                 ?.IsSurplus(_world.State, _world.Volume, copy.Replica) == true);
         }
 
@@ -148,7 +151,7 @@ internal sealed partial class SnapshotHistory
         if (_world.Volume.Restore is null)
         {
             Settle();
-            _hasForgotten = true;
+            _mayReturn.UnionWith(_deleted);
             _world.Change(volume => volume with { StoredSnapshots = _remembered });
             Settle();
         }
@@ -156,9 +159,15 @@ internal sealed partial class SnapshotHistory
 
     private void Delete()
     {
-        if (AnyOf(_world.Volume.Snapshots) is { Id: var id } && _world.Execute(new DeleteSnapshot(new(SnapshotWorld.VolumeId, id))))
+        if (AnyOf(_world.Volume.Snapshots) is { Id: var id } known &&
+            _world.Execute(new DeleteSnapshot(new(SnapshotWorld.VolumeId, id))))
         {
             _ = _deleted.Add(id);
+
+            // A replica has left before it told of its copy. Nothing asks for that, so it is adopted.
+            _mayReturn.UnionWith(_world.Nodes.Except(_world.Members).SelectMany(node => node.Copies)
+                .Where(copy => copy.Record.Id == id && known.Copies.All(at => at.Replica != copy.Replica))
+                .Select(copy => id));
         }
     }
 
@@ -191,18 +200,23 @@ internal sealed partial class SnapshotHistory
         _isCalm = true;
         Settle();
         Restore();
-        Expect(_world.Volume.Restore is null || !_confirmed.Contains(_world.Volume.Restore.Source.Snapshot), "a rollback ends");
+        Expect(_world.Volume.Restore is null || !_confirmed.Contains(_world.Volume.Restore.Source.Snapshot),
+            "a rollback ends");
         Use();
         foreach ((string id, Contents contents) in _taken)
         {
             SnapshotRecord? record = _world.Volume.AllSnapshots.FirstOrDefault(one => one.Id == id);
             Expect(_world.CopiesOf(id).All(copy => copy.Contents.Digest == contents.Digest &&
-                copy.Contents.Sequence == contents.Sequence), "the copies of a snapshot are the volume at its position");
-            Expect(_hasForgotten || !_deleted.Contains(id) || (record is null && !_world.CopiesOf(id).Any()), "a deleted snapshot is gone");
+                copy.Contents.Sequence == contents.Sequence),
+                "the copies of a snapshot are the volume at its position");
+            bool isGone = record?.CopiesIn(_world.State).Any() != true && !_world.CopiesOf(id).Any();
+            Expect(_mayReturn.Contains(id) || !_deleted.Contains(id) || isGone,
+                "a deleted snapshot is gone");
             Expect(record is null || !_discarded.Contains(id), "a command that fails leaves no record");
             Expect(
                 !_confirmed.Contains(id) || _deleted.Contains(id) || _world.Members.All(node =>
-                    node.Copies.Exists(copy => copy.Record.Id == id) && record?.Copies.Contains(new(node.Id, node.Id)) == true),
+                    node.Copies.Exists(copy => copy.Record.Id == id) &&
+                        record?.Copies.Contains(new(node.Id, node.Id)) == true),
                 "each replica gets each snapshot");
         }
     }

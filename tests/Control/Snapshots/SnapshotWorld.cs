@@ -53,9 +53,13 @@ internal sealed class SnapshotWorld
             [
                 new VolumeRecord
                 {
-                    Name = "db", Id = VolumeId, BlockBytes = 4096, Standing = VolumeStanding.Ready, Replicas = [],
+                    Name = "db", Id = VolumeId, BlockBytes = 4096, Standing = VolumeStanding.Ready,
+                    Replicas = [],
                     LastReplica = 0, InForce = 1, Version = 1,
-                    Configuration = new() { Number = 1, Group = new([], (replicas / 2) + 1), SizeBytes = 4096 },
+                    Configuration = new()
+                    {
+                        Number = 1, Group = new([], (replicas / 2) + 1), SizeBytes = 4096,
+                    },
                 },
             ],
         };
@@ -74,32 +78,38 @@ internal sealed class SnapshotWorld
     public List<string> Trace { get; } = [];
 
     /// <summary>The nodes of the volume's replicas. A replica has its node's number.</summary>
-    public IEnumerable<SimulatedNode> Members => Volume.Replicas.Select(replica => Nodes[(int)replica.Node - 1]);
+    public IEnumerable<SimulatedNode> Members =>
+        Volume.Replicas.Select(replica => Nodes[(int)replica.Node - 1]);
 
     public IEnumerable<SimulatedCopy> CopiesOf(string snapshot) =>
         Nodes.SelectMany(node => node.Copies).Where(copy => copy.Record.Id == snapshot);
 
     /// <summary>A copy that can be read now, by somebody who knows that state; null for none.</summary>
-    public SimulatedCopy? Readable(ClusterState state, string snapshot) => state.Snapshot(new(VolumeId, snapshot))?
+    public SimulatedCopy? Readable(ClusterState state, string snapshot) =>
+        state.Snapshot(new(VolumeId, snapshot))?
         .CopiesIn(state).Select(place => Nodes[(int)place.Node - 1]).Where(node => node.Works)
         .SelectMany(node => node.Copies).FirstOrDefault(copy => copy.Record.Id == snapshot);
 
     public bool Execute(ClusterCommand command)
     {
         (State, CommandAnswer answer) = ClusterMachine.Apply(State, command);
-        Trace.Add(answer.Problem ?? command.GetType().Name);
+        Trace.Add(answer.Problem ?? $"{command.GetType().Name} {Summary()}");
         return answer.Status == CommandStatus.Done;
     }
 
     /// <summary>Changes the volume's record without commands, whose rules are not under test.</summary>
-    public void Change(Func<VolumeRecord, VolumeRecord> change) => State = State with { Volumes = [change(Volume)] };
+    public void Change(Func<VolumeRecord, VolumeRecord> change) =>
+        State = State with { Volumes = [change(Volume)] };
 
     public void AddReplica()
     {
         uint id = (uint)Nodes.Count + 1;
         State = State with
         {
-            Nodes = [.. State.Nodes, new() { Id = id, Name = $"n{id}", Address = "a:1", Keys = [""], Version = 1 }],
+            Nodes =
+            [
+                .. State.Nodes, new() { Id = id, Name = $"n{id}", Address = "a:1", Keys = [""], Version = 1 },
+            ],
         };
         Change(volume => volume with { Replicas = [.. volume.Replicas, new(id, VolumeId, id, 0)] });
         Nodes.Add(new SimulatedNode(id, State));
@@ -108,7 +118,8 @@ internal sealed class SnapshotWorld
     public void Replace(SimulatedNode leaving)
     {
         AddReplica();
-        Change(volume => volume with { Replicas = [.. volume.Replicas.Where(one => one.Node != leaving.Id)] });
+        Change(
+            volume => volume with { Replicas = [.. volume.Replicas.Where(one => one.Node != leaving.Id)] });
         State = State with
         {
             Nodes = [.. State.Nodes.Select(
@@ -116,7 +127,9 @@ internal sealed class SnapshotWorld
         };
     }
 
-    /// <summary>A node ends the step that it has begun, or begins the next. False if it has nothing to do.</summary>
+    /// <summary>
+    /// A node ends the step that it has begun, or begins the next. False if it has nothing to do.
+    /// </summary>
     public bool Step(SimulatedNode node)
     {
         if (node.Rest is { } rest)
@@ -128,7 +141,8 @@ internal sealed class SnapshotWorld
 
         LocalCopy[] known = !node.IsDiskReadable ? []
             : [.. node.Copies.Select(copy => new LocalCopy(copy.Record.Id, copy.Replica, copy.IsNew))];
-        node.Rest = new CopyUpkeep(node.View, node.View.Volumes[0], node.Id, known) { IsKnown = _ => node.IsDiskReadable }
+        node.Rest = new CopyUpkeep(
+            node.View, node.View.Volumes[0], node.Id, known) { IsKnown = _ => node.IsDiskReadable }
             .Steps().Select(step => Begin(node, step)).FirstOrDefault(begun => begun is not null);
         return node.Rest is not null;
     }
@@ -136,13 +150,18 @@ internal sealed class SnapshotWorld
     // Null if the step cannot be done now.
     private Action? Begin(SimulatedNode node, CopyAction step)
     {
-        SimulatedCopy? source = step is CopyAction.Fetch { Snapshot.Id: var id } ? Readable(node.View, id) : null;
+        SimulatedCopy? source = step is CopyAction.Fetch { Snapshot.Id: var id }
+            ? Readable(node.View, id) : null;
         return step switch
         {
-            CopyAction.Delete delete => () => node.Copies.RemoveAll(copy => copy.Record.Id == delete.Copy.Snapshot),
+            CopyAction.Delete delete => () =>
+                node.Copies.RemoveAll(copy => copy.Record.Id == delete.Copy.Snapshot),
             CopyAction.Report report => () => Tell(node, report.Command),
             CopyAction.Adopt { Copy.Snapshot: var found } when
-                node.Copies.Find(copy => copy.Record.Id == found)!.Record with { Copies = [new(node.Id, node.Id)] } is var record =>
+                node.Copies.Find(copy => copy.Record.Id == found)!.Record with
+                {
+                    Copies = [new(node.Id, node.Id)],
+                } is var record =>
                 () => Tell(node, new RecordSnapshots([new(VolumeId, record)], IsAdoption: true)),
             _ when source is not null && node.IsDiskReadable => () => node.Copies.AddRange(
                 Members.Contains(node) ? [source with { Replica = node.Id, IsNew = false }] : []),
@@ -156,4 +175,8 @@ internal sealed class SnapshotWorld
         _ = Execute(command);
         node.View = _random.Next(10) == 0 ? node.View : State;
     }
+
+    private string Summary() => string.Concat(Volume.AllSnapshots.Select(one =>
+        $"[{one.Name}{(one.IsDeleted ? " deleted" : "")} on " +
+        $"{string.Concat(one.Copies.Select(at => at.Node))}]"));
 }

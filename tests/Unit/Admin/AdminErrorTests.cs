@@ -53,6 +53,9 @@ public sealed class AdminErrorTests
         ["POST /v1/disks"] = """{"path":"/mnt/a","name":"a","class":"ssd","isDryRun":true}""",
         ["POST /v1/nodes/a/disks/a/drain"] = """{"dropSnapshots":true}""",
         ["POST /v1/snapshots"] = """{"volumes":["web"],"name":"n","freeze":true,"local":true,"node":"a"}""",
+        ["POST /v1/rollbacks"] = """{"snapshots":["web@n"],"skipsUndo":true}""",
+        ["PUT /v1/snapshot-schedules/a"] = """{"volumes":["web"],"selector":"a=b","snapshots":{"daily":7}}""",
+        ["PUT /v1/backup-schedules/a"] = """{"selector":"a","backups":{"repository":"/b","at":"02:30"}}""",
         ["POST /v1/readings"] = """{"volume":"web","snapshot":null,"freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/readings/r1/ranges"] = """{"since":null,"fromBytes":0}""",
         ["POST /v1/volumes/web/fills"] = $$"""{"id":"{{Id}}"}""",
@@ -94,7 +97,7 @@ public sealed class AdminErrorTests
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
                 .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web")
-                .Replace("{disk}", "a"));
+                .Replace("{disk}", "a").Replace("{schedule}", "a"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
             s_orders.Keys.Concat(s_plain).Order(StringComparer.Ordinal), StringComparer.Ordinal);

@@ -83,8 +83,25 @@ internal sealed partial class FakeOperations
             $"backups {call.Volume} {Text(schedule)}", Answer with { BackupSchedule = schedule }, call));
         routes.Map(SnapshotApi.UnscheduleBackups,
             call => DoAsync($"backups {call.Volume} off", Answer with { BackupSchedule = null }, call));
+        routes.Map(SnapshotApi.RollBack,
+            (call, request) => DoAsync($"roll back {Text(request)}", Samples.Job(1, JobStage.Done), call));
         routes.Map(DataApi.ReadBytes, ReadAsync);
         routes.Map(DataApi.FillBytes, FillAsync);
+        MapNamedSchedules(routes);
+    }
+
+    private void MapNamedSchedules(AdminRoutes routes)
+    {
+        routes.Map(SnapshotApi.Schedules, call => DoAsync<IReadOnlyList<NamedSchedule>>("named", [], call));
+        foreach (var set in new[] { SnapshotApi.SetSnapshotSchedule, SnapshotApi.SetBackupSchedule })
+        {
+            routes.Map(set, (call, schedule) => DoAsync($"set {call[ScheduleName]}", schedule, call));
+        }
+
+        foreach (var end in new[] { SnapshotApi.DeleteSnapshotSchedule, SnapshotApi.DeleteBackupSchedule })
+        {
+            routes.Map(end, call => DoAsync($"end {call[ScheduleName]}", true, call));
+        }
     }
 
     private async Task<SnapshotView> FindAsync(

@@ -86,7 +86,7 @@ public sealed partial class EventKindTests
 
     // A call that makes an event, up to its text.
     [GeneratedRegex("""(?:[eE]vents\??\.Add|[aA]udit\??\.Add|(?<![.\w])Add(?=\("daemon)|\bTell|""" +
-        """\bRecordAsync|\bRecordOf|\bAppendAsync(?=\(")|new ControlNote|new Condition|""" +
+        """\bDropAsync|\bRecordAsync|\bRecordOf|\bAppendAsync(?=\(")|new ControlNote|new Condition|""" +
         """(?<=BoottimeNs.*\n.*)\bKind(?= = ))(?:\(| = )(?<arguments>(?:"[a-z-]+"|[^";])*)""")]
     private static partial Regex Emission();
 

@@ -61,6 +61,10 @@ internal static class ClusterScenarios
             .View(view => view with { Attachment = view.Attachment! with { Node = "delta" } })),
         new("filling", "detached",
             Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
+        new("restoring", "detached", Restoring(problem: null)),
+        new("restore-failed", "detached", Restoring("snapshot db@monday is damaged")),
+        new("snapshots-few", "healthy",
+            Healthy.View(view => view with { Snapshots = new(5, AtRisk: 2, Lost: 1, default, 0) })),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),
@@ -98,4 +102,9 @@ internal static class ClusterScenarios
 
     private static NodeView Rack(NodeView node) =>
         node with { Domain = "rack-7" };
+
+    private static FactsBuilder Restoring(string? problem) => Healthy.Detached().Record(record => record with
+    {
+        Restore = new("1", default, "db@monday") { Undo = "undo-20310203-040506", Problem = problem },
+    });
 }

@@ -20,7 +20,7 @@ public sealed class RoleTests
         "GET /v1/drills/{drill}", "GET /v1/drills/{drill}/files/{file}", "GET /v1/load",
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
         "GET /v1/upgrade", "GET /v1/snapshots", "GET /v1/volumes/{name}/snapshots",
-        "GET /v1/volumes/{name}/snapshots/{snapshot}", "GET /v1/watch",
+        "GET /v1/volumes/{name}/snapshots/{snapshot}", "GET /v1/watch", "GET /v1/schedules",
     ];
 
     private static readonly string[] s_operate =
@@ -35,6 +35,7 @@ public sealed class RoleTests
     [
         "POST /v1/node", "GET /v1/volumes/{name}/survey", "POST /v1/volumes/{name}/reserve", "GET /v1/log",
         "PATCH /v1/log", "PUT /v1/volumes/{name}/backup-schedule", "POST /v1/disks",
+        "PUT /v1/backup-schedules/{schedule}",
     ];
 
     [Theory]

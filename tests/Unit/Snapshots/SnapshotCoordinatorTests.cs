@@ -113,7 +113,8 @@ public sealed class SnapshotCoordinatorTests
         await TakeAsync("db");
         Assert.Equal(2, _nodes.Cuts.Count);
         (_replicas, _nodes.Rotten) = (2, 1);
-        Assert.Contains("volume scrub", (await Assert.ThrowsAsync<CommandException>(() => TakeAsync("db"))).Message);
+        Assert.Contains(
+            "volume scrub", (await Assert.ThrowsAsync<CommandException>(() => TakeAsync("db"))).Message);
         Assert.Equal(2, _nodes.Cuts.Count);
     }
 

@@ -89,7 +89,8 @@ public sealed class SourceReplicaChoiceTests
     [InlineData(2, null, "b c")]
     [InlineData(2, "a", "a b")]
     public void ARecordedSnapshotIsTakenByAllThatAreAskedFor(int copies, string? node, string expected) =>
-        Assert.Equal(expected, string.Join(' ', (Kept(s_host, s_b, s_c, Fit(4, "d") with { IsDamaged = true }) with
+        Assert.Equal(
+            expected, string.Join(' ', (Kept(s_host, s_b, s_c, Fit(4, "d") with { IsDamaged = true }) with
         {
             Copies = copies, Node = node,
         }).Decide().Sources.Select(one => one.Node)));

@@ -56,7 +56,8 @@ internal static class ClusterConditions
             }
 
             condition = new Condition("backup-stranded", volume.Name);
-            if (each.Select(one => one.BackupSchedule!).FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
+            if (each.Select(one => one.BackupSchedule!)
+                .FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
                 is { } schedule)
             {
                 yield return new ConditionObservation(condition, true,

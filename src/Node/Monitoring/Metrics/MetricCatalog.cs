@@ -108,7 +108,8 @@ internal static class MetricCatalog
         "qublk_volume_snapshots", Gauge, "The snapshots of a volume that has any.", "volume");
 
     public static Metric SnapshotBytes { get; } = new(
-        "qublk_volume_snapshot_bytes", Gauge, "The room that their copies take on the nodes that answer.", "volume");
+        "qublk_volume_snapshot_bytes", Gauge, "The room that their copies take on the nodes that answer.",
+        "volume");
 
     public static Metric SnapshotTime { get; } = new(
         "qublk_volume_newest_snapshot_timestamp_seconds", Gauge, "When the newest was taken.", "volume");

@@ -25,7 +25,8 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
             Limit = TimeSpan.FromMinutes(1),
         };
 
-    public static async Task<bool> CanRunAsync(BackupScheduleRecord schedule, TimeProvider time, CancellationToken ended) =>
+    public static async Task<bool> CanRunAsync(
+        BackupScheduleRecord schedule, TimeProvider time, CancellationToken ended) =>
         ScheduleRules.ProblemOf(schedule) is null &&
         ((string?[])[schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile, schedule.Trial?.CheckProgram])
             .All(path => path is null || File.Exists(path)) &&
@@ -50,9 +51,9 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
             {
                 string subject = schedule.Name ?? state.VolumeWithId(owner)!.Name;
                 node.Services.Tell(subject, "backup-moved",
-                    $"node {next.Name} makes the backups of {(owner is null ? "schedule" : "volume")} {subject} to " +
-                    $"{schedule.Repository} now, because node {ScheduleRules.NodeNameOf(schedule, state)} is " +
-                    "lost or leaving");
+                    $"node {next.Name} makes the backups of {(owner is null ? "schedule" : "volume")} " +
+                    $"{subject} to {schedule.Repository} now, because node " +
+                    $"{ScheduleRules.NodeNameOf(schedule, state)} is lost or leaving");
             }
         }
     }
@@ -61,7 +62,8 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         one is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
         (one.Maintenance is not null || !node.Control.IsLost(one.Id));
 
-    private async Task<NodeRecord?> NextNodeAsync(ClusterState state, BackupScheduleRecord schedule, CancellationToken ending)
+    private async Task<NodeRecord?> NextNodeAsync(
+        ClusterState state, BackupScheduleRecord schedule, CancellationToken ending)
     {
         foreach (NodeRecord other in state.Nodes.Where(one => one.TakesData && Stays(one)))
         {

@@ -86,7 +86,8 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         string name = call[PathParameter.ScheduleName];
         ClusterState state = await cluster.Metadata.ReadAsync(call.Ended);
         var wanted = new ScheduleRecord(
-            name, [.. (request.Volumes ?? []).Select(volume => ClusterAccess.VolumeIn(state, volume).Id).Distinct()],
+            name, [.. (request.Volumes ?? []).Select(volume => ClusterAccess.VolumeIn(state, volume).Id)
+                .Distinct()],
             request.Selector)
         {
             Snapshots = request.Snapshots is { } snapshots ? SnapshotRules.RecordOf(snapshots) : null,

@@ -63,7 +63,8 @@ internal sealed class CopyMaker(SnapshotStore store, PeerRpcClient nodes, Volume
             (quota, lookedAt) = used - lookedAt > LookBytes ? (store.Quota(disk), used) : (quota, lookedAt);
             return used <= room && quota.SpareBytes > 0 ? true : throw new NoRoomException(
                 $"it does not fit: snapshots may take {Sizes.Format(quota.LimitBytes)} there ('serve " +
-                $"--snapshot-room'), and a copy must leave {Sizes.Format(2 * quota.ReserveBytes)} free", room);
+                $"--snapshot-room'), and a copy must leave {Sizes.Format(2 * quota.ReserveBytes)} free",
+                room);
         };
     }
 }

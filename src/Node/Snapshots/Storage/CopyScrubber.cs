@@ -21,7 +21,8 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
             (request.Run, new(() => Task.Run(() => ScrubAsync(request.Volume), CancellationToken.None)));
         Task<CopyScrubReport> work = _scrubs.AddOrUpdate(
             request.Volume, fresh,
-            (_, last) => last.Run == request.Run || !last.Work.Value.IsCompleted ? last with { Run = request.Run }
+            (_, last) =>
+                last.Run == request.Run || !last.Work.Value.IsCompleted ? last with { Run = request.Run }
                 : fresh).Work.Value;
         await ((Task)work).WaitAsync(s_answerLimit, host.Time, ended)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -85,11 +86,12 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
             return false;
         }
 
-        await store.DropAsync(copy.Files.Id, "was damaged, and is copied anew", "snapshot-damaged");
+        await store.DropAsync(copy.Files.Id, "snapshot-damaged", "was damaged, and is copied anew");
         return true;
     }
 
     private Task ReadAsync(IFrozenImage image, IEnumerable<ByteRange> ranges, KeptCopy copy) =>
         image.ReadEachAsync(
-            ranges, (_, _) => { }, host.Replicas.DiskOf(copy.Record.Replica).Background, CancellationToken.None);
+            ranges, (_, _) => { }, host.Replicas.DiskOf(copy.Record.Replica).Background,
+            CancellationToken.None);
 }

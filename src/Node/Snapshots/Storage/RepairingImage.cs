@@ -5,7 +5,9 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
 
-/// <summary>A copy on this node that takes its damaged blocks from the other copies, and stores them.</summary>
+/// <summary>
+/// A copy on this node that takes its damaged blocks from the other copies, and stores them.
+/// </summary>
 internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClient nodes, VolumeServices host)
     : IFrozenImage
 {
@@ -35,7 +37,8 @@ internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClien
         {
             try
             {
-                await using var others = new ReplicatedImage(nodes, host, copy.Key, copy.Record.Replica.Replica);
+                await using var others = new ReplicatedImage(
+                    nodes, host, copy.Key, copy.Record.Replica.Replica);
                 await RepairAsync(others, offsetBytes, buffer, cancellationToken);
             }
             catch (CommandException failure)

@@ -64,7 +64,8 @@ internal sealed class ReplicatedImage : IFrozenImage
     {
         foreach (Copy copy in _copies)
         {
-            await (copy.Reading is { IsCompletedSuccessfully: true } open ? (await open).DisposeAsync() : default);
+            await (copy.Reading is { IsCompletedSuccessfully: true } open
+                ? (await open).DisposeAsync() : default);
         }
     }
 
@@ -100,7 +101,8 @@ internal sealed class ReplicatedImage : IFrozenImage
         throw new CommandException(
             failures.TrueForAll(one => one.Code == ExitCode.Failure) ? ExitCode.BadImage : ExitCode.TimedOut,
             $"snapshot {_snapshot.Name} cannot be read: " +
-            string.Join("; ", failures.Select(one => one.Message).DefaultIfEmpty("no other node has a copy")));
+            string.Join(
+                "; ", failures.Select(one => one.Message).DefaultIfEmpty("no other node has a copy")));
     }
 
     private Task<RemoteReading> ReadingOf(Copy copy)

@@ -145,7 +145,9 @@ internal sealed record PeerCopyRequest(SnapshotKey Snapshot, uint Replica);
 internal sealed record PeerCopyScrubRequest(string Volume, string Run);
 
 /// <param name="Checked">The copies that were verified.</param>
-/// <param name="Repaired">Of these, the ones that were damaged, and are repaired or will be made anew.</param>
+/// <param name="Repaired">
+/// Of these, the ones that were damaged, and are repaired or will be made anew.
+/// </param>
 /// <param name="Damaged">The names of those that stay damaged.</param>
 internal sealed record CopyScrubReport(bool IsDone, int Checked, int Repaired, IReadOnlyList<string> Damaged);
 

@@ -60,7 +60,8 @@ internal sealed partial class SnapshotStore
             : throw new CommandException(ExitCode.Busy, $"its disk cannot be used: {disk.Health.Problem}");
         return await BeginAsync(new SnapshotLease
         {
-            Disk = disk, Files = copy.Files, Volume = Current(copy.Record).Volume, Replica = copy.Record.Replica,
+            Disk = disk, Files = copy.Files, Volume = Current(copy.Record).Volume,
+            Replica = copy.Record.Replica,
             Image = repairs ? new RepairingImage(copy, image, nodes, host) : image,
             Facts = FactsOf(HexIds.NextText(), image, default) with
             {
@@ -155,7 +156,8 @@ internal sealed partial class SnapshotStore
             return true;
         });
 
-    private Task ReadVersionsAsync(string id, long offsetBytes, Memory<byte> buffer, CancellationToken ended) =>
+    private Task ReadVersionsAsync(
+        string id, long offsetBytes, Memory<byte> buffer, CancellationToken ended) =>
         UseAsync(id, async lease =>
         {
             await using FileStream file = File.OpenRead(lease.Files.Versions);
@@ -175,7 +177,8 @@ internal sealed partial class SnapshotStore
         lock (_lock)
         {
             saving = lease is { End: null, Name: not null, Cut: { } cut }
-                ? lease.Saving ??= Task.Run(() => CutSaver.SaveAsync(this, lease, cut), CancellationToken.None)
+                ? lease.Saving ??= Task.Run(
+                    () => CutSaver.SaveAsync(this, lease, cut), CancellationToken.None)
                 : throw new CommandException(ExitCode.Usage, "only a cut with a name can be saved");
         }
 

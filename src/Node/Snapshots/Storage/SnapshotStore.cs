@@ -50,12 +50,12 @@ internal sealed partial class SnapshotStore(
         }
     }
 
-    private CopyKeeper Keeper => field ??= new(this, nodes, host, levels);
+    private CopyReconciler Reconciler => field ??= new(this, nodes, host, levels);
 
     /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
     public async Task RunAsync(CancellationToken ending)
     {
-        await Task.WhenAll(new SnapshotWatch(this, host).RunAsync(ending), Keeper.RunAsync(ending))
+        await Task.WhenAll(new SnapshotWatch(this, host).RunAsync(ending), Reconciler.RunAsync(ending))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Task leases;
         lock (_lock)
@@ -76,14 +76,16 @@ internal sealed partial class SnapshotStore(
         routes.Map(SnapshotRpcs.Digest, (id, _) => Task.FromResult(Renewed(id).Digest ?? ""));
         routes.Map(
             SnapshotRpcs.Keep,
-            (request, _) => RecordsOf(Renewed(request.Id).Disk).RunAsync(() => Task.Run(() => Keep(request))));
+            (request, _) =>
+                RecordsOf(Renewed(request.Id).Disk).RunAsync(() => Task.Run(() => Keep(request))));
         routes.MapOrder(SnapshotRpcs.Discard, DiscardAsync);
         routes.MapOrder(SnapshotRpcs.Delete, DeleteAsync);
         routes.Map(SnapshotRpcs.Open, (id, ended) => Task.Run(
             () => OpenAsync(Required(copy => copy.Files.Id == id), repairs: true), ended));
         routes.Map(SnapshotRpcs.OpenCopy, (request, ended) => Task.Run(
             () => OpenAsync(
-                Required(copy => copy.Key == request.Snapshot && copy.Record.Replica.Replica == request.Replica),
+                Required(
+                    copy => copy.Key == request.Snapshot && copy.Record.Replica.Replica == request.Replica),
                 repairs: false),
             ended));
         routes.MapOrder(SnapshotRpcs.Renew, id => Task.FromResult(Renewed(id)));
@@ -92,7 +94,7 @@ internal sealed partial class SnapshotStore(
         routes.MapBytes(SnapshotRpcs.Read, ReadAsync);
         routes.MapBytes(SnapshotRpcs.ReadVersions, ReadVersionsAsync);
         routes.Map(SnapshotRpcs.Scrub, new CopyScrubber(this, nodes, host).ContinueAsync);
-        routes.Map(SnapshotRpcs.Pending, Keeper.PendingAsync);
+        routes.Map(SnapshotRpcs.Pending, Reconciler.PendingAsync);
     }
 
     /// <summary>Whether all copies beside a replica are known; null asks for all of this node.</summary>
@@ -114,12 +116,15 @@ internal sealed partial class SnapshotStore(
     public IReadOnlyDictionary<ReplicaName, long> OwnBytes() => Copies.GroupBy(copy => copy.Record.Replica)
         .ToDictionary(copies => copies.Key, copies => copies.Sum(copy => copy.OwnBytes ?? 0));
 
-    /// <summary>Makes the synced files of a new copy exist, unless its replica was removed meanwhile.</summary>
+    /// <summary>
+    /// Makes the synced files of a new copy exist, unless its replica was removed meanwhile.
+    /// </summary>
     public Task AddAsync(KeptCopy copy, NodeDisk disk) => RecordsOf(disk).RunAsync(() => Task.Run(() =>
     {
         _ = host.Replicas.Find(copy.Record.Replica) ?? throw new IOException("the replica was removed");
         Add(copy);
-        host.Tell(copy.Record.Volume, "snapshot-copied", $"snapshot {copy.Record} is copied to node {NodeName}");
+        host.Tell(
+            copy.Record.Volume, "snapshot-copied", $"snapshot {copy.Record} is copied to node {NodeName}");
     }));
 
     /// <summary>Replaces the record of a copy, unless that was deleted meanwhile.</summary>
@@ -162,7 +167,7 @@ internal sealed partial class SnapshotStore(
 
         foreach (KeptCopy kept in Copies.Where(one => one.Record.Replica == replica))
         {
-            await DropAsync(kept.Files.Id, "was deleted with its replica");
+            await DropAsync(kept.Files.Id, "snapshot-deleted", "was deleted with its replica");
         }
 
         await Task.Run(() => SnapshotFiles.DeleteAll(image + SnapshotFiles.Suffix));
@@ -171,7 +176,7 @@ internal sealed partial class SnapshotStore(
 
     /// <summary>Deletes a copy. Its readings end before its image shrinks.</summary>
     /// <param name="what">Ends the sentence of the event.</param>
-    public async Task DropAsync(string id, string what, string kind = "snapshot-deleted")
+    public async Task DropAsync(string id, string kind, string what)
     {
         KeptCopy? kept;
         Task readers;
@@ -252,7 +257,8 @@ internal sealed partial class SnapshotStore(
     private void Add(KeptCopy copy)
     {
         KeptCopy? newer = Copies
-            .Where(one => one.Record.Replica == copy.Record.Replica && one.Record.TakenAt > copy.Record.TakenAt)
+            .Where(
+                one => one.Record.Replica == copy.Record.Replica && one.Record.TakenAt > copy.Record.TakenAt)
             .MinBy(one => one.Record.TakenAt);
         copy.OwnBytes = copy.CountBytes(newer, host.Replicas.ImageOf(copy.Record.Replica));
         copy.Files.Write(copy.Record);
@@ -304,7 +310,7 @@ internal sealed partial class SnapshotStore(
     private async Task DiscardAsync(string id)
     {
         await EndAsync(id, "its coordinator gave it up");
-        await DropAsync(id, "was deleted, because its command failed");
+        await DropAsync(id, "snapshot-deleted", "was deleted, because its command failed");
     }
 
     private Task DeleteAsync(PeerDeleteRequest request)
@@ -314,7 +320,7 @@ internal sealed partial class SnapshotStore(
             CopyRecord record = Required(copy => copy.Files.Id == request.Id).Record;
             return request.SparesRead && ReadersOf(request.Id).Any()
                 ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
-                : DropAsync(request.Id, "was deleted");
+                : DropAsync(request.Id, "snapshot-deleted", "was deleted");
         }
     }
 

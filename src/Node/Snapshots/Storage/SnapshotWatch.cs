@@ -61,7 +61,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     {
         ClusterState state = host.Metadata.State;
         if (quota.Victim is null ||
-            (quota with { Users = [.. quota.Users.Select(user => Ranked(user, state))] }).Victim is not { } victim)
+            (quota with { Users = [.. quota.Users.Select(user => Ranked(user, state))] })
+                .Victim is not { } victim)
         {
             return quota.Pause;
         }
@@ -71,7 +72,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             : $"snapshots took more than their {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room')";
         if (victim.Use != SpaceUse.Cut)
         {
-            await store.DropAsync(victim.Id, $"was dropped: {why}", "snapshot-dropped");
+            await store.DropAsync(victim.Id, "snapshot-dropped", $"was dropped: {why}");
             return TimeSpan.Zero;
         }
 

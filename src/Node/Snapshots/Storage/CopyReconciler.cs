@@ -12,7 +12,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
-internal sealed class CopyKeeper(
+internal sealed class CopyReconciler(
     SnapshotStore store, PeerRpcClient nodes, VolumeServices host, LevelQuery levels)
 {
     // A job waits for a copy until it has failed so often.
@@ -33,11 +33,14 @@ internal sealed class CopyKeeper(
         {
             using var woken = CancellationTokenSource.CreateLinkedTokenSource(ending);
             ClusterState state = host.Metadata.State;
-            Task changed = Task.WhenAny(store.Changed, host.Metadata.ChangedAsync(state.Revision, woken.Token));
-            await changed.WaitAsync(Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, host.Time, ending)
+            Task changed = Task.WhenAny(
+                store.Changed, host.Metadata.ChangedAsync(state.Revision, woken.Token));
+            await changed.WaitAsync(
+                Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, host.Time, ending)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await woken.CancelAsync();
-            await Task.Delay(s_lookPause, host.Time, ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(s_lookPause, host.Time, ending)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -69,11 +72,13 @@ internal sealed class CopyKeeper(
     // Returns whether any work is left.
     private bool Look(ClusterState state, CancellationToken ending)
     {
-        ILookup<string, KeptCopy> own = store.Copies.ToLookup(copy => copy.Key.Volume, StringComparer.Ordinal);
+        ILookup<string, KeptCopy> own =
+            store.Copies.ToLookup(copy => copy.Key.Volume, StringComparer.Ordinal);
         var concerned = state.Volumes.Where(volume => volume.Standing == VolumeStanding.Ready &&
             (volume.StoredSnapshots is not null || own.Contains(volume.Id)))
             .ToDictionary(volume => volume.Id, StringComparer.Ordinal);
-        foreach (var gone in _volumes.Where(one => !concerned.ContainsKey(one.Key) && one.Value.Work.IsCompleted))
+        foreach (var gone in
+            _volumes.Where(one => !concerned.ContainsKey(one.Key) && one.Value.Work.IsCompleted))
         {
             _ = _volumes.TryRemove(gone);
         }
@@ -113,7 +118,8 @@ internal sealed class CopyKeeper(
             KeptCopy[] copies = [.. store.Copies.Where(copy => copy.Key.Volume == id)];
             CopyAction[] steps = [.. StepsOf(state, volume, copies)];
             CopyAction? next = null;
-            foreach (CopyAction step in steps.Where(step => !IsPaused(upkeep, step)).TakeWhile(_ => next is null))
+            foreach (CopyAction step in
+                steps.Where(step => !IsPaused(upkeep, step)).TakeWhile(_ => next is null))
             {
                 next = await IsPossibleAsync(volume, step, upkeep) ? step : null;
             }
@@ -152,7 +158,8 @@ internal sealed class CopyKeeper(
         {
             await (step switch
             {
-                CopyAction.Delete delete => store.DropAsync(KeptOf(delete.Copy).Files.Id, "was deleted"),
+                CopyAction.Delete delete =>
+                    store.DropAsync(KeptOf(delete.Copy).Files.Id, "snapshot-deleted", "was deleted"),
                 CopyAction.Report report => ReportAsync(volume, report.Command, ending),
                 CopyAction.Adopt adopt => AdoptAsync(volume, KeptOf(adopt.Copy), ending),
                 _ => FetchAsync(volume, (CopyAction.Fetch)step, ending),
@@ -187,7 +194,8 @@ internal sealed class CopyKeeper(
             .OfType<SnapshotRecord>().Where(one => one.Copies.Count == 0))
         {
             host.Tell(before.Name, "snapshot-lost",
-                $"snapshot {before.Name}@{lost.Name} is lost: its last copy, on node {store.NodeName}, is gone");
+                $"snapshot {before.Name}@{lost.Name} is lost: its last copy, on node {store.NodeName}, is " +
+                "gone");
         }
     }
 
@@ -213,7 +221,8 @@ internal sealed class CopyKeeper(
         {
             await ExecuteAsync(new RecordSnapshots([new(volume.Id, snapshot)], IsAdoption: true), ending);
             host.Tell(volume.Name, "snapshot-adopted",
-                $"snapshot {volume.Name}@{snapshot.Name} on node {store.NodeName} is recorded in the metadata");
+                $"snapshot {volume.Name}@{snapshot.Name} on node {store.NodeName} is recorded in the " +
+                "metadata");
         }
     }
 
@@ -238,6 +247,7 @@ internal sealed class CopyKeeper(
         // The room in which the last copy did not fit.
         public long? TooFewBytes { get; set; }
 
-        public ConcurrentDictionary<string, (long At, int Count)> Failures { get; } = new(StringComparer.Ordinal);
+        public ConcurrentDictionary<string, (long At, int Count)> Failures { get; } =
+            new(StringComparer.Ordinal);
     }
 }
