@@ -12,9 +12,11 @@ files=$(realpath "$(mktemp -d -p "${DIRECTORY:-/var/tmp}" qublk-bench.XXXXXX)")
 cluster=$(mktemp -d -p /dev/shm qublk-bench.XXXXXX)
 store=$files/store
 mkdir "$store"
-trap 'cluster_end; wait; ! mountpoint -q "$store" || umount --lazy "$store"; rm -rf "$files" "$cluster"' EXIT
+trap 'cluster_end; wait; unmount "$store"/? "$store"; rm -rf "$files" "$cluster"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
+
+unmount() { for path; do ! mountpoint -q "$path" || umount --lazy "$path"; done; }
 
 cluster_address() { echo "127.0.95.$1"; }
 
@@ -30,7 +32,7 @@ run() { "$@" >>"$files/log" 2>&1 || fail "$*"; }
 begin() {
     local i
     for i in 1 2 3; do
-        mkdir -m 700 "$store/$i" "$cluster/$i"
+        install -d -m 700 "$store/$i" "$cluster/$i"
         ln -s "$store/$i" "$cluster/$i/data"
     done
     run cluster_begin

@@ -7,7 +7,8 @@ namespace Ublk.Tests.Vm;
 
 /// <summary>
 /// Three machines with a volume of three replicas lose their power while one of them writes to it: one that
-/// does not have the volume, the one that has it, and all at once.
+/// does not have the volume, the one that has it, and all at once. Then all lose it after a snapshot, during
+/// a rollback, and after one.
 /// </summary>
 [Trait("Kind", "Long")]
 public sealed class ClusterPowerCutTests : IDisposable
@@ -52,7 +53,9 @@ public sealed class ClusterPowerCutTests : IDisposable
                 await CutAllAsync(_machines[Next(holder)]);
             }
 
-            await EndAsync(_machines[holder]);
+            await EndWorkAsync(_machines[holder]);
+            await CutRollbacksAsync(_machines[holder]);
+            await EndAsync();
         }
         catch (Exception failure)
         {
@@ -120,25 +123,54 @@ public sealed class ClusterPowerCutTests : IDisposable
     private async Task CutAllAsync(TestMachine holder)
     {
         await FlushesAsync(FlushesBeforeCut);
-        foreach (TestMachine machine in _machines)
-        {
-            machine.CutPower();
-        }
-
-        await Task.WhenAll(_machines.Select(machine => machine.BootAsync()));
+        await CutAndBootAllAsync();
         await HealthyAsync(holder);
         await CheckAsync(holder, "flushed");
         await WorkAsync(holder);
     }
 
-    private async Task EndAsync(TestMachine holder)
+    private Task CutAndBootAllAsync()
+    {
+        Array.ForEach(_machines, machine => machine.CutPower());
+        return Task.WhenAll(_machines.Select(machine => machine.BootAsync()));
+    }
+
+    private async Task CutRollbacksAsync(TestMachine holder)
+    {
+        const string Sum = "dd if=/dev/ublkb0 bs=1M iflag=direct status=none | sha256sum";
+        string first = await holder.DoAsync(Sum);
+        await holder.DoAsync($"qublk snapshot create {Volume} --name first && " +
+            "dd if=/dev/urandom of=/dev/ublkb0 bs=1M count=48 iflag=fullblock oflag=direct status=none");
+        string second = await holder.DoAsync(Sum);
+        await holder.DoAsync($"qublk snapshot create {Volume} --name second && qublk volume detach {Volume}");
+        foreach ((string words, string wanted) in new[] { ("first --no-wait", first), ("second", second) })
+        {
+            await holder.DoAsync($"qublk snapshot rollback {Volume}@{words} --no-undo --yes");
+            await CutAndBootAllAsync();
+            await UntilAsync(holder, status => status.TryGetProperty("leader", out _) &&
+                !status.GetProperty("volumes")[0].TryGetProperty("restore", out _));
+            await holder.DoAsync($"qublk volume attach {Volume} --ublk --wait");
+            Assert.Equal(wanted, await holder.DoAsync(Sum));
+            await holder.DoAsync($"qublk volume detach {Volume}");
+        }
+
+        Assert.All(
+            await Task.WhenAll(_machines.Select(machine => machine.DoAsync(
+                "for copy in $store/data/replicas/*.snap/*.img; do sha256sum <$copy; done"))),
+            sums => Assert.True(sums.Contains(first) && sums.Contains(second), sums));
+    }
+
+    private async Task EndWorkAsync(TestMachine holder)
     {
         await FlushesAsync(FlushesBeforeCut);
         await File.WriteAllTextAsync($"{Journal}.stop", "");
         await holder.DoAsync($"while pgrep qublk-guest; do sleep 0.1; done; ! grep . {Journal}.output");
         await CheckAsync(holder, "acknowledged");
         await HealthyAsync(holder);
-        await holder.DoAsync($"qublk volume detach {Volume}");
+    }
+
+    private async Task EndAsync()
+    {
         string[] sums = await Task.WhenAll(_machines.Select(machine =>
             machine.DoAsync("sha256sum <$(ls $store/data/replicas/*.img)")));
         Assert.Single(sums.Distinct(StringComparer.Ordinal));

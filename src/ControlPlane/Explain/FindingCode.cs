@@ -311,7 +311,7 @@ internal static partial class FindingCode
 
     // Backups.
 
-    /// <summary>The volume has a backup schedule, but no good backup of the last 36 hours.</summary>
+    /// <summary>The last good backup is older than its schedule allows: 36 hours for a daily one.</summary>
     /// <remarks>Start the node that runs the schedule, or set the schedule again on another node.</remarks>
     public const string BackupOverdue = "backup-overdue";
 

@@ -180,12 +180,13 @@ internal sealed partial class SnapshotHistory
         }
 
         SimulatedNode[] nodes = [.. _world.Nodes.Where(one => !one.IsDestroyed)];
+        Array.ForEach(nodes, node => (node.IsUp, node.IsDiskReadable) = (true, true));
         for (int round = 0, busy = 1; busy > 0; round++)
         {
             Expect(round < 200, "the nodes come to rest");
             busy = nodes.Count(node =>
             {
-                (node.IsUp, node.IsDiskReadable, node.View) = (true, true, _world.State);
+                node.View = _world.State;
                 node.Copies.ForEach(copy => copy.IsNew = false);
                 return _world.Step(node);
             });
