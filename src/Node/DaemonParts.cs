@@ -53,7 +53,7 @@ internal sealed class DaemonParts(
         new RollbackService(operations, snapshots, time).Map(services.Routes);
         new RestoreWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
         context.Rpcs.Map(
-            BackupMover.Probe, (schedule, ended) => BackupMover.CanRunAsync(schedule, time, ended));
+            BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, time, ended));
         new ScheduleService(operations.Cluster, time).Map(services.Routes);
         new FillService(operations, time).Map(services.Routes);
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);

@@ -46,12 +46,15 @@ internal static class BackedUpSettings
         VolumeSpec kept = VolumeFile.Parse(
             "the backup's settings",
             new JsonObject { [VolumeKeys.Volumes] = new JsonArray(json) }.ToJsonString()).Volumes[0];
+
+        // The quorum, and whether it may degrade, suit only the former number of replicas.
         bool isCounted = wanted is not { Replicas: null, Nodes: null };
         return wanted with
         {
             Replicas = isCounted ? wanted.Replicas : kept.Replicas,
             WriteQuorum = wanted.WriteQuorum ?? (isCounted ? null : kept.WriteQuorum),
-            HasChecksums = wanted.HasChecksums ?? kept.HasChecksums, Settings = kept.Settings,
+            HasChecksums = wanted.HasChecksums ?? kept.HasChecksums,
+            Settings = isCounted ? kept.Settings with { Degrade = wanted.Settings.Degrade } : kept.Settings,
             Labels = wanted.Labels.UnionBy(kept.Labels, label => label.Key, StringComparer.Ordinal)
                 .ToDictionary(StringComparer.Ordinal),
         };

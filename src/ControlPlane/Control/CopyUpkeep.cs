@@ -28,6 +28,11 @@ internal abstract record CopyAction
 /// <param name="state">It must have been read before the copies.</param>
 internal sealed class CopyUpkeep(ClusterState state, VolumeRecord volume, uint node, LocalCopy[] copies)
 {
+    private readonly HashSet<(uint, string)> _held =
+        [.. copies.Select(copy => (copy.Replica, copy.Snapshot))];
+    private readonly Dictionary<string, SnapshotRecord> _records =
+        volume.AllSnapshots.ToDictionary(one => one.Id, StringComparer.Ordinal);
+
     /// <summary>
     /// Whether the node knows all copies beside a replica; not if their disk cannot be read.
     /// </summary>
@@ -61,11 +66,9 @@ internal sealed class CopyUpkeep(ClusterState state, VolumeRecord volume, uint n
         where !Has(replica.Id, snapshot) && snapshot.TakersOf(state, volume).Contains(replica)
         select new CopyAction.Fetch(snapshot, replica.Id);
 
-    private SnapshotRecord? RecordOf(LocalCopy copy) =>
-        volume.AllSnapshots.FirstOrDefault(one => one.Id == copy.Snapshot);
+    private SnapshotRecord? RecordOf(LocalCopy copy) => _records.GetValueOrDefault(copy.Snapshot);
 
-    private bool Has(uint replica, SnapshotRecord snapshot) =>
-        Array.Exists(copies, copy => copy.Replica == replica && copy.Snapshot == snapshot.Id);
+    private bool Has(uint replica, SnapshotRecord snapshot) => _held.Contains((replica, snapshot.Id));
 
     private string[] IdsOf(Func<SnapshotRecord, bool> isChosen) =>
         [.. volume.AllSnapshots.Where(isChosen).Select(one => one.Id)];

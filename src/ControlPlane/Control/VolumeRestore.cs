@@ -6,6 +6,8 @@ namespace Ublk.ControlPlane.Control;
 /// <summary>A volume that only a restore uses. A request that fails throws.</summary>
 internal interface IRestoredVolume
 {
+    int BlockBytes { get; }
+
     /// <summary>False if the range cannot be read, as a corrupt block cannot.</summary>
     Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer);
 
@@ -78,6 +80,8 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
 
     private async Task RestoreAsync(long offsetBytes, int length, CancellationToken ended)
     {
+        // A snapshot with smaller blocks may end within one of the volume's.
+        length += (volume.BlockBytes - (length % volume.BlockBytes)) % volume.BlockBytes;
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(2 * length);
         Memory<byte> wanted = lent.Memory[..length], found = lent.Memory.Slice(length, length);
         int inside = (int)Math.Clamp(snapshot.SizeBytes - offsetBytes, 0, length);

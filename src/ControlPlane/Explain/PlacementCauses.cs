@@ -22,7 +22,7 @@ internal static class PlacementCauses
     private static IEnumerable<Finding> Misplaced(VolumeSituation s) =>
         from replica in s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? [] : s.Replicas
         let wanted = s.Facts.Record.Policies.Class
-        where replica.Disk is { } disk && (disk.IsDraining || (wanted ?? disk.Class) != disk.Class)
+        where replica.Disk is { } disk && (disk.IsDraining || !DiskRecord.Suits(disk.Class, wanted))
         select Findings.Of(FindingCode.Misplaced, Severity.Note,
             $"replica {replica.Id} of volume {s.Volume} should leave {replica.Disk!.Title()}, which " +
             (replica.Disk.IsDraining ? "is being drained. " : $"is not of class {wanted}. ") +

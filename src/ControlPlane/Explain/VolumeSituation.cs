@@ -191,7 +191,7 @@ internal sealed class VolumeSituation
 
     private bool MayGet(DiskView disk) =>
         disk is { Problem: null, IsDraining: false } &&
-        (Facts.Record.Policies.Class ?? disk.Class) == disk.Class;
+        DiskRecord.Suits(disk.Class, Facts.Record.Policies.Class);
 
     // Asked for each node of the cluster, so it allocates nothing.
     private bool HasReplicaOn(string node)

@@ -1,3 +1,5 @@
+using Ublk.Replication.Primary;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>A planned move of a replica to another disk.</summary>
@@ -77,7 +79,7 @@ internal static class Balance
 
     private static bool IsPossible(
         ClusterState state, VolumeRecord volume, ReplicaRecord replica, NodeCapacity to) =>
-        (volume.Policies.Class ?? to.Class) == to.Class && !replica.IsOn(to.Node, to.Disk) &&
+        DiskRecord.Suits(to.Class, volume.Policies.Class) && !replica.IsOn(to.Node, to.Disk) &&
         volume.Replicas.All(one => one == replica || one.Node != to.Node) &&
         Placement.KeepsDomains(state, volume, replica, to.Node) &&
         (to.Node == replica.Node || !volume.IsFollowedBy(replica));

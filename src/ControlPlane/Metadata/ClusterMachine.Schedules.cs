@@ -96,12 +96,17 @@ internal static partial class ClusterMachine
 
         // The command that makes a backup knows its repository, but not the schedule that has begun it.
         BackupHistory known = volume.Backups ?? new BackupHistory();
-        BackupHistory own = record.Schedule is not null && record.Work == BackupWork.Run ? known
-            : known.After(record.Work, result, volume.BackupSchedule);
-        VolumeRecord next = volume.ByBackupSchedule(state)
+        VolumeRecord[] named = [.. volume.ByBackupSchedule(state)
             .Where(one => one.BackupSchedule is { Name: { } name } schedule && (name == record.Schedule ||
-                (record.Work == BackupWork.Backup && schedule.Repository == result.Repository)))
-            .Aggregate(own == known ? volume : volume with { Backups = own }, (changed, one) => WithHistory(
+                (record.Work == BackupWork.Backup && schedule.Repository == result.Repository)))];
+
+        // A named schedule's successes must not hide that the volume's own one fails.
+        bool isForeign = (record.Schedule is not null && record.Work == BackupWork.Run) ||
+            (named.Length > 0 &&
+                (volume.BackupSchedule?.Repository ?? result.Repository) != result.Repository);
+        BackupHistory own = isForeign ? known : known.After(record.Work, result, volume.BackupSchedule);
+        VolumeRecord next = named.Aggregate(
+            own == known ? volume : volume with { Backups = own }, (changed, one) => WithHistory(
                 changed, one.BackupSchedule!.Name!,
                 (one.Backups ?? new()).After(record.Work, result, one.BackupSchedule)));
         return ReferenceEquals(next, volume) ? Change.Nothing : To(state, next);

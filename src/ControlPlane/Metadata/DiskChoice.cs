@@ -21,8 +21,8 @@ internal sealed class DiskChoice(
 
     /// <summary>Whether a replica lies on a disk that is not of its volume's class.</summary>
     public static bool HasWrongClass(ClusterState state, VolumeRecord volume, ReplicaRecord replica) =>
-        volume.Policies.Class is { } wanted && state.Node(replica.Node)?.Disk(replica.Disk) is { } disk &&
-        disk.Class != wanted;
+        state.Node(replica.Node)?.Disk(replica.Disk) is { } disk &&
+        !DiskRecord.Suits(disk.Class, volume.Policies.Class);
 
     /// <summary>Whether there is nothing to choose, so that the node need not be asked.</summary>
     public static bool IsPlain(ClusterState state, uint node, string? diskClass) =>
@@ -60,7 +60,7 @@ internal sealed class DiskChoice(
 
     private NodeCapacity BestOf(NodeCapacity[] disks)
     {
-        NodeCapacity[] ofClass = Array.FindAll(disks, disk => diskClass is null || disk.Class == diskClass);
+        NodeCapacity[] ofClass = Array.FindAll(disks, disk => DiskRecord.Suits(disk.Class, diskClass));
         NodeCapacity[] fit = Array.FindAll(
             ofClass, disk => disk.Obstacle is null && disk.LeftBytes(state.Overcommit) >= sizeBytes);
         return ofClass.Length == 0 ? disks[0] with { Refusal = $"has no disk of class {diskClass}" }

@@ -27,6 +27,9 @@ internal sealed record DiskRecord(string Name, string? Path)
     /// <summary>A disk's name as a replica stores it, so that older programs know the first.</summary>
     public static string? ToStore(string? name) => name == FirstName ? null : name;
 
+    /// <summary>Whether a disk's class is the one that a volume wants; null wants any.</summary>
+    public static bool Suits(string? diskClass, string? wanted) => wanted is null || diskClass == wanted;
+
     public static string? ProblemOfClass(string? name) => name is null ? null
         : name is "any" or "none" ? $"'{name}' cannot be the name of a class"
         : ClusterRules.ProblemOfName(name);

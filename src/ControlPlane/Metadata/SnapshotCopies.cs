@@ -43,7 +43,7 @@ internal static class SnapshotCopies
     public static string? ProblemOfLeaving(
         ClusterState state, uint node, Func<VolumeRecord, CopyPlace, bool> isAsked) =>
         state.Volumes.SelectMany(volume => volume.Snapshots
-            .Where(one => !one.IsScheduled && one.CopiesIn(state).Any() &&
+            .Where(one => one.CopiesIn(state).Any() &&
                 one.CopiesIn(state).All(place => place.Node == node && isAsked(volume, place)))
             .Select(one => $"{volume.Name}@{one.Name}")).ToArray() is [var first, .. var others]
         ? $"node {state.Node(node)?.Name} has the last copy of snapshot {first}" +

@@ -19,25 +19,11 @@ internal sealed class CatchUpWatch(ClusterAccess cluster, JobRegistry jobs, Time
     private bool HasTurn => jobs.CatchUps.Count() < cluster.Node.Control.Options.MaxRebuilds;
 
     /// <summary>Runs until it is cancelled.</summary>
-    public async Task RunAsync(CancellationToken ending)
-    {
-        using var timer = new PeriodicTimer(s_round, time);
-        while (await timer.WaitForNextTickAsync(ending))
-        {
-            try
-            {
-                _round++;
-                await LookAsync(ending);
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                // The replica stays visible as stale, and the next round tries again.
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken ending) => Rounds.RepeatAsync(LookAsync, s_round, time, ending);
 
     private async Task LookAsync(CancellationToken ending)
     {
+        _round++;
         VolumeRecord[] unused = !cluster.Metadata.IsLeader ? [] :
         [
             .. cluster.Metadata.State.Volumes.Where(volume => !DrillVolume.Is(volume) && volume is

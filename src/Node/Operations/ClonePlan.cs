@@ -10,6 +10,11 @@ namespace Ublk.Node.Operations;
 internal sealed record ClonePlan(
     RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
 {
+    /// <summary>
+    /// Whether its source has checksums. Shared blocks are not read, so only these protect it.
+    /// </summary>
+    public bool HasChecksums { get; init; }
+
     /// <summary>Null if the request is not for a clone.</summary>
     /// <exception cref="CommandException">The snapshot cannot be cloned so.</exception>
     public static async Task<ClonePlan?> OfAsync(
@@ -37,7 +42,7 @@ internal sealed record ClonePlan(
                join copy in found.Copies on CopyPlace.Of(replica) equals copy.Place
                where copy.Stored.Record.Method == SnapshotMethod.Reflink
                select (replica, copy.Stored.DataBytes),
-        ]);
+        ]) { HasChecksums = found.Volume.HasChecksums };
     }
 
     /// <summary>What a replica on a disk would share; null if it cannot.</summary>

@@ -147,6 +147,7 @@ internal sealed class DiskService(
         {
             var there = state.Volumes.SelectMany(volume => volume.Replicas.Where(one => one.IsOn(id, name))
                 .Select(one => new ReplicaName(volume.Id, one.Id))).ToHashSet();
+            SnapshotInventory.GuardLeftCopies(state, id);
             await SnapshotInventory.GuardAsync(cluster, id, there.Contains, cancellationToken);
         }
 
@@ -164,6 +165,8 @@ internal sealed class DiskService(
 
     private async Task RemoveAsync(string node, string name, CancellationToken cancellationToken)
     {
+        ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
+        SnapshotInventory.GuardLeftCopies(state, NodeIn(state, node).Id);
         await cluster.UpdateNodeAsync(
             node, now => new SetDisks(now.Id, now.Version, [.. now.Disks.Except([DiskIn(now, name)])]),
             cancellationToken);

@@ -110,10 +110,9 @@ internal sealed class NodeService(
                 "back or replace it, then repeat the command");
         }
 
-        if (view is { IsReachable: true, Replicas: 0 } &&
-            SnapshotCopies.ProblemOfLeaving(observed.State, record.Id, (_, _) => true) is { } problem)
+        if (view.IsReachable)
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+            SnapshotInventory.GuardLeftCopies(observed.State, record.Id);
         }
 
         await cluster.StandAsync(node, NodeStanding.Removed, cancellationToken);

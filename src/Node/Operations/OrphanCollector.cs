@@ -45,21 +45,8 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
     }
 
     /// <summary>Removes this node's orphans when they are old enough, until it is cancelled.</summary>
-    public async Task RunAsync(TimeSpan life, CancellationToken ending)
-    {
-        using var timer = new PeriodicTimer(life < s_period ? life : s_period, time);
-        while (await timer.WaitForNextTickAsync(ending))
-        {
-            try
-            {
-                await SweepAsync(life, ending);
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                // The orphans stay visible in the status, and the next sweep tries again.
-            }
-        }
-    }
+    public Task RunAsync(TimeSpan life, CancellationToken ending) =>
+        Rounds.RepeatAsync(ended => SweepAsync(life, ended), life < s_period ? life : s_period, time, ending);
 
     private static ReplicaName? NameOf(string image) =>
         Path.GetFileNameWithoutExtension(image).Split('-') is [var volume, var number] &&

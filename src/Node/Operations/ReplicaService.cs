@@ -123,6 +123,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         if (!request.DropSnapshots)
         {
             ClusterState now = await cluster.Metadata.ReadAsync(cancellationToken);
+            SnapshotInventory.GuardLeftCopies(now, NodeIn(now, node).Id);
             await SnapshotInventory.GuardAsync(
                 cluster, NodeIn(now, node).Id, _ => true, cancellationToken);
         }

@@ -101,6 +101,17 @@ internal sealed record SnapshotInventory(
             [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)], volume);
     }
 
+    /// <summary>Refuses to give up a node's disks while a replica has left a last copy there.</summary>
+    public static void GuardLeftCopies(ClusterState state, uint node)
+    {
+        if (SnapshotCopies.ProblemOfLeaving(
+            state, node,
+            (volume, place) => volume.Replicas.All(one => one.Id != place.Replica)) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+        }
+    }
+
     /// <summary>
     /// Refuses to remove replicas that have unrecorded snapshots. A node that does not answer stops nothing:
     /// its replicas must be replaceable, and their files stay as orphans.

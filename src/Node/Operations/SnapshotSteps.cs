@@ -14,14 +14,20 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
     public async Task<string> RestoreAsync()
     {
         VolumeRecord volume = await target.ReadAsync();
-        string result = $"it has the contents of snapshot {volume.Restore?.Title}" +
-            (volume.Restore?.Undo is { } undo
-                ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}" : "");
-        for (bool isLate = true; ; volume = await target.ReadAsync(), isLate = false)
+        RestoreRecord? first = volume.Restore;
+        for (; ; volume = await target.ReadAsync())
         {
             if (volume.Restore is not { } restore)
             {
-                return isLate ? "it has the contents of its snapshot" : result;
+                return first is null ? "it has the contents of its snapshot"
+                    : $"it has the contents of snapshot {first.Title}" + (first.Undo is null ? ""
+                        : $"; to undo that: qublk snapshot rollback {volume.Name}@{first.Undo}");
+            }
+
+            if (restore.Source != first!.Source)
+            {
+                throw new CommandException(
+                    ExitCode.Busy, $"a rollback to snapshot {restore.Title} has taken this one's place");
             }
 
             if (restore.Problem is { } problem)

@@ -33,21 +33,7 @@ internal sealed class UpkeepWatch(
         jobs.All.Where(job => job.Title.StartsWith(JobRecord.UpkeepTitle, StringComparison.Ordinal));
 
     /// <summary>Runs until it is cancelled.</summary>
-    public async Task RunAsync(CancellationToken ending)
-    {
-        using var timer = new PeriodicTimer(s_round, time);
-        while (await timer.WaitForNextTickAsync(ending))
-        {
-            try
-            {
-                await LookAsync(ending);
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                // 'volume explain' still shows what is left to do, and the next round tries again.
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken ending) => Rounds.RepeatAsync(LookAsync, s_round, time, ending);
 
     private static bool IsScrub(JobRecord job) => job.Steps is [{ Kind: JobStepKind.Scrub }, ..];
 

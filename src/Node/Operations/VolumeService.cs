@@ -130,7 +130,7 @@ internal sealed class VolumeService(
         return new CreateVolume(
             request.Name, id, request.SizeBytes, request.BlockBytes, quorum, [.. nodes.Select(ReplicaOn)])
         {
-            HasChecksums = request.HasChecksums,
+            HasChecksums = request.HasChecksums || clone is { HasChecksums: true },
             Acknowledges = request.Acknowledges,
             OnQuorumLoss = request.OnQuorumLoss,
             Failover = request.Failover,

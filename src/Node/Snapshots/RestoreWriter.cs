@@ -59,7 +59,8 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         {
             await using var snapshot = new ReplicatedImage(cluster.Node.Rpcs, cluster.Node.Services, source);
             using var target = new Target(
-                served, () => cluster.Metadata.State.VolumeWithId(volume.Id)?.Restore?.Id == id);
+                served, volume.BlockBytes,
+                () => cluster.Metadata.State.VolumeWithId(volume.Id)?.Restore?.Id == id);
             own.Restore = new VolumeRestore(snapshot, target);
             await own.Restore.RunAsync(await RangesAsync(served, volume, own.Restore), ending);
         }
@@ -104,10 +105,13 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
     }
 
     // No request is given up while the attachment lasts: it might still be carried out after a later run's.
-    private sealed class Target(ServedVolume served, Func<bool> isWanted) : IRestoredVolume, IDisposable
+    private sealed class Target(ServedVolume served, int blockBytes, Func<bool> isWanted)
+        : IRestoredVolume, IDisposable
     {
         // Far below what a volume takes at once.
         private readonly SemaphoreSlim _slots = new(64);
+
+        public int BlockBytes => blockBytes;
 
         public async Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer) =>
             await SubmitAsync(BlockOperation.Read, new(offsetBytes, buffer.Length), buffer) == BlockStatus.Ok;
@@ -127,8 +131,8 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             if (await SubmitAsync(operation, range, bytes) is not BlockStatus.Ok and var status)
             {
                 throw new CommandException(ExitCode.Failure, served.Loss ??
-                    $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}; see 'qublk " +
-                    $"volume explain {served.Name}'");
+                    $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}; " +
+                    $"see 'qublk volume explain {served.Name}'");
             }
         }
 

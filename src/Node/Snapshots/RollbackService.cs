@@ -34,6 +34,9 @@ internal sealed class RollbackService(
             throw AttachmentRules.Refusal(refusal);
         }
 
+        // Scheduled snapshots make way for the undo snapshot, unless they are being read.
+        await using var held = await HeldCopies.OpenAsync(_cluster, targets, time, cancellationToken);
+
         // A volume that is half rolled back keeps the snapshot of its first rollback.
         string[] whole =
             [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];

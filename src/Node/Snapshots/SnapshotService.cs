@@ -151,11 +151,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             }
         }
 
-        throw failure ?? (found.ViewIn(cluster.Metadata.State).Copies is [_, ..] copies
-            ? new CommandException(ExitCode.TimedOut,
-                $"snapshot {found.Title} is on no node that answers; it may be on " +
-                string.Join(" or ", copies.Select(copy => copy.Node)))
-            : new CommandException(ExitCode.NotFound, SnapshotCopies.Lost(found.Title)));
+        throw failure ?? found.Unreadable(cluster.Metadata.State);
     }
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(

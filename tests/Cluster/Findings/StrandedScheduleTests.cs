@@ -44,7 +44,8 @@ public sealed class StrandedScheduleTests
             Assert.DoesNotContain(
                 "backup-node-away", (await gamma.DoAsync("volume", "explain", "db")).Output);
 
-            await gamma.UntilLoggedAsync("backup-done");
+            await Wait.UntilAsync(
+                () => Task.FromResult(gamma.ReadLog().Split("backup-done").Length > 2), () => "no backup");
             Directory.Move(repository, hidden);
             Assert.Contains(
                 "the backups of volume db end when node gamma",

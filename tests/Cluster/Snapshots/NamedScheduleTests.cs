@@ -44,7 +44,7 @@ public sealed class NamedScheduleTests
                 (2, true, "gold", 500),
                 (same.GetProperty("replicas").GetArrayLength(), same.GetProperty("hasChecksums").GetBoolean(),
                     same.GetProperty("labels").GetProperty("tier").GetString(),
-                    same.GetProperty("limits").GetProperty("iops").GetInt32()));
+                    same.GetProperty("limitIops").GetInt32()));
             JsonElement plain =
                 (await alpha.DoAsync(["volume", "create", "plain", "--no-settings", .. restore])).Json;
             Assert.False(plain.GetProperty("hasChecksums").GetBoolean());

@@ -1,5 +1,6 @@
 using Ublk.Cli;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Drills.History;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
@@ -202,23 +203,38 @@ public sealed class RollbackTests
     }
 
     [Fact]
-    public Task ARollbackWaitsForTheOnlyCopy() => SnapshotCluster.RunAsync("ext4", async db =>
+    public Task ARollbackWaitsForItsQuorumButNotForItsSource() => SnapshotCluster.RunAsync("ext4", async db =>
     {
         (TestNode alpha, TestNode gamma) = (db.Alpha, db.Nodes[2]);
         _ = await alpha.TakeAsync(Of("db", "single") with { Copies = 1, Node = "gamma" });
-        byte[] then = [.. db.Present];
+        _ = await db.ChangeAndTakeAsync("first");
+        _ = await db.ChangeAndTakeAsync("second");
         await db.ChangeAsync();
+        await alpha.DoAsync("volume", "set", "db", "--quorum", "3", "--wait");
         await alpha.DoAsync("volume", "detach", "db");
         await gamma.KillAsync();
         await TestCluster.UntilAsync(
             alpha, status => status.Member("leader")?.GetString() is "alpha" or "beta", "is led");
-        await alpha.DoAsync("snapshot", "rollback", "db@single", "--yes", "--no-wait");
+        string[] rollback = ["snapshot", "rollback", "--yes", "--no-undo"];
+        (await alpha.AskAsync([.. rollback, "db@single"])).Refused(8, "on no node that answers");
+        Task<Outcome> replaced = alpha.AskAsync([.. rollback, "db@first"]);
         _ = await alpha.TellsAsync("db", "restoring");
-        (await alpha.AskAsync("snapshot", "delete", "db@single", "--yes")).Refused(6, "wait for that job");
+        (await alpha.AskAsync("snapshot", "delete", "db@first", "--yes")).Refused(6, "wait for that job");
+        await alpha.DoAsync([.. rollback, "db@second", "--no-wait"]);
+        (await replaced).Refused(6, "db@second has taken this one's place");
         await gamma.StartAsync();
         await Wait.UntilAsync(
             async () => (await alpha.AskAsync("volume", "attach", "db", "--nbd")).Code == 0,
             () => "the rollback does not end");
-        AreSame(then, await alpha.BytesAsync("db"));
+        AreSame(db.Taken["second"], await alpha.BytesAsync("db"));
+
+        // The last block of this clone is only in part that of its source.
+        await alpha.ServeAsync(
+            new VolumeRequest { Name = "odd", SizeBytes = Mebibyte + 512, BlockBytes = 512 });
+        using NbdClient client = await NbdClient.ConnectAsync(alpha.SocketOf("odd"), "odd", default);
+        Assert.Equal(0u, await client.WriteAsync(Mebibyte, db.Present.AsMemory(Mebibyte, 512), isFua: true));
+        _ = await alpha.TakeAsync(Of("odd", "end"));
+        await alpha.DoAsync("volume", "create", "even", "--from", "odd@end", "--block-size", "4096");
+        AreSame([.. await alpha.BytesAsync("odd"), .. new byte[4096 - 512]], await alpha.BytesAsync("even"));
     });
 }

@@ -84,6 +84,8 @@ internal sealed class SimulatedVolume(Random random, Action beforeRequest) : IRe
         _flushed =
             [.. _words = [.. _words.Select((word, block) => random.Next(2) == 0 ? word : _flushed[block])]];
 
+    public int BlockBytes => 4096;
+
     public async Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer)
     {
         beforeRequest();

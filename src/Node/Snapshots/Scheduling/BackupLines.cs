@@ -24,8 +24,9 @@ internal static class BackupLines
             .. Option("--keep-yearly", keep.Yearly > 0 ? $"{keep.Yearly}" : null), "--yes",
         ];
 
-    /// <summary>Opens the repository, and lists the backups of a name that no volume can have.</summary>
-    public static string[] Probe(BackupScheduleRecord schedule) => Verb("list", "0", schedule);
+    /// <summary>Looks for a backup; without one, lists those of a name that no volume can have.</summary>
+    public static string[] Probe(BackupScheduleRecord schedule, string? backup) =>
+        backup is null ? Verb("list", "0", schedule) : [.. Verb("verify", backup, schedule), "--quick"];
 
     /// <summary>Restores the volume's newest backup on trial.</summary>
     /// <param name="scratch">The directory for the image.</param>

@@ -7,6 +7,11 @@ using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 
+/// <param name="Backup">
+/// One that the schedule has made, which tells its repository from another at the same path; null for none.
+/// </param>
+internal sealed record BackupProbe(BackupScheduleRecord Schedule, string? Backup);
+
 /// <summary>
 /// Gives a backup schedule whose node is lost or leaving to another node that can reach its repository. Only
 /// the metadata leader runs it.
@@ -19,18 +24,19 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
     private Dictionary<(string? Owner, BackupScheduleRecord Schedule), long?> _offered = [];
 
     /// <summary>Asks whether a node has what a schedule needs.</summary>
-    public static Rpc<BackupScheduleRecord, bool> Probe { get; } =
-        new("v1/backups/probe", SnapshotJson.Default.BackupScheduleRecord, SnapshotJson.Default.Boolean)
+    public static Rpc<BackupProbe, bool> Probe { get; } =
+        new("v1/backups/probe", SnapshotJson.Default.BackupProbe, SnapshotJson.Default.Boolean)
         {
             Limit = TimeSpan.FromMinutes(1),
         };
 
     public static async Task<bool> CanRunAsync(
-        BackupScheduleRecord schedule, TimeProvider time, CancellationToken ended) =>
-        ScheduleRules.ProblemOf(schedule) is null &&
+        BackupProbe probe, TimeProvider time, CancellationToken ended) =>
+        probe.Schedule is var schedule && ScheduleRules.ProblemOf(schedule) is null &&
+        probe.Backup is not ['-', ..] &&
         ((string?[])[schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile, schedule.Trial?.CheckProgram])
             .All(path => path is null || File.Exists(path)) &&
-        await ChildCommand.RunAsync(BackupLines.Probe(schedule), time, ended) is null;
+        await ChildCommand.RunAsync(BackupLines.Probe(schedule, probe.Backup), time, ended) is null;
 
     public async Task LookAsync(CancellationToken ending)
     {
@@ -65,11 +71,16 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
     private async Task<NodeRecord?> NextNodeAsync(
         ClusterState state, BackupScheduleRecord schedule, CancellationToken ending)
     {
+        string? last = state.Volumes.SelectMany(volume => volume.ByBackupSchedule(state))
+            .Where(one => one.BackupSchedule is { } its &&
+                (its.Name, its.Node) == (schedule.Name, schedule.Node))
+            .Select(one => one.Backups?.LastGood).Where(good => good?.Repository == schedule.Repository)
+            .MaxBy(good => good!.AtMs)?.Id;
         foreach (NodeRecord other in state.Nodes.Where(one => one.TakesData && Stays(one)))
         {
             try
             {
-                if (await node.Rpcs.AskAsync(other, Probe, schedule, ending))
+                if (await node.Rpcs.AskAsync(other, Probe, new(schedule, last), ending))
                 {
                     return other;
                 }

@@ -38,7 +38,7 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
             .Where(one => one.Record.Digest is not null).OrderByDescending(one => one.Record.TakenAt))
         {
             (bool isSound, bool wasDamaged) = await VerifyAsync(copy, verified);
-            verified = isSound ? copy : verified;
+            (verified, copy.IsDamaged) = (isSound ? copy : verified, !isSound);
             if (store.Copies.Contains(copy))
             {
                 count++;

@@ -34,6 +34,9 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     /// <exception cref="IOException">A file is missing or damaged.</exception>
     public SavedImage Open() => SavedImage.Open(files.Image, files.Versions);
 
+    /// <summary>Whether the last scrub of this process could not repair it.</summary>
+    public bool IsDamaged { get; set; }
+
     /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>
     public async Task<SavedImage?> TryOpenSoundAsync()
     {
@@ -41,7 +44,7 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
         try
         {
             image = Open();
-            if (Record.Digest is not null && image.Digest() == Record.Digest)
+            if (!IsDamaged && Record.Digest is not null && image.Digest() == Record.Digest)
             {
                 return image;
             }

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
@@ -201,7 +202,7 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
 [JsonSerializable(typeof(PeerCopyScrubRequest))]
 [JsonSerializable(typeof(CopyScrubReport))]
 [JsonSerializable(typeof(double))]
-[JsonSerializable(typeof(BackupScheduleRecord))]
+[JsonSerializable(typeof(BackupProbe))]
 [JsonSerializable(typeof(RangePage))]
 [JsonSerializable(typeof(SnapshotStoreReport))]
 internal sealed partial class SnapshotJson : JsonSerializerContext;

@@ -137,7 +137,7 @@ internal sealed partial class SnapshotStore(
             }
         }));
 
-    /// <summary>Deletes all snapshots of a closed replica; none if a manual one needs its copy.</summary>
+    /// <summary>Deletes all snapshots of a closed replica; none if one of them needs its copy.</summary>
     /// <returns>The snapshots for whose sake all stay; empty if all are gone.</returns>
     public async Task<IReadOnlyList<CopyRecord>> RemoveAllAsync(
         ReplicaName replica, string image, bool sparesManual)
@@ -146,7 +146,7 @@ internal sealed partial class SnapshotStore(
         _folders.RequireRead(image);
         ClusterState state = host.Metadata.State;
         CopyRecord[] Spared() => [.. Copies.Where(one => sparesManual && one.Record.Replica == replica &&
-            !one.Record.IsScheduled &&
+            (!one.Record.IsScheduled || state.Snapshot(one.Key) is not null) &&
             SnapshotCopies.IsStillNeeded(state, state.VolumeWithId(replica.Volume), one.Key.Snapshot))
             .Select(one => one.Record)];
         Task leases;

@@ -59,10 +59,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
     private async Task<TimeSpan> WatchAsync(SnapshotQuota quota)
     {
-        ClusterState state = host.Metadata.State;
-        if (quota.Victim is null ||
-            (quota with { Users = [.. quota.Users.Select(user => Ranked(user, state))] })
-                .Victim is not { } victim)
+        if (quota.Victim is null || (quota with { Users = Ranked(quota.Users) }).Victim is not { } victim)
         {
             return quota.Pause;
         }
@@ -101,13 +98,19 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     }
 
     // Asks the metadata, which takes too long for each look. A restore needs its source and its undo.
-    private SpaceUser Ranked(SpaceUser user, ClusterState state) =>
-        Array.Find(store.Copies, one => one.Files.Id == user.Id) is not { Key: var key } copy ||
-            state.Snapshot(key) is not { } snapshot ? user
-        : state.Volumes.Any(volume => volume.Restore is { } restore &&
-            (restore.Source == key || (volume.Id == key.Volume && restore.Undo == snapshot.Name)))
-        ? user with { Use = SpaceUse.ManualAndRead }
-        : user.Use == SpaceUse.Manual &&
-            snapshot.IsSurplus(state, state.VolumeWithId(key.Volume)!, copy.Record.Replica.Replica)
-        ? user with { Use = SpaceUse.Surplus } : user;
+    private SpaceUser[] Ranked(IEnumerable<SpaceUser> users)
+    {
+        ClusterState state = host.Metadata.State;
+        var copies = store.Copies.ToDictionary(copy => copy.Files.Id, StringComparer.Ordinal);
+        var known = state.Volumes.SelectMany(volume => volume.Snapshots, (volume, one) => (volume, one))
+            .ToDictionary(pair => new SnapshotKey(pair.volume.Id, pair.one.Id));
+        var sources = state.Volumes.Select(volume => volume.Restore?.Source).ToHashSet();
+        return [.. users.Select(user => user with { Use = UseOf(user) })];
+
+        SpaceUse UseOf(SpaceUser user) => !copies.TryGetValue(user.Id, out KeptCopy? copy) ||
+                known.GetValueOrDefault(copy.Key) is not ({ } volume, { } snapshot) ? user.Use
+            : sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ? SpaceUse.ManualAndRead
+            : user.Use == SpaceUse.Manual && snapshot.IsSurplus(state, volume, copy.Record.Replica.Replica)
+            ? SpaceUse.Surplus : user.Use;
+    }
 }
