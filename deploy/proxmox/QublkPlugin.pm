@@ -6,6 +6,7 @@ package PVE::Storage::Custom::QublkPlugin;
 use strict;
 use warnings;
 
+use Digest::SHA qw(sha256_hex);
 use JSON::PP qw(decode_json);
 use List::Util qw(any first max min sum0);
 
@@ -21,6 +22,7 @@ use constant {
     RELEASE_LIMIT_SECONDS => 10,
     RECONNECT_SECONDS => 600,
     DEFAULT_REPLICAS => 3,
+    BASE_SNAPSHOT => '__base__', # A user's snapshot begins with a letter.
 };
 
 # The keys of a guest's configuration that name the disks which it uses.
@@ -88,7 +90,9 @@ my sub attempt {
         noerr => 1,
     );
     return (0, $output ? decode_json(trusted($output)) : undef) if $code == 0;
-    chomp(my $message = eval { decode_json($error)->{message} } // $error);
+    # A job that has failed is an answer, whose last step says why.
+    my $message = eval { decode_json($error)->{message} } // eval { decode_json($output)->{step} } // $error;
+    chomp($message);
     return ($code, $message || 'the command does not run; install the package qublk');
 }
 
@@ -104,14 +108,44 @@ my sub cluster {
     return $cluster;
 }
 
+# QEMU reads a snapshot through its view: a clone that Proxmox VE does not see.
 my sub volume_name {
-    my ($storeid, $volname) = @_;
-    return "$storeid.$volname";
+    my ($storeid, $volname, $snapname) = @_;
+    return "$storeid.$volname" if !$snapname;
+    return "$storeid.view-" . substr(sha256_hex($snapname), 0, 10) . ".$volname";
+}
+
+# qublk's names have no capitals and no '_'. A number whose bits say where they were keeps all names apart,
+# and lets the longest fit, which has 40 characters.
+my sub snapshot_name {
+    my ($snapname) = @_;
+    my $places = 0;
+    $places |= 1 << $-[0] while $snapname =~ /[A-Z_]/g;
+    return 'pve-' . ($snapname =~ tr/A-Z_/a-z-/r) . ($places ? sprintf('.%x', $places) : '');
+}
+
+my sub snapshot_of {
+    my ($storeid, $volname, $snapname) = @_;
+    return volume_name($storeid, $volname) . '@' . snapshot_name($snapname);
 }
 
 my sub find_volume {
     my ($cluster, $name) = @_;
     return first { $_->{name} eq $name } $cluster->{volumes}->@*;
+}
+
+# The cluster, once it no longer copies to that volume, or from that snapshot.
+my sub cluster_after_copies {
+    my ($name) = @_;
+    for (my $is_told = 0; ; sleep(1)) {
+        my $cluster = cluster();
+        my $busy = first {
+            $_->{restore} && !$_->{restore}->{problem} && $_->{standing} ne 'deleting'
+                && ($_->{name} eq $name || $_->{restore}->{snapshot} eq $name)
+        } $cluster->{volumes}->@* or return $cluster;
+        print "qublk: waiting until volume $busy->{name} has the contents of $busy->{restore}->{snapshot}\n"
+            if !$is_told++;
+    }
 }
 
 # The nodes on which a volume can be used: none, one, or two during a migration.
@@ -142,7 +176,31 @@ my sub guest_of {
 
 my sub frontend_of { return $_[0]->{'qublk-frontend'} // 'ublk'; }
 
-my sub refuse_snapshot { die "qublk: this storage has no snapshots in Proxmox VE; use qublk snapshot\n" if $_[0]; }
+my sub create_volume {
+    my ($scfg, $name, @options) = @_;
+    push @options, '--replicas', $scfg->{'qublk-replicas'} if $scfg->{'qublk-replicas'};
+    push @options, '--class', $scfg->{'qublk-class'} if $scfg->{'qublk-class'};
+    qublk('volume', 'create', $name, '--allow-degraded', @options);
+    return;
+}
+
+# Refused while the volume is in use. A deletion that only waits for a node counts as done.
+my sub delete_volume {
+    my ($volume) = @_;
+    qublk('volume', 'detach', $volume->{name}) if holders_of($volume) && !$volume->{restore};
+    my ($code, $answer) = attempt('volume', 'delete', $volume->{name}, '--yes', '--if-exists');
+    my $left = $code && find_volume(cluster(), $volume->{name});
+    die "qublk: $answer\n" if $left && $left->{standing} ne 'deleting';
+    return;
+}
+
+my sub delete_view {
+    my ($cluster, $name) = @_;
+    my $view = find_volume($cluster, $name) or return;
+    qublk('volume', 'detach', $name, '--force', '--yes') if any { !answers($cluster, $_) } holders_of($view);
+    delete_volume($view);
+    return;
+}
 
 # --- The storage ---
 
@@ -174,16 +232,15 @@ sub status {
 
 sub parse_volname {
     my ($class, $volname) = @_;
-    my ($name, $vmid) = $volname =~ /\A(vm-(\d+)-[a-z0-9][a-z0-9.-]*)\z/
+    my ($name, $kind, $vmid) = $volname =~ /\A((vm|base)-(\d+)-[a-z0-9][a-z0-9.-]*)\z/
         or die "qublk: '$volname' is not vm-VMID-NAME in lowercase letters, digits, '-' and '.'\n";
-    return ('images', $name, $vmid, undef, undef, undef, 'raw');
+    return ('images', $name, $vmid, undef, undef, $kind eq 'base', 'raw');
 }
 
 sub path {
     my ($class, $scfg, $volname, $storeid, $snapname) = @_;
-    refuse_snapshot($snapname);
     my ($vtype, $name, $vmid) = $class->parse_volname($volname);
-    my $volume = volume_name($storeid, $name);
+    my $volume = volume_name($storeid, $name, $snapname);
     my $path = frontend_of($scfg) eq 'ublk'
         ? run_directory() . "/devices/$volume"
         : "nbd+unix:///$volume?socket=" . socket_of($volume);
@@ -195,7 +252,7 @@ sub qemu_blockdev_options {
     my ($class, $scfg, $storeid, $volname, $machine_version, $options) = @_;
     my $path = $class->path($scfg, $volname, $storeid, $options->{'snapshot-name'});
     return { driver => 'host_device', filename => $path } if frontend_of($scfg) eq 'ublk';
-    my $volume = volume_name($storeid, $volname);
+    my $volume = volume_name($storeid, $volname, $options->{'snapshot-name'});
     return {
         driver => 'nbd',
         server => { type => 'unix', path => socket_of($volume) },
@@ -219,7 +276,7 @@ sub list_images {
     my @images;
     for my $volume (cluster()->{volumes}->@*) {
         next if $volume->{standing} eq 'deleting';
-        my ($volname, $owner) = $volume->{name} =~ /\A\Q$storeid\E\.(vm-(\d+)-.+)\z/ or next;
+        my ($volname, $owner) = $volume->{name} =~ /\A\Q$storeid\E\.((?:vm|base)-(\d+)-.+)\z/ or next;
         my $volid = "$storeid:$volname";
         next if $vollist ? !any { $_ eq $volid } @$vollist : defined($vmid) && $owner != $vmid;
         push @images, { volid => $volid, vmid => $owner, format => 'raw', size => $volume->{sizeBytes} };
@@ -228,39 +285,43 @@ sub list_images {
 }
 
 # The name of a disk that is being deleted is still taken, although list_images hides that disk.
-sub find_free_diskname {
-    my ($class, $storeid, $scfg, $vmid) = @_;
+my sub free_name {
+    my ($storeid, $stem) = @_;
     my $cluster = cluster();
     my $number = 0;
-    $number++ while find_volume($cluster, volume_name($storeid, "vm-$vmid-disk-$number"));
-    return "vm-$vmid-disk-$number";
+    $number++ while any { find_volume($cluster, volume_name($storeid, "$_-$stem-$number")) } qw(vm base);
+    return "vm-$stem-$number";
+}
+
+sub find_free_diskname {
+    my ($class, $storeid, $scfg, $vmid) = @_;
+    return free_name($storeid, "$vmid-disk");
 }
 
 sub alloc_image {
     my ($class, $storeid, $scfg, $vmid, $format, $name, $kibibytes) = @_;
     die "qublk: disks are raw, not $format\n" if $format ne 'raw';
     $name ||= $class->find_free_diskname($storeid, $scfg, $vmid, $format);
-    die "qublk: the name '$name' must begin with vm-$vmid-\n" if ($class->parse_volname($name))[2] != $vmid;
-    my @replicas = $scfg->{'qublk-replicas'} ? ('--replicas', $scfg->{'qublk-replicas'}) : ();
-    my @class = $scfg->{'qublk-class'} ? ('--class', $scfg->{'qublk-class'}) : ();
+    die "qublk: the name '$name' must begin with vm-$vmid-\n" if $name !~ /\Avm-$vmid-/;
+    # The name for a guest's RAM ends in that of its snapshot, which may not fit. Proxmox VE takes the answer.
+    $name = free_name($storeid, "$vmid-state") if $name =~ /\Avm-$vmid-state-/;
+    $class->parse_volname($name);
     # Guests see sectors of 512 bytes.
-    qublk('volume', 'create', volume_name($storeid, $name), '--size', int($kibibytes * 1024),
-        '--block-size', 512, '--allow-degraded', @replicas, @class);
+    create_volume($scfg, volume_name($storeid, $name), '--size', int($kibibytes * 1024), '--block-size', 512);
     return $name;
 }
 
 sub free_image {
     my ($class, $storeid, $scfg, $volname) = @_;
-    my $name = volume_name($storeid, $volname);
     my $cluster = cluster();
-    my $volume = find_volume($cluster, $name) or return;
+    my $volume = find_volume($cluster, volume_name($storeid, $volname)) or return;
     # A restore frees the old disks first. Without that node, it might then get no new ones.
-    if (my $silent = first { !answers($cluster, $_) } map { $_->{node} } $volume->{replicas}->@*) {
-        die "qublk: the disk $storeid:$volname stays, because node $silent has a replica and does not "
-            . "answer\n";
-    }
-    qublk('volume', 'detach', $name) if holders_of($volume); # Refused while it is in use.
-    qublk('volume', 'delete', $name, '--yes');
+    my $silent = first { !answers($cluster, $_) } map { $_->{node} } $volume->{replicas}->@*;
+    die "qublk: the disk $storeid:$volname stays, because node $silent has a replica and does not answer\n"
+        if $silent && $volname !~ /\Avm-\d+-state-/;
+    my $view = qr/\A\Q$storeid\E\.view-[0-9a-f]+\.\Q$volname\E\z/;
+    delete_view($cluster, $_) for grep { /$view/ } map { $_->{name} } $cluster->{volumes}->@*;
+    delete_volume($volume);
     return;
 }
 
@@ -272,7 +333,7 @@ sub volume_size_info {
 
 sub volume_resize {
     my ($class, $scfg, $storeid, $volname, $bytes, $running, $snapname) = @_;
-    refuse_snapshot($snapname);
+    die "qublk: a snapshot cannot be resized\n" if $snapname;
     die "qublk: QEMU cannot grow an NBD disk that it uses; shut the guest down first\n"
         if $running && frontend_of($scfg) eq 'nbd';
     my $volume = qublk('volume', 'resize', volume_name($storeid, $volname), $bytes);
@@ -286,14 +347,11 @@ sub volume_resize {
 
 sub volume_has_feature {
     my ($class, $scfg, $feature, $storeid, $volname, $snapname) = @_;
-    return !$snapname && (any { $_ eq $feature } qw(copy sparseinit rename)) ? 1 : undef;
+    my @features = $snapname ? qw(clone copy)
+        : ($class->parse_volname($volname))[5] ? qw(clone copy sparseinit)
+        : qw(snapshot template copy sparseinit rename);
+    return (any { $_ eq $feature } @features) ? 1 : undef;
 }
-
-sub volume_snapshot { refuse_snapshot(1); }
-sub volume_snapshot_rollback { refuse_snapshot(1); }
-sub volume_snapshot_delete { refuse_snapshot(1); }
-sub create_base { die "qublk: disks cannot be the base of linked clones; make full clones\n"; }
-sub clone_image { return create_base(); }
 
 # Proxmox VE gives a disk to another guest in this way.
 sub rename_volume {
@@ -304,6 +362,81 @@ sub rename_volume {
     qublk('volume', 'detach', $name);    # Refused while it is in use.
     qublk('volume', 'rename', $name, volume_name($storeid, $renamed));
     return "$storeid:$renamed";
+}
+
+# --- Snapshots, templates and clones ---
+
+sub volume_snapshot {
+    my ($class, $scfg, $storeid, $volname, $snapname) = @_;
+    my $name = volume_name($storeid, $volname);
+    # A view outlives a snapshot that was deleted with qublk, and must not pass for this one.
+    delete_view(cluster_after_copies($name), volume_name($storeid, $volname, $snapname));
+    qublk('snapshot', 'create', $name, '--name', snapshot_name($snapname));
+    return;
+}
+
+sub volume_snapshot_delete {
+    my ($class, $scfg, $storeid, $volname, $snapname) = @_;
+    my $snapshot = snapshot_of($storeid, $volname, $snapname);
+    delete_view(cluster_after_copies($snapshot), volume_name($storeid, $volname, $snapname));
+    qublk('snapshot', 'delete', $snapshot, '--yes', '--if-exists');
+    return;
+}
+
+# Proxmox VE asks for every disk before it stops the guest. Newer snapshots are no obstacle.
+sub volume_rollback_is_possible {
+    my ($class, $scfg, $storeid, $volname, $snapname) = @_;
+    my $snapshot = snapshot_of($storeid, $volname, $snapname);
+    die "qublk: no node that answers has the snapshot $snapshot; see: qublk snapshot show $snapshot\n"
+        if !any { defined($_->{ownBytes}) } (qublk('snapshot', 'show', $snapshot)->{copies} // [])->@*;
+    return 1;
+}
+
+sub volume_snapshot_rollback {
+    my ($class, $scfg, $storeid, $volname, $snapname) = @_;
+    my $name = volume_name($storeid, $volname);
+    my $volume = find_volume(cluster_after_copies($name), $name);
+    # A stopped guest's disk may still be active, on any host. It leaves that one as it would for a start.
+    if ($volume && holders_of($volume) && !$volume->{restore}) {
+        $class->activate_volume($storeid, $scfg, $volname);
+        $class->deactivate_volume($storeid, $scfg, $volname);
+    }
+    # Proxmox VE would neither show an undo snapshot nor ever delete it.
+    qublk('snapshot', 'rollback', snapshot_of($storeid, $volname, $snapname), '--yes', '--no-undo');
+    return;
+}
+
+# Proxmox VE ends create_base and clone_image after 60 s, and without reflinks a snapshot may take longer. So
+# a template's disk gets its snapshot at its first activation, which precedes every clone and has no limit.
+my sub provide_base_snapshot {
+    qublk('snapshot', 'create', volume_name(@_), '--name', snapshot_name(BASE_SNAPSHOT), '--if-not-exists');
+    return;
+}
+
+sub create_base {
+    my ($class, $storeid, $scfg, $volname) = @_;
+    my $base = $volname =~ s/\Avm-/base-/r;
+    die "qublk: $storeid:$volname is a template's disk already\n" if $base eq $volname;
+    $class->rename_volume($scfg, $storeid, $volname, undef, $base);
+    return $base;
+}
+
+# A clone does not depend on its origin, so its name does not mention it.
+sub clone_image {
+    my ($class, $scfg, $storeid, $volname, $vmid, $snapname) = @_;
+    my @size;
+    if (!$snapname) {
+        die "qublk: $storeid:$volname is not a template's disk; clone a snapshot, or make a full clone\n"
+            if !($class->parse_volname($volname))[5];
+        provide_base_snapshot($storeid, $volname);
+        # The disk may have grown since its snapshot.
+        @size = ('--size', scalar($class->volume_size_info($scfg, $storeid, $volname)));
+    }
+    my $clone = $class->find_free_diskname($storeid, $scfg, $vmid);
+    # Because of those 60 s, it is the clone's activation that waits for a copy.
+    create_volume($scfg, volume_name($storeid, $clone),
+        '--from', snapshot_of($storeid, $volname, $snapname || BASE_SNAPSHOT), @size, '--no-wait');
+    return $clone;
 }
 
 # --- Disks follow their guests ---
@@ -323,9 +456,9 @@ my sub whereabouts {
 # The commands that make a volume usable on this node. qublk refuses to take it from a node that uses it,
 # unless it is forced; that is done only for a guest of this host, to a node that does not answer.
 my sub activation {
-    my ($cluster, $volume, $frontend, $whereabouts) = @_;
+    my ($cluster, $volume, $whereabouts, @options) = @_;
     my ($name, $here) = ($volume->{name}, $cluster->{node});
-    my @attach = ('volume', 'attach', $name, "--$frontend");
+    my @attach = ('volume', 'attach', $name, @options);
     my @others = grep { $_ ne $here } holders_of($volume);
     return \@attach if !@others;
     return ['volume', 'share', $name, $here] if $whereabouts eq 'arriving';
@@ -346,33 +479,42 @@ my sub activation {
 
 sub activate_volume {
     my ($class, $storeid, $scfg, $volname, $snapname) = @_;
-    refuse_snapshot($snapname);
-    my $vmid = ($class->parse_volname($volname))[2];
-    my $cluster = cluster();
-    my $volume = find_volume($cluster, volume_name($storeid, $volname))
-        or die "qublk: there is no disk $storeid:$volname\n";
-    qublk(@$_) for activation($cluster, $volume, frontend_of($scfg), whereabouts("$storeid:$volname", $vmid));
+    my ($vmid, $is_base) = ($class->parse_volname($volname))[2, 5];
+    my $name = volume_name($storeid, $volname, $snapname);
+    if ($snapname) {
+        create_volume($scfg, $name, '--from', snapshot_of($storeid, $volname, $snapname), '--if-not-exists');
+    } elsif ($is_base) {
+        provide_base_snapshot($storeid, $volname);
+    }
+    my $cluster = cluster_after_copies($name);
+    my $volume = find_volume($cluster, $name) or die "qublk: there is no disk $storeid:$volname\n";
+    # Any host may have what nobody writes to.
+    my ($whereabouts, @options) =
+        $snapname || $is_base ? ('here', '--read-only') : whereabouts("$storeid:$volname", $vmid);
+    qublk(@$_) for activation($cluster, $volume, $whereabouts, @options, '--' . frontend_of($scfg));
     return 1;
 }
 
 # After a migration this runs on the source; after a failed one, on the destination.
 sub deactivate_volume {
     my ($class, $storeid, $scfg, $volname, $snapname) = @_;
-    return 1 if $snapname;
-    my $name = volume_name($storeid, $volname);
+    my $name = volume_name($storeid, $volname, $snapname);
 
     # Proxmox VE does not always wait for QEMU's exit, and the other host may deactivate at the same time.
     my $limit = time() + RELEASE_LIMIT_SECONDS;
     while (1) {
         my $cluster = cluster();
         my $volume = find_volume($cluster, $name);
-        return 1 if !$volume || !any { $_ eq $cluster->{node} } holders_of($volume);
+        # While the cluster copies to a volume, the attachment is that job's.
+        return 1 if !$volume || $volume->{restore} || !any { $_ eq $cluster->{node} } holders_of($volume);
         my ($code, $answer) =
             attempt('volume', $volume->{sharing} ? ('unshare', $name, $cluster->{node}) : ('detach', $name));
-        return 1 if $code == 0;
+        last if $code == 0;
         die "qublk: $answer\n" if $code != BUSY || time() > $limit;
         sleep(1);
     }
+    delete_view(cluster(), $name) if $snapname;
+    return 1;
 }
 
 1;

@@ -52,15 +52,10 @@ public sealed class HypervisorTests : IDisposable
     }
 
     [Fact]
-    public async Task TheProxmoxPluginMakesDisksFollowTheirGuest()
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync();
-        await cluster.GuardAsync(() => RunAsync(
-        [
-            "perl", "-T", Path.Combine(s_scripts, "proxmox.t"), "nbd",
-            .. cluster.Nodes.Select(node => node.Run), $"{cluster.Beta.ProcessId}",
-        ]));
-    }
+    public Task TheProxmoxPluginMakesDisksFollowTheirGuest() => ProxmoxAsync("guests");
+
+    [Fact]
+    public Task TheProxmoxPluginRollsBackAndClonesDisks() => ProxmoxAsync("snapshots");
 
     [Fact]
     public async Task ProxmoxGrowsACloudImageToATebibyte()
@@ -167,6 +162,16 @@ public sealed class HypervisorTests : IDisposable
     public void Dispose() => Directory.Delete(_work, recursive: true);
 
     private static string DirectoryOf(TestNode node) => Path.GetDirectoryName(node.Run)!;
+
+    private async Task ProxmoxAsync(string half)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(() => RunAsync(
+        [
+            "perl", "-T", Path.Combine(s_scripts, "proxmox.t"), "nbd",
+            .. cluster.Nodes.Select(node => node.Run), $"{cluster.Beta.ProcessId}", half,
+        ]));
+    }
 
     private Task<string> PythonAsync(string script, IEnumerable<string> nodes) =>
         RunAsync(["/usr/bin/python3", "-B", Path.Combine(s_scripts, script), "nbd", _work, .. nodes]);

@@ -1,16 +1,20 @@
 # Calls the storage plugin as Proxmox VE does, against the running daemons alpha, beta and gamma. Kills beta.
-# Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA, with qublk on the PATH.
+# Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA [guests|snapshots],
+# with qublk on the PATH. The last word leaves out the other half.
 use strict;
 use warnings;
 
 use File::Basename;
+use File::Temp;
 use IPC::Open2;
 use JSON::PP;
+use POSIX ();
 use Test::More;
 
-my ($directory, $frontend, $victim, %run);
-($directory, $ENV{PATH}, $frontend, @run{qw(alpha beta gamma)}, $victim) =
+my ($directory, $frontend, $victim, $half, %run);
+($directory, $ENV{PATH}, $frontend, @run{qw(alpha beta gamma)}, $victim, $half) =
     map { /(.*)/ } dirname(__FILE__), $ENV{PATH}, @ARGV;
+$half //= 'both';
 delete @ENV{qw(IFS CDPATH ENV BASH_ENV)};
 unshift @INC, $directory, "$directory/../../../deploy/proxmox";
 require ProxmoxStandIn;
@@ -63,6 +67,118 @@ sub start_qemu {
     };
 }
 
+sub features {
+    my @disk = @_;
+    return join(' ', grep { $plugin->volume_has_feature($storage, $_, 'fast', @disk) }
+        qw(snapshot clone template copy sparseinit rename replicate));
+}
+
+sub volumes { return [sort map { $_->{name} } ask_gamma('volume list')->@*]; }
+sub snapshots_of { return [sort map { $_->{name} } ask_gamma("snapshot list fast.$_[0]")->{snapshots}->@*]; }
+
+# Like Proxmox VE, these two activate a disk and leave it active.
+sub path_on {
+    my ($host, $volname, $snapname) = @_;
+    on($host)->activate_volume('fast', $storage, $volname, $snapname);
+    return scalar($plugin->path($storage, $volname, 'fast', $snapname));
+}
+
+sub fill {
+    my ($path, $byte, $mebibyte) = @_;
+    return system(qw(qemu-io --format raw --cache none -c), "write -q -P $byte ${mebibyte}M 1M", $path) == 0;
+}
+
+# Compares the whole disk with one byte for each of its mebibytes.
+sub holds {
+    my ($path, $bytes, $what) = @_;
+    my $copy = File::Temp->new;
+    system(qw(qemu-img convert -f raw -O raw), $path, "$copy") == 0 or die "qemu-img cannot read $path";
+    local $/;
+    ok(readline($copy) eq join('', map { chr($_) x (1 << 20) } @$bytes), $what);
+}
+
+subtest 'snapshots' => sub {
+    local %ProxmoxStandIn::guests = map { $_ => { node => 'alpha' } } 200, 201;
+    my $own = on('alpha')->alloc_image('fast', $storage, 200, 'raw', undef, 2048);
+    my @own = ($storage, 'fast', $own);
+    my $longest = 'Z_' x 20;
+    my $path = path_on('alpha', $own);
+    for my $step ([1, 'a-b'], [2, 'A_b'], [3, $longest]) {
+        fill($path, $step->[0], 0);
+        $plugin->volume_snapshot(@own, $step->[1]);
+    }
+    fill($path, 4, 1);
+    my $all = ['pve-a-b', 'pve-a-b.3', 'pve-' . 'z-' x 20 . '.ffffffffff'];
+    is_deeply(snapshots_of($own), $all, 'their names stay apart');
+    is(features($own, 'A_b'), 'clone copy');
+    refused(sub { on('alpha')->volume_rollback_is_possible(@own, 'a_B') }, qr/pve-a-b\.6/);
+    ok($plugin->volume_rollback_is_possible(@own, 'a-b'), 'newer snapshots are no obstacle');
+
+    $plugin->volume_snapshot_rollback(@own, 'a-b');
+    holds(path_on('alpha', $own), [1, 0], 'a disk that was left active is rolled back');
+    $plugin->volume_resize(@own, 3 << 20, 0);
+    fill(path_on('alpha', $own), 5, 2);
+    refused(sub { on('gamma')->volume_snapshot_rollback(@own, 'A_b') }, qr/does not belong to this host/);
+    $ProxmoxStandIn::guests{200}->{node} = 'gamma';
+    $plugin->volume_snapshot_rollback(@own, 'A_b');
+    holds(path_on('gamma', $own), [2, 0, 0], 'and forward, on another host; it keeps its size');
+    is_deeply(snapshots_of($own), $all, 'a rollback neither adds nor removes snapshots');
+
+    holds(path_on('gamma', $own, $longest), [3, 0], 'a full clone reads a snapshot');
+    $plugin->deactivate_volume('fast', $storage, $own, $longest);
+    is_deeply(volumes(), ["fast.$own"], 'its view goes when it is deactivated');
+    holds(path_on('gamma', $own, 'a-b'), [1, 0], 'another snapshot');
+    is_deeply(listed('fast', 200), ["fast:$own"], 'a view is hidden');
+    ask_gamma("snapshot delete fast.$own\@pve-a-b --yes");
+    $plugin->volume_snapshot(@own, 'a-b');
+    holds(path_on('gamma', $own, 'a-b'), [2, 0, 0], 'a snapshot that has the name of an earlier one');
+
+    refused(sub { $plugin->clone_image(@own, 201) }, qr/not a template's disk/);
+    my $clone = $plugin->clone_image(@own, 201, $longest);
+    $plugin->volume_snapshot_delete(@own, $_) for $longest, 'a-b', 'a-b';
+    is_deeply(snapshots_of($own), ['pve-a-b.3'], 'deleted');
+    is_deeply(volumes(), ["fast.$own", "fast.$clone"], 'with their views');
+    path_on('gamma', $own, 'A_b');
+    $plugin->free_image('fast', $storage, $own);
+    holds(path_on('alpha', $clone), [3, 0], 'a linked clone outlives its snapshot and its origin');
+    $plugin->free_image('fast', $storage, $clone);
+    is_deeply(volumes(), [], 'nothing is left');
+} if $half ne 'guests';
+
+subtest 'a template' => sub {
+    local %ProxmoxStandIn::guests = map { $_ => { node => 'alpha' } } 300 .. 303;
+    my $own = on('alpha')->alloc_image('fast', $storage, 300, 'raw', undef, 1024);
+    fill(path_on('alpha', $own), 7, 0);
+    my $base = $plugin->create_base('fast', $storage, $own);
+    my @base = ($storage, 'fast', $base);
+    is_deeply(listed('fast', 300), ['fast:base-300-disk-0']);
+    is(features($base), 'clone copy sparseinit');
+    is($plugin->find_free_diskname('fast', $storage, 300), 'vm-300-disk-1', 'its number stays taken');
+
+    # Proxmox VE lets the clones of a template begin together.
+    my @children = map { fork() || POSIX::_exit(eval { path_on('alpha', $base) } ? 0 : warn($@)) } 1, 2;
+    is(waitpid($_, 0) && $?, 0, 'activated at the same time') for @children;
+    holds(path_on('gamma', $base), [7], 'a full clone reads it, on any host');
+    ok(ask_gamma("volume show fast.$base")->{attachment}->{requested}->{isReadOnly}, 'it is read-only');
+
+    my $first = on('alpha')->clone_image(@base, 301);
+    fill(path_on('alpha', $first), 8, 0);
+    $plugin->volume_resize(@base, 2 << 20, 0);
+    $plugin->free_image('fast', $storage, $plugin->clone_image(@base, 303));
+    my $second = $plugin->clone_image(@base, 302);
+    $plugin->deactivate_volume('fast', $storage, $second);
+    holds(path_on('alpha', $second), [7, 0], 'a linked clone has the size and the bytes of the template');
+    $plugin->free_image('fast', $storage, $base);
+    holds(path_on('alpha', $first), [8], 'and then its own');
+    $plugin->free_image('fast', $storage, $_) for $first, $second;
+    is_deeply(volumes(), [], 'nothing is left');
+} if $half ne 'guests';
+
+if ($half eq 'snapshots') {
+    done_testing();
+    exit;
+}
+
 subtest 'the storage' => sub {
     for my $versions ([10, 10], [15, 15], [16, 15]) {
         local $ProxmoxStandIn::api = $versions->[0];
@@ -92,8 +208,7 @@ subtest 'disks' => sub {
 
     $plugin->volume_resize($storage, 'fast', $disk, 16 << 20, 0);
     is_deeply([$plugin->volume_size_info($storage, 'fast', $disk)], [16 << 20, 'raw', 16 << 20, undef]);
-    is_deeply([grep { $plugin->volume_has_feature($storage, $_, 'fast', $disk) }
-        qw(snapshot clone template copy sparseinit rename)], [qw(copy sparseinit rename)]);
+    is(features($disk), 'snapshot template copy sparseinit rename');
     is($plugin->rename_volume($storage, 'fast', 'vm-100-disk-1', 102), 'fast:vm-102-disk-0');
     is_deeply(listed('fast', 102), ['fast:vm-102-disk-0'], 'a disk is given to another guest');
     $plugin->free_image('fast', $storage, $_) for qw(vm-102-disk-0 vm-101-cloudinit vm-101-cloudinit);
@@ -125,7 +240,7 @@ subtest 'a disk that is named after another guest' => sub {
     $plugin->free_image('fast', $storage, $foreign);
 };
 
-my $qemu;
+my ($qemu, $ram);
 
 subtest 'a guest starts' => sub {
     guest_on('gamma');
@@ -147,11 +262,21 @@ subtest 'a guest starts' => sub {
     }
 };
 
+subtest 'it gets a snapshot with its RAM' => sub {
+    $ram = on('alpha')->alloc_image('fast', $storage, 100, 'raw', 'vm-100-state-' . 'Z_' x 20, 1024);
+    is($ram, 'vm-100-state-0');
+    fill(path_on('alpha', $ram), 9, 0);
+    $plugin->volume_snapshot($storage, 'fast', $disk, 'Running');
+    $plugin->deactivate_volume('fast', $storage, $ram);
+    path_on('alpha', $disk, 'Running');
+};
+
 subtest 'other hosts cannot take its disk' => sub {
     refused(sub { activate('beta') }, qr/does not belong to this host/);
     refused(sub { on('beta')->free_image('fast', $storage, $disk) }, $in_use);
     guest_on('beta');
     refused(sub { activate('beta') }, $in_use);
+    refused(sub { on('beta')->volume_snapshot_rollback($storage, 'fast', $disk, 'Running') }, $in_use);
     deactivate('beta');
     held_by('alpha', 'it stays');
     $qemu->('read -P 1 0 4k');
@@ -200,6 +325,21 @@ subtest 'its host dies in the next migration, and HA starts it on a third' => su
     $qemu->();
     deactivate('gamma');
     held_by('', 'a guest that stops leaves its disk detached');
+};
+
+subtest 'a rollback while a node is down' => sub {
+    my @snapshot = ($storage, 'fast', $disk, 'Running');
+    ok(on('gamma')->volume_rollback_is_possible(@snapshot));
+    $plugin->volume_snapshot_rollback(@snapshot);
+    holds(path_on('gamma', $ram), [9], 'the RAM');
+    activate('gamma');
+    $qemu = start_qemu('gamma');
+    $qemu->('read -P 1 0 4k');
+    $qemu->();
+    $plugin->volume_snapshot_delete(@snapshot);
+    $plugin->free_image('fast', $storage, $ram);
+    is_deeply(snapshots_of($disk), [], 'the snapshot is deleted');
+    is_deeply(listed('fast'), ["fast:$disk", 'fast:vm-100-disk-1'], 'and so is the RAM');
 };
 
 subtest 'a restore while a node is down' => sub {
