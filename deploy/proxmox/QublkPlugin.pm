@@ -409,8 +409,14 @@ sub volume_snapshot_rollback {
 # Proxmox VE ends create_base and clone_image after 60 s, and without reflinks a snapshot may take longer. So
 # a template's disk gets its snapshot at its first activation, which precedes every clone and has no limit.
 my sub provide_base_snapshot {
-    qublk('snapshot', 'create', volume_name(@_), '--name', snapshot_name(BASE_SNAPSHOT), '--if-not-exists');
-    return;
+    my @create = ('snapshot', 'create', volume_name(@_), '--name', snapshot_name(BASE_SNAPSHOT));
+    while (1) {
+        my ($code, $answer) = attempt(@create, '--if-not-exists');
+        return if $code == 0;
+        # Clones may begin together. A command that was killed gives the name up by itself.
+        die "qublk: $answer\n" if $code != BUSY || $answer !~ /is being taken/;
+        sleep(1);
+    }
 }
 
 sub create_base {
