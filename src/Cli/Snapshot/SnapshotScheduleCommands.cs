@@ -1,6 +1,5 @@
 using System.CommandLine;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Cli.Snapshot;
 

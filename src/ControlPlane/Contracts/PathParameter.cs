@@ -1,5 +1,3 @@
-using Ublk.Wire.Ids;
-
 namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>A part of an <see cref="Endpoint"/>'s path.</summary>

@@ -1,6 +1,5 @@
 using Ublk.Common;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Contracts;
 

@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Explain;
 

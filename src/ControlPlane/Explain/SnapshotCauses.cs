@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.Primary;
 
 namespace Ublk.ControlPlane.Explain;
 

@@ -1,5 +1,3 @@
-using Ublk.Replication.Primary;
-
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>A planned move of a replica to another disk.</summary>

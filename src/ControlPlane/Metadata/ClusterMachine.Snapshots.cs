@@ -1,6 +1,3 @@
-using Ublk.Replication.Primary;
-using Ublk.Wire.Ids;
-
 namespace Ublk.ControlPlane.Metadata;
 
 /// <content>Commands for snapshots, their copies, and the volumes that get their bytes.</content>
@@ -46,8 +43,10 @@ internal static partial class ClusterMachine
         report is not { Held: not null, Gone: not null } ? Change.Not(CommandStatus.Invalid, "invalid report")
         : FindById(state, report.Owner, out VolumeRecord volume) ??
         WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
-            report.Gone.Contains(one.Id) ? one with { Copies = [.. one.Copies.Except([report.Place])] }
-            : report.Held.Contains(one.Id) ? one with { Copies = [.. one.Copies.Union([report.Place])] }
+            report.Gone.Contains(one.Id, StringComparer.Ordinal)
+                ? one with { Copies = [.. one.Copies.Except([report.Place])] }
+            : report.Held.Contains(one.Id, StringComparer.Ordinal)
+                ? one with { Copies = [.. one.Copies.Union([report.Place])] }
             : one));
 
     // A replica may be making a copy just now, so each one must confirm the deletion.

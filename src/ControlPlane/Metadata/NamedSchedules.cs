@@ -16,7 +16,7 @@ internal sealed record ScheduleRecord(string Name, IReadOnlyList<string> Volumes
 
     public bool Is(string name, bool isOfBackups) => Name == name && Backups is not null == isOfBackups;
 
-    public bool AppliesTo(VolumeRecord volume) => Volumes.Contains(volume.Id) ||
+    public bool AppliesTo(VolumeRecord volume) => Volumes.Contains(volume.Id, StringComparer.Ordinal) ||
         (Selector is not null && !DrillVolume.Is(volume) &&
             LabelSelector.Matches(Selector, volume.Policies.Labels));
 }

@@ -28,10 +28,10 @@ internal static class Periods
     /// <param name="later">How many periods later.</param>
     public static DateTimeOffset StartOf(this Period period, DateTimeOffset time, int later = 0)
     {
-        (DateTime now, DateTime day) = (time.UtcDateTime, time.UtcDateTime.Date);
+        var day = new DateTimeOffset(time.UtcDateTime.Date, TimeSpan.Zero);
         return period switch
         {
-            Period.Hour => day.AddHours(now.Hour + later),
+            Period.Hour => day.AddHours(time.UtcDateTime.Hour + later),
             Period.Day => day.AddDays(later),
             Period.Week => day.AddDays((7 * later) - (((int)day.DayOfWeek + 6) % 7)),
             Period.Month => day.AddDays(1 - day.Day).AddMonths(later),

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Metadata;
 

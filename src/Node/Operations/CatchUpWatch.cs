@@ -1,4 +1,3 @@
-using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;

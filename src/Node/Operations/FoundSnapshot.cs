@@ -2,7 +2,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Operations;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;

@@ -33,7 +33,8 @@ internal sealed class HeldCopies : IAsyncDisposable
 
         async Task<HoldFacts> HoldAsync(FoundCopy copy)
         {
-            HoldFacts hold = await cluster.Node.Rpcs.AskAsync(copy.Node, SnapshotRpcs.Open, copy.Stored.Id, ended);
+            HoldFacts hold = await cluster.Node.Rpcs.AskAsync(
+                copy.Node, SnapshotRpcs.Open, copy.Stored.Id, ended);
             lock (held._holding)
             {
                 held._holding.Add(RenewAsync(copy, hold, held._ending.Token));

@@ -10,7 +10,6 @@ using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Snapshots;
 

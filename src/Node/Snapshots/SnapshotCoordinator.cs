@@ -4,9 +4,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 using static Ublk.Node.Snapshots.Requests;
 
 namespace Ublk.Node.Snapshots;

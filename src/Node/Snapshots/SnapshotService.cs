@@ -5,7 +5,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
-using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Snapshots;
 

@@ -1,7 +1,5 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
-using Ublk.Replication.Store;
-using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 

@@ -1,5 +1,3 @@
-using Ublk.Uring;
-
 namespace Ublk.Replication.Runtime;
 
 /// <content>The replica's cuts, which end with it.</content>

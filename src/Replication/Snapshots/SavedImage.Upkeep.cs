@@ -1,8 +1,6 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
-using Ublk.Wire.Ids;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Snapshots;
 

@@ -1,5 +1,4 @@
 using Ublk.Replication.Pacing;
-using Ublk.Replication.Runtime;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;

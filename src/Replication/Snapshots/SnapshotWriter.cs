@@ -1,6 +1,5 @@
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Snapshots;
 

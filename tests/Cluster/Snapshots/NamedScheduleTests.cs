@@ -28,7 +28,8 @@ public sealed class NamedScheduleTests
                 "db", [.. placed, "--label", "tier=gold", "--checksums", "--limit-iops", "500"]);
             await gamma.UntilLoggedAsync("volume db: backup-done");
             await Wait.UntilAsync(
-                async () => await alpha.NamesAsync() is [var only] && only.StartsWith("db@auto-"),
+                async () => await alpha.NamesAsync() is [var only] &&
+                    only.StartsWith("db@auto-", StringComparison.Ordinal),
                 () => "the labelled volume alone has no snapshot");
 
             await alpha.DoAsync("node", "drain", "gamma");

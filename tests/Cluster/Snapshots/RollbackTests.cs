@@ -1,6 +1,5 @@
 using Ublk.Cli;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Drills.History;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;

@@ -1,6 +1,5 @@
 using Ublk.Cli;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Drills.History;
 using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;

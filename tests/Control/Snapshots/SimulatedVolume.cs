@@ -1,8 +1,6 @@
 using System.Runtime.InteropServices;
 using Ublk.ControlPlane.Control;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Control.Snapshots;
 
@@ -32,7 +30,7 @@ internal sealed record Contents(ulong[] Words, ulong[]? Versions, ulong Sequence
     }
 
     public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
-        Task.FromResult(Ranges(block => Words[block] != 0));
+        Task.FromResult<IReadOnlyList<ByteRange>>(Ranges(block => Words[block] != 0));
 
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
@@ -40,7 +38,7 @@ internal sealed record Contents(ulong[] Words, ulong[]? Versions, ulong Sequence
 
     public ValueTask DisposeAsync() => default;
 
-    private IReadOnlyList<ByteRange> Ranges(Func<int, bool> isChosen) => DataRanges.Union(
+    private List<ByteRange> Ranges(Func<int, bool> isChosen) => DataRanges.Union(
         Enumerable.Range(0, Words.Length).Where(isChosen)
             .Select(block => new ByteRange(block * Block, Block)), []);
 }

@@ -1,9 +1,6 @@
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Control.Snapshots;
 

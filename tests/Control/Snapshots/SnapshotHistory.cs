@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Metadata;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Control.Snapshots;
 

@@ -1,7 +1,5 @@
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.Primary;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Tests.Control.Snapshots;
 

@@ -35,5 +35,6 @@ public sealed class ScheduleScopeTests
     public void ASelectorWantsAllOfItsTerms(string selector, bool? matches) => Assert.Equal(
         matches,
         LabelSelector.ProblemOf(selector) is not null ? null : LabelSelector.Matches(
-            selector, new Dictionary<string, string> { ["tier"] = "gold", ["site"] = "a" }));
+            selector,
+            new Dictionary<string, string>(StringComparer.Ordinal) { ["tier"] = "gold", ["site"] = "a" }));
 }

@@ -1,5 +1,3 @@
-using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Snapshots;
 using static Ublk.Node.Monitoring.Metrics.MetricKind;
 
 namespace Ublk.Node.Monitoring.Metrics;

@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 

@@ -87,7 +87,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         ClusterState state = await cluster.Metadata.ReadAsync(call.Ended);
         var wanted = new ScheduleRecord(
             name, [.. (request.Volumes ?? []).Select(volume => ClusterAccess.VolumeIn(state, volume).Id)
-                .Distinct()],
+                .Distinct(StringComparer.Ordinal)],
             request.Selector)
         {
             Snapshots = request.Snapshots is { } snapshots ? SnapshotRules.RecordOf(snapshots) : null,

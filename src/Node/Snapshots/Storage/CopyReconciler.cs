@@ -7,7 +7,6 @@ using Ublk.Node.Disks;
 using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Snapshots.Storage;
 

@@ -1,7 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Snapshots.Storage;
 

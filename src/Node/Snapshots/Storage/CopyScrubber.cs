@@ -1,9 +1,7 @@
-using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -12,18 +10,20 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
 {
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(2);
 
-    private readonly ConcurrentDictionary<string, (string Run, Lazy<Task<CopyScrubReport>> Work)> _scrubs =
+    private readonly Dictionary<string, (string Run, Task<CopyScrubReport> Work)> _scrubs =
         new(StringComparer.Ordinal);
 
     public async Task<CopyScrubReport> ContinueAsync(PeerCopyScrubRequest request, CancellationToken ended)
     {
-        (string, Lazy<Task<CopyScrubReport>>) fresh =
-            (request.Run, new(() => Task.Run(() => ScrubAsync(request.Volume), CancellationToken.None)));
-        Task<CopyScrubReport> work = _scrubs.AddOrUpdate(
-            request.Volume, fresh,
-            (_, last) =>
-                last.Run == request.Run || !last.Work.Value.IsCompleted ? last with { Run = request.Run }
-                : fresh).Work.Value;
+        Task<CopyScrubReport> work;
+        lock (_scrubs)
+        {
+            work = _scrubs.TryGetValue(request.Volume, out var last) &&
+                (last.Run == request.Run || !last.Work.IsCompleted)
+                ? last.Work : Task.Run(() => ScrubAsync(request.Volume), CancellationToken.None);
+            _scrubs[request.Volume] = (request.Run, work);
+        }
+
         await ((Task)work).WaitAsync(s_answerLimit, host.Time, ended)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return work.IsCompleted ? await work : new CopyScrubReport(IsDone: false, 0, 0, []);

@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Disks;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Snapshots.Storage;
 

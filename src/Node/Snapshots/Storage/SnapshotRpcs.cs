@@ -2,10 +2,7 @@ using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Scheduling;
-using Ublk.Replication.Primary;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Node.Snapshots.Storage;
 

@@ -5,7 +5,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
-using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
