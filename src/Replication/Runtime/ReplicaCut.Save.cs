@@ -46,6 +46,13 @@ public sealed partial class ReplicaCut
                 await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
 
+            // Versions tell only regions. Until the sync, a block that was put back still seems shared.
+            if (isCloned && hasSums)
+            {
+                writer.Sync();
+                changed = [.. DataRanges.Without(changed!, Predecessor!.GrainsSharedWith(imagePath))];
+            }
+
             writer.ClearSums(hasSums ? changed! : []);
             await this.ReadEachAsync(
                 hasSums && isCloned ? DataRanges.Common(data, changed!) : data,

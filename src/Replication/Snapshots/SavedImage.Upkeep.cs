@@ -55,6 +55,14 @@ public sealed partial class SavedImage
             range => new ByteRange(range.Start, range.End - range.Start))),
     ];
 
+    /// <summary>The whole grains that it shares with a synced file on its disk. Blocks.</summary>
+    internal IEnumerable<ByteRange> GrainsSharedWith(string otherPath) =>
+        from range in FileExtents.Common(_path, otherPath)
+        let start = SnapshotWriter.ClonedOf(range.Start + StoreFormat.GrainBytes - 1)
+        let end = SnapshotWriter.ClonedOf(range.End)
+        where end > start
+        select new ByteRange(start, end - start);
+
     /// <summary>Makes a file share its blocks below a size, which must be whole grains.</summary>
     internal void CloneInto(FileHandle file, long sizeBytes)
     {

@@ -12,7 +12,7 @@ public static class FileExtents
     // struct fiemap and struct fiemap_extent, in words of 64 bits.
     private const int HeadWords = 4, ExtentWords = 7, ExtentsAtOnce = 1024;
     private const int PhysicalAt = 1, LengthAt = 2, FlagsAt = 5;
-    private const uint Shared = 0x2000;
+    private const uint Shared = 0x2000, Encoded = 0x8;
 
     /// <summary>Makes a range share its blocks with the same range of another file.</summary>
     /// <param name="file">The file that changes.</param>
@@ -90,7 +90,11 @@ public static class FileExtents
                 from = map[at] + map[at + LengthAt];
                 if ((map[at + FlagsAt] & Shared) != 0)
                 {
-                    yield return new Extent(map[at], from, map[at + PhysicalAt] - map[at]);
+                    // Only the start of a compressed extent has a place.
+                    long place = map[at + PhysicalAt];
+                    bool isEncoded = (map[at + FlagsAt] & Encoded) != 0;
+                    yield return new Extent(
+                        map[at], from, isEncoded ? long.MinValue + place : place - map[at]);
                 }
             }
         }

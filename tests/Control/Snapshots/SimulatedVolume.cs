@@ -34,7 +34,8 @@ internal sealed record Contents(ulong[] Words, ulong[]? Versions, ulong Sequence
 
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
-        Task.FromResult(Versions is null ? null : Ranges(block => Versions[block] > since.Sequence));
+        Task.FromResult<IReadOnlyList<ByteRange>?>(
+            Versions is null ? null : Ranges(block => Versions[block] > since.Sequence));
 
     public ValueTask DisposeAsync() => default;
 
