@@ -60,8 +60,9 @@ internal sealed class VolumeCommands(CompletionNames names)
             return session.Answer(
                 isNew, await session.SettleAsync(wait, view),
                 AdminJson.Default.VolumeView, (volume, output) => output.Say(AdminTables.Summary(volume) +
-                    (isNew ? $"; attach it with 'qublk volume attach {volume.Name}'"
-                        : "; it exists already")));
+                    (!isNew ? "; it exists already"
+                        : volume.Restore is null ? $"; attach it with 'qublk volume attach {volume.Name}'"
+                        : "; it can be attached when its job has ended, see 'qublk status'")));
         });
     }
 

@@ -72,7 +72,7 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
             sparesManual: !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume))
             is [_, ..] spared)
         {
-            return $"the replica has manual snapshots: {string.Join(", ", spared)}";
+            return $"the replica has snapshots that have too few other copies: {string.Join(", ", spared)}";
         }
 
         ReplicaFormat.Remove(image);

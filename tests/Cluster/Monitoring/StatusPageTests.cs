@@ -70,6 +70,8 @@ public sealed class StatusPageTests
         await browser.DoAsync("answers", "yes");
         await PlanEndsWithAsync(cluster, 0);
         await browser.DoAsync("showsAsText", Markup);
+        await cluster.Alpha.DoAsync("snapshot", "create", "logs");
+        await browser.DoAsync("shows", "#volume-list", "snapshot 1 min ago");
     }
 
     private static async Task ShowLoadAndReportsAsync(TestCluster cluster, Browser browser)

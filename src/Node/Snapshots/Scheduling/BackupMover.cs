@@ -6,11 +6,6 @@ using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 
-/// <param name="Backup">
-/// One that the schedule has made, which tells its repository from another at the same path; null for none.
-/// </param>
-internal sealed record BackupProbe(BackupScheduleRecord Schedule, string? Backup);
-
 /// <summary>
 /// Gives a backup schedule whose node is lost or leaving to another node that can reach its repository. Only
 /// the metadata leader runs it.

@@ -1,7 +1,6 @@
 using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -137,6 +136,11 @@ internal sealed record PeerKeepRequest(
 }
 
 internal sealed record PeerCopyRequest(SnapshotKey Snapshot, uint Replica);
+
+/// <param name="Backup">
+/// One that the schedule has made, which tells its repository from another at the same path; null for none.
+/// </param>
+internal sealed record BackupProbe(BackupScheduleRecord Schedule, string? Backup);
 
 /// <param name="Volume">The ID of the volume.</param>
 /// <param name="Run">Tells this scrub from earlier ones.</param>

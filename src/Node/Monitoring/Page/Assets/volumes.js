@@ -76,7 +76,7 @@ function protection({ snapshots, lastBackup }) {
   const parts = [
     snapshots && `snapshot ${age(snapshots.newestAt)} ago`, lastBackup && `backup ${age(lastBackup.at)} ago`,
   ].filter(Boolean);
-  return parts.length > 0 && h('p', { class: 'dim protection' }, parts.join(', '));
+  return parts.length > 0 && h('p', { class: 'dim' }, parts.join(', '));
 }
 
 // The first clause of a finding names the trouble; its cause and remedy are in the details.
