@@ -1,4 +1,3 @@
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
@@ -69,7 +68,7 @@ public sealed class LastCopyTests
     }
 
     [Fact]
-    public async Task AManualSnapshotOutlivesItsReplicaUnlessItIsGivenUp()
+    public async Task TheOnlyCopyOfASnapshotOutlivesItsReplica()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
@@ -77,26 +76,26 @@ public sealed class LastCopyTests
             (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
             await alpha.ServeAsync(Volume("db", "alpha", "beta", "gamma"));
             byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
-            await alpha.TakeAsync(AdminRequests.Of("db", "kept") with { Node = "gamma" });
+            await alpha.TakeAsync(AdminRequests.Of("db", "kept") with { Node = "gamma", Copies = 1 });
 
-            // A node that does not answer is not asked for its snapshots.
             await gamma.KillAsync();
             await alpha.DoAsync("volume", "remove-replica", "db", "3", "--yes");
 
             // The job waits for gamma, so replica 2 is about to leave for as long as this takes.
             await alpha.DoAsync("volume", "replace-replica", "db", "2", "--node", "gamma", "--no-wait");
-            await alpha.TakeAsync(AdminRequests.Of("db", "late") with { Node = "beta" })
-                .IsRefusedAsync(ExitCode.Busy, "is about to be removed");
+            await alpha.TakeAsync(AdminRequests.Of("db", "late") with { Node = "beta", Copies = 1 });
             await gamma.StartAsync();
             await TestCluster.UntilAsync(
                 gamma, status => status.GetProperty("jobs").EnumerateArray().Count(
                     job => job.GetProperty("stage").GetString() != "running") == 2, "its jobs have ended");
             await TestCluster.UntilInSyncAsync(gamma, "db");
 
-            (await alpha.AskAsync("node", "clean", "gamma")).Refused(Busy, "db@kept");
+            // The old files stay until a replica has their copy.
+            await Wait.UntilAsync(
+                async () => (await alpha.AskAsync("node", "clean", "gamma")).Code == 0,
+                () => "the orphan is still needed");
             AdminRequests.AreSame(bytes, await alpha.BytesAsync("db@kept"));
-            await alpha.DoAsync("snapshot", "delete", "db@kept", "--yes");
-            await alpha.DoAsync("node", "clean", "gamma");
+            AdminRequests.AreSame(bytes, await alpha.BytesAsync("db@late"));
             Assert.DoesNotContain(
                 ImagesOn(gamma), image => image.EndsWith("-3.img", StringComparison.Ordinal));
         });

@@ -110,7 +110,9 @@ public sealed class StoredReleaseTests
         Assert.Contains(
             "\"weekly\": 3", (await alpha.DoAsync("snapshot", "schedule", "show", "pair", "--json")).Output);
         Assert.Equal("auto", (await alpha.VolumeAsync("pair"))!.Value.GetProperty("degrade").GetString());
-        Assert.Equal(8, (await alpha.StatusAsync()).GetProperty("level").GetInt32());
+
+        // The adoption of its snapshots raises the level.
+        Assert.InRange((await alpha.StatusAsync()).GetProperty("level").GetInt32(), 8, 10);
     }
 
     // On the node that was behind.

@@ -27,7 +27,7 @@ internal static class SnapshotCauses
                 $"{Phrase.InParentheses(problem)}. " + (volume.Filling is not null ? "Delete it."
                     : restore.Undo is { } undo ? $"Snapshot {s.Volume}@{undo} has its former contents."
                     : "Roll it back to another snapshot."),
-                volume.Filling is not null ? OperatorCommand.Delete(s.Volume)
+                volume.Filling is not null ? OperatorCommand.Show(s.Volume)
                     : restore.Undo is { } name ? OperatorCommand.RollBack(s.Volume, name)
                     : OperatorCommand.ListSnapshots(s.Volume));
     }

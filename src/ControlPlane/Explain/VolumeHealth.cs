@@ -36,7 +36,8 @@ internal static class VolumeHealth
     };
 
     private static string OfServed(VolumeSituation situation) =>
-        !situation.CanServe || situation.Writer is { LacksLease: true } ? Suspended
+        !situation.CanServe || situation.Writer is { LacksLease: true } ||
+            situation.Facts.Record.Restore?.Problem is not null ? Suspended
         : situation.Deciding.Any(replica => !replica.IsInSync || replica.IsDamaged) ||
             situation.Excluded.Any() || situation.Surplus < 0 ||
             situation.Writer is { Scrub.BlocksNotRepaired: > 0 } ? Degraded

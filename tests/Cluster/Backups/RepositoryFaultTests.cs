@@ -48,7 +48,7 @@ public sealed class RepositoryFaultTests
     }
 
     [Fact]
-    public async Task TheBackupThatADrainAdvisesOutlastsAPrune()
+    public async Task AProtectedBackupOfASnapshotOutlastsAPrune()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
         await cluster.GuardAsync(async () =>
@@ -60,8 +60,7 @@ public sealed class RepositoryFaultTests
             await repository.FillAndRunAsync(seed: 2);
             string[] prune = ["db", "--keep-last", "1", "--yes"];
 
-            string refusal = (await node.AskAsync("node", "drain", "alpha")).Refused(Busy).Error;
-            Outcome run = await node.TypeAdviceAsync(refusal, "backup run", repository.Root);
+            Outcome run = (await repository.AskAsync("run", "db@older", "--protect")).Done();
             string saved = run.Output.Split(' ')[1];
             (await repository.AskAsync("prune", prune)).Done();
             await repository.HoldsAsync(saved, older);

@@ -39,7 +39,7 @@ public sealed class MetricsTests : IDisposable
             Series first = await UntilAsync(alpha, series => series[Scrubbed] > 0 && series[Drilled] > 0);
             Assert.InRange(first[Scrubbed], before, first[Drilled]);
             Assert.InRange(first[Drilled], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
-            await ABackupIsCountedAsync(cluster);
+            await ABackupAndASnapshotAreCountedAsync(cluster);
             await PromtoolAcceptsEveryMetricAsync(cluster);
             await TheLeaderFreezesWithTheVolumeAsync(cluster);
 
@@ -79,16 +79,18 @@ public sealed class MetricsTests : IDisposable
             all["qublk_disk_promised_bytes{node=alpha}"] is > 50 << 20 and < 64 << 20);
     }
 
-    private async Task ABackupIsCountedAsync(TestCluster cluster)
+    private async Task ABackupAndASnapshotAreCountedAsync(TestCluster cluster)
     {
+        await cluster.Alpha.DoAsync("snapshot", "create", "db");
         using var client = new AdminClient(Path.Combine(cluster.Alpha.Run, "admin.sock"));
         await client.CallAsync(
             SnapshotApi.RecordBackup.For("db"),
             new() { Repository = "/repo", At = DateTimeOffset.FromUnixTimeSeconds(1000) }, default);
         await Wait.UntilAsync(
             async () => (await Task.WhenAll(cluster.Nodes.Select(node => ScrapeAsync(node)))).Any(text =>
-                Parse(text).GetValueOrDefault(BackedUp) == 1000),
-            () => "no node has the time of the backup");
+                Parse(text).GetValueOrDefault(BackedUp) == 1000 &&
+                Parse(text).GetValueOrDefault("qublk_volume_snapshots{volume=db}") == 1),
+            () => "no node has the time of the backup, and the snapshot");
     }
 
     private async Task PromtoolAcceptsEveryMetricAsync(TestCluster cluster)

@@ -49,10 +49,15 @@ internal sealed class RandomFacts(int[] choices)
                 Sharing = Since() is not { } since ? null : new SharingView(
                     since, new("alpha", IsWriter: true),
                     new("beta", IsWriter: false, Problem: Among(null, "no\nanswer"))),
+                Snapshots = Since() is { } newest ? new(5, Pick(3), Pick(3), newest, 0) : null,
             },
             Record = facts.Record with
             {
                 Filling = Among(null, null, "/an  image"),
+                Restore = Among(0, 0, 0, 1) == 0 ? null : new("1", default, "db@monday")
+                {
+                    Undo = Among(null, "undo-1"), Problem = Among(null, "it is\ndamaged"),
+                },
                 StoredPolicies = Since() is not { } asked ? null : new VolumePolicies
                 {
                     Goal = Among<ReplicaGoal?>(null, new(2, 2), new(5, 3)), Local = LocalPolicy.Follow,

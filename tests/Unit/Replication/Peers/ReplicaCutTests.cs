@@ -147,7 +147,8 @@ public sealed class ReplicaCutTests : IDisposable
         Assert.Contains(
             $"block at {at} ", Assert.Throws<SnapshotException>(() => Get(StampsAsync(saved))).Message);
         Assert.Equal(0, file.Zero(at, 64 << 10));
-        _ = Assert.Throws<SnapshotException>(() => Get(saved.DataAsync(Stop)));
+        Assert.Contains(
+            "is damaged", Assert.Throws<SnapshotException>(() => Get(StampsAsync(saved))).Message);
         _world.Run(saved.DisposeAsync().AsTask());
     }
 
