@@ -44,9 +44,12 @@ internal sealed record FoundSnapshot(
 
     /// <summary>Says why no copy was found.</summary>
     public CommandException Unreadable(ClusterState state) => ViewIn(state).Copies is [_, ..] copies
-        ? new(ExitCode.TimedOut, $"snapshot {Title} is on no node that answers; it may be on " +
-            string.Join(" or ", copies.Select(copy => copy.Node)))
+        ? Unanswered(Title, copies.Select(copy => copy.Node))
         : new(ExitCode.NotFound, SnapshotCopies.Lost(Title));
+
+    public static CommandException Unanswered(string title, IEnumerable<string> nodes) =>
+        new(ExitCode.TimedOut,
+            $"snapshot {title} is on no node that answers; it may be on {string.Join(" or ", nodes)}");
 
     /// <summary>A restore from it.</summary>
     /// <exception cref="CommandException">The metadata does not have it.</exception>

@@ -44,9 +44,7 @@ internal sealed record SnapshotInventory(
         throw (Unanswered is [] || Cluster.State.Level >= ClusterRules.SnapshotsLevel
             ? new CommandException(ExitCode.NotFound,
                 $"there is no snapshot {volume}@{name}; see 'qublk snapshot list {volume}'")
-            : new CommandException(ExitCode.TimedOut,
-                $"snapshot {volume}@{name} is on no node that answers; it may be on " +
-                string.Join(" or ", Unanswered)));
+            : FoundSnapshot.Unanswered($"{volume}@{name}", Unanswered));
 
     /// <summary>
     /// Asks all nodes, because one may have snapshots beside an orphan. But a node without a replica of the
@@ -139,13 +137,13 @@ internal sealed record SnapshotInventory(
     {
         ILookup<string, FoundCopy> found =
             copies.ToLookup(copy => copy.Stored.Snapshot, StringComparer.Ordinal);
-        IEnumerable<SnapshotRecord> unrecorded = found
-            .Where(same => volume.AllSnapshots.All(one => one.Id != same.Key))
-            .Select(same =>
-                same.First().Stored.Record.ToSnapshot(same.Key, [.. same.Select(copy => copy.Place)]));
-        return volume.Snapshots.Concat(unrecorded).OrderBy(one => one.TakenAt)
-            .Select(one => new FoundSnapshot(
+        HashSet<string> recorded = [.. volume.AllSnapshots.Select(one => one.Id)];
+        IEnumerable<SnapshotRecord> unrecorded = found.Where(same => !recorded.Contains(same.Key)).Select(
+            same => same.First().Stored.Record.ToSnapshot(same.Key, [.. same.Select(copy => copy.Place)]));
+        return volume.Snapshots.Concat(unrecorded).OrderBy(one => one.TakenAt).Select(InOrder);
+
+        FoundSnapshot InOrder(SnapshotRecord one) => new(
             volume, one,
-            [.. found[one.Id].OrderBy(copy => one.Copies.TakeWhile(place => place != copy.Place).Count())]));
+            [.. found[one.Id].OrderBy(copy => one.Copies.TakeWhile(place => place != copy.Place).Count())]);
     }
 }

@@ -40,6 +40,17 @@ public static class DataRanges
         return stored;
     }
 
+    /// <summary>
+    /// Widens a read to the blocks of 4 KiB that checksums cover; a volume's may be smaller.
+    /// </summary>
+    public static ByteRange WholeBlocks(IFrozenImage image, long offsetBytes, int lengthBytes)
+    {
+        const int Block = BlockChecksum.BlockBytes;
+        long start = offsetBytes / Block * Block;
+        long end = Math.Min(image.SizeBytes, (offsetBytes + lengthBytes + Block - 1) / Block * Block);
+        return new(start, end - start);
+    }
+
     /// <summary>Everything that is in either of two lists, ascending.</summary>
     public static List<ByteRange> Union(IEnumerable<ByteRange> one, IEnumerable<ByteRange> other)
     {

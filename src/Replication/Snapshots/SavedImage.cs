@@ -118,13 +118,10 @@ public sealed partial class SavedImage : IFrozenImage
         }
     }
 
-    // Checksums cover whole blocks of 4 KiB, which a volume's blocks need not be.
     private int Read(FileHandle file, long offsetBytes, Memory<byte> into)
     {
-        const int Block = BlockChecksum.BlockBytes;
-        long start = offsetBytes / Block * Block;
-        long end = Math.Min(SizeBytes, (offsetBytes + into.Length + Block - 1) / Block * Block);
-        Memory<byte> whole = end - start == into.Length ? into : new byte[end - start];
+        (long start, long length) = DataRanges.WholeBlocks(this, offsetBytes, into.Length);
+        Memory<byte> whole = length == into.Length ? into : new byte[length];
         int result = file.ReadAt(whole.Span, start);
         if (result != whole.Length)
         {

@@ -11,8 +11,6 @@ namespace Ublk.Node.Snapshots.Storage;
 internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClient nodes, VolumeServices host)
     : IFrozenImage
 {
-    private const int Block = 4096;
-
     private int _repairs;
 
     public long SizeBytes => own.SizeBytes;
@@ -37,6 +35,7 @@ internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClien
         {
             try
             {
+                // Made for each repair, so that it knows the copies of this moment.
                 await using var others = new ReplicatedImage(
                     nodes, host, copy.Key, copy.Record.Replica.Replica);
                 await RepairAsync(others, offsetBytes, buffer, cancellationToken);
@@ -63,15 +62,13 @@ internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClien
 
     public ValueTask DisposeAsync() => own.DisposeAsync();
 
-    // Checksums cover whole blocks of 4 KiB, which a read need not be.
     private async Task RepairAsync(
         ReplicatedImage others, long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
     {
-        long start = offsetBytes / Block * Block;
-        long end = Math.Min(SizeBytes, (offsetBytes + buffer.Length + Block - 1) / Block * Block);
-        byte[] whole = new byte[end - start];
-        foreach ((long at, long length) in
-            DataRanges.Pieces([new(start, whole.Length)], IFrozenImage.MaxReadBytes))
+        ByteRange blocks = DataRanges.WholeBlocks(this, offsetBytes, buffer.Length);
+        long start = blocks.OffsetBytes;
+        byte[] whole = new byte[blocks.LengthBytes];
+        foreach ((long at, long length) in DataRanges.Pieces([blocks], IFrozenImage.MaxReadBytes))
         {
             Memory<byte> piece = whole.AsMemory((int)(at - start), (int)length);
             await others.ReadAsync(at, piece, cancellationToken);
