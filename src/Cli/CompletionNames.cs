@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli;

@@ -7,22 +7,20 @@ internal static class DeviceLink
 {
     /// <summary>Creates the link, replacing an existing one.</summary>
     /// <param name="path">Its path; the directory is created if needed.</param>
-    public static void Make(string path, int device)
+    public static void Make(string path, string device)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
         string fresh = $"{path}.{Path.GetRandomFileName()}";
-        File.CreateSymbolicLink(fresh, TargetOf(device));
+        File.CreateSymbolicLink(fresh, device);
         File.Move(fresh, path, overwrite: true);
     }
 
     /// <summary>Removes the link, unless it now points to another device.</summary>
-    public static void Remove(string path, int device)
+    public static void Remove(string path, string device)
     {
-        if (new FileInfo(path).LinkTarget == TargetOf(device))
+        if (new FileInfo(path).LinkTarget == device)
         {
             File.Delete(path);
         }
     }
-
-    private static string TargetOf(int device) => $"/dev/ublkb{device}";
 }

@@ -44,6 +44,9 @@ internal sealed class NbdService
     /// <summary>Clients that are connected.</summary>
     public Task<int> ConnectionCountAsync() => _transport.Loop.InvokeAsync(() => _server.ConnectionCount);
 
+    /// <inheritdoc cref="NbdServer.ConnectionsEndedAsync"/>
+    public Task ConnectionsEndedAsync() => _server.ConnectionsEndedAsync();
+
     /// <inheritdoc cref="NbdServer.Reserve"/>
     public Task<int> ReserveAsync() => _transport.Loop.InvokeAsync(_server.Reserve);
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Common;
+using Ublk.Frontend.Ublk;
 
 namespace Ublk.Local;
 
@@ -45,7 +46,7 @@ internal sealed class RunDirectory
         WriteWhole(StatePath(state.DeviceId), state, LocalJson.Default.LocalDeviceState);
         if (state.Options.Link is { } link)
         {
-            DeviceLink.Make(link, state.DeviceId);
+            DeviceLink.Make(link, KernelUblkDriver.BlockPath(state.DeviceId));
         }
     }
 
@@ -128,7 +129,7 @@ internal sealed class RunDirectory
 
         if (ReadIfSound(deviceId)?.Options.Link is { } link)
         {
-            DeviceLink.Remove(link, deviceId);
+            DeviceLink.Remove(link, KernelUblkDriver.BlockPath(deviceId));
         }
 
         File.Delete(StatePath(deviceId));

@@ -114,7 +114,7 @@ internal static class ControlHistory
                 ClusterState before = world.Truth;
                 world.Apply(new ChangeVolume(volume.Name, volume.Version)
                 {
-                    Failover = random.Next(3) == 0 ? FailoverPolicy.Manual : FailoverPolicy.Auto,
+                    Failover = world.NextPolicy(),
                 });
                 if (random.Next(2) == 0)
                 {

@@ -89,16 +89,30 @@ internal sealed class ControlJudge(ControlWorld world)
     public void Moved(ClusterState before, AttachVolume moved)
     {
         VolumeRecord volume = before.Volume(moved.Volume)!;
-        uint from = volume.Attachment!.Node;
-        Require(volume.Failover == FailoverPolicy.Auto, $"{volume.Name} is an operator's to move");
-        long awayMs = _seen[from].Where(one => !one.IsWell).Sum(one => one.AtMs);
-        Require(_seen[from].Count == 0 || awayMs > RestartMs,
-            $"{volume.Name} was taken from node {from}, which was away for {awayMs} ms only");
+        FailedOver(volume);
         Require(IsRecent(_last[moved.Node].UpMs),
             $"{volume.Name} was given to node {moved.Node}, which is dead");
         Require(IsRecent(_last[moved.Node].ActiveMs), $"node {moved.Node} was to take nothing new");
         Require(!moved.IsDevice || world.Node(moved.Node).HasDevices, $"node {moved.Node} has no devices");
         Require(!before.Node(moved.Node)!.IsWitness, $"{volume.Name} was given to the witness");
+    }
+
+    /// <summary>A volume was detached without an operator.</summary>
+    public void Released(ClusterState before, ReleaseVolume released)
+    {
+        VolumeRecord volume = before.Volume(released.Volume)!;
+        Require(volume.Failover == FailoverPolicy.Release, $"{volume.Name} has no scheduler to attach it");
+        Require(volume.Attachment!.Epoch == released.Epoch, $"{volume.Name} was taken from its next node");
+        FailedOver(volume);
+    }
+
+    private void FailedOver(VolumeRecord volume)
+    {
+        uint from = volume.Attachment!.Node;
+        Require(volume.Failover != FailoverPolicy.Manual, $"{volume.Name} is an operator's to move");
+        long awayMs = _seen[from].Where(one => !one.IsWell).Sum(one => one.AtMs);
+        Require(_seen[from].Count == 0 || awayMs > RestartMs,
+            $"{volume.Name} was taken from node {from}, which was away for {awayMs} ms only");
         GroupRecord group = volume.Configuration.Group;
         Moves++;
         MovesWithoutQuorum += volume.Replicas.Count(
@@ -146,7 +160,7 @@ internal sealed class ControlJudge(ControlWorld world)
             GroupRecord group = volume.Configuration.Group;
             ReplicaRecord[] dead = [.. volume.Replicas.Where(one => !world.Node(one.Node).IsUp)];
             bool canBe = group.Replicas.Count(id => dead.All(one => one.Id != id)) >= Needed(volume);
-            if (volume is not { Attachment: { } attachment, Failover: FailoverPolicy.Auto } || !canBe)
+            if (volume is not { Attachment: { } attachment, Failover: not FailoverPolicy.Manual } || !canBe)
             {
                 continue;
             }

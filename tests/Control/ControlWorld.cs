@@ -35,7 +35,7 @@ internal sealed class ControlWorld
         Nodes.ForEach(node => node.Start(0));
         for (int i = 0; i < 3; i++)
         {
-            AddVolume($"v{i}", random.Next(4) == 0 ? FailoverPolicy.Manual : FailoverPolicy.Auto, hasWitness);
+            AddVolume($"v{i}", NextPolicy(), hasWitness);
         }
 
         Nodes.ForEach(node => node.View = Truth);
@@ -61,6 +61,9 @@ internal sealed class ControlWorld
     public static uint[] Voters { get; } = [.. Enumerable.Range(1, VoterCount).Select(id => (uint)id)];
 
     public ControlNode Node(uint id) => Nodes[(int)id - 1];
+
+    public FailoverPolicy NextPolicy() =>
+        Random.Next(4) switch { 0 => FailoverPolicy.Manual, 1 => FailoverPolicy.Release, _ => FailoverPolicy.Auto };
 
     public void Cut(uint one, uint other) => _cuts.Add((Math.Min(one, other), Math.Max(one, other)));
 
@@ -93,6 +96,7 @@ internal sealed class ControlWorld
         Resync();
         Regrouping.Go(this);
         Commit();
+        Schedule();
         foreach (ControlNode node in Nodes.Where(node => node.IsAwake(NowMs)))
         {
             if (HearsMajority(node) && (node == Leader || Random.Next(3) > 0))
@@ -124,6 +128,11 @@ internal sealed class ControlWorld
         if (answer.Status == CommandStatus.Done && command is AttachVolume { Reason: not null } moved)
         {
             Judge.Moved(before, moved);
+        }
+
+        if (answer.Status == CommandStatus.Done && command is ReleaseVolume released)
+        {
+            Judge.Released(before, released);
         }
 
         return answer;
@@ -167,6 +176,22 @@ internal sealed class ControlWorld
             {
                 TakesOver = true, IsDevice = volume.Attachment!.IsDevice, Nbd = volume.Attachment.Nbd,
             });
+        }
+    }
+
+    // A scheduler attaches a released volume again, sometimes at once.
+    private void Schedule()
+    {
+        foreach (VolumeRecord volume in Truth.Volumes.Where(one => one.Attachment is null))
+        {
+            if (Leader is not null && Random.Next(4) == 0 && Nodes.Find(
+                node => HearsMajority(node) && Truth.Node(node.Id)!.TakesData) is { } to)
+            {
+                Apply(new AttachVolume(volume.Name, to.Id, to.Nonce, volume.Epoch, 0)
+                {
+                    IsDevice = to.HasDevices, Nbd = "",
+                });
+            }
         }
     }
 
@@ -244,6 +269,9 @@ internal sealed class ControlWorld
             {
                 case TakeOverAction attach:
                     Propose(node, attach.Command, action);
+                    break;
+                case ReleaseAction release:
+                    Propose(node, release.Command, action);
                     break;
                 case ForgetAction forget:
                     Propose(node, forget.Command, action);

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 
 namespace Ublk.Cli.Access;
 

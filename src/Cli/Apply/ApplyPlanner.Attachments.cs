@@ -39,7 +39,7 @@ internal sealed partial class ApplyPlanner
         {
             PlanFrontends(now, wanted);
         }
-        else if (!mayMove && (_wanted.Settings.Failover ?? _found.Failover) == FailoverPolicy.Auto)
+        else if (!mayMove && (_wanted.Settings.Failover ?? _found.Failover) != FailoverPolicy.Manual)
         {
             // The cluster may have chosen that node, and its users may have followed.
             Refuse(Key.Attachment, _room.ProblemOfName(node));

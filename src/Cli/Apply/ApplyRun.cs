@@ -1,5 +1,6 @@
 using Ublk.Cli.Volume;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Backups;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using static Ublk.Cli.Backup.RepositoryOptions;
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Backups;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Backup;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Ublk.Backups;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Uring;

@@ -21,7 +21,6 @@ internal sealed class NbdBenchPort : IBenchPort, IRingCompletion
     private const int InputBytes = 256 << 10;
     private const ulong Sent = 0;
     private const ulong Received = 1;
-    private const int HandshakeLimitMs = 10_000;
 
     private readonly RingFile _socket;
     private readonly Loop _loop;
@@ -41,48 +40,13 @@ internal sealed class NbdBenchPort : IBenchPort, IRingCompletion
     private int _loss;
 
     /// <summary>Creates the port on the loop's thread.</summary>
-    /// <param name="socket">From <see cref="Connect"/>; the caller closes it afterwards.</param>
+    /// <param name="socket">From <see cref="NbdHandshake"/>; the caller closes it afterwards.</param>
     public NbdBenchPort(Socket socket, Loop loop, RequestEnded ended)
     {
         SocketMode.MakeBlocking(socket.SafeHandle);
         (_socket, _loop, _ended) = (RingFile.Of(socket.SafeHandle), loop, ended);
         _pump = new LoopTimer(Pump);
         loop.Reserve(2);
-    }
-
-    /// <summary>
-    /// Connects and chooses an export. It blocks: after one asynchronous call, every reply would also wake a
-    /// thread of the runtime.
-    /// </summary>
-    /// <exception cref="CommandException">No server answers, or it refuses.</exception>
-    public static Socket Connect(NbdAddress address, string export)
-    {
-        Socket? socket = null;
-        try
-        {
-            EndPoint place = address.Resolve();
-            socket = place is IPEndPoint ? new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true }
-                : new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-            socket.ReceiveTimeout = HandshakeLimitMs;
-            socket.Connect(place);
-            using var stream = new NetworkStream(socket, ownsSocket: false);
-            stream.ReadExactly(new byte[18]);
-
-            // The flags FIXED_NEWSTYLE and NO_ZEROES, then the option EXPORT_NAME. A name has 63 bytes at
-            // most. The reply is the export's size and flags.
-            byte[] name = Encoding.UTF8.GetBytes(export);
-            stream.Write([0, 0, 0, 3, .. "IHAVEOPT"u8, 0, 0, 0, 1, 0, 0, 0, (byte)name.Length, .. name]);
-            stream.ReadExactly(new byte[10]);
-            return socket;
-        }
-        catch (Exception failure) when (failure is SocketException or IOException)
-        {
-            socket?.Dispose();
-            throw failure is SocketException { SocketErrorCode: SocketError.AccessDenied }
-                ? new CommandException(ExitCode.NoPermission, $"this user may not use {address}; run as root")
-                : new CommandException(ExitCode.Failure, $"the NBD export at {address} cannot be used: " +
-                    $"{failure.Message.TrimEnd('.')}; see 'qublk volume explain {export}'");
-        }
     }
 
     public void Start(

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -39,7 +40,7 @@ internal sealed class VolumeAccess(string volume, AttachmentView attachment, Tim
                 return $"NBD clients with TLS may be using volume {volume}; detach it first";
             }
 
-            _socket = NbdBenchPort.Connect(address, volume);
+            _socket = NbdHandshake.Connect(address, volume).Socket;
             if ((await cluster.CallAsync(VolumeApi.ReserveExport.For(volume), ended)).Clients != 1)
             {
                 return $"an NBD client is using volume {volume}; disconnect it first";
@@ -74,7 +75,7 @@ internal sealed class VolumeAccess(string volume, AttachmentView attachment, Tim
         else
         {
             _socket = await Polling.TryAsync(
-                () => NbdBenchPort.Connect(AddressOf(attachment.Nbd)!, volume),
+                () => NbdHandshake.Connect(AddressOf(attachment.Nbd)!, volume).Socket,
                 failure => failure is CommandException { Code: ExitCode.Failure }, s_settleLimit, time);
         }
     }

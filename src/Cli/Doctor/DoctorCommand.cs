@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Ublk.Cli.Snapshot;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
 

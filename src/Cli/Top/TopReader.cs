@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Top;

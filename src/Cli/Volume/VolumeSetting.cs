@@ -45,13 +45,18 @@ internal abstract partial class VolumeSetting(string key)
         new Word<FailoverPolicy>(
             "failover",
             "If the volume's node fails, an operator attaches the volume elsewhere (manual, the default " +
-            "for new volumes) or the cluster does (auto)",
+            "for new volumes), the cluster does (auto), or the cluster detaches it for a scheduler (release)",
             view => view.Failover, wanted => wanted.Failover,
             (wanted, value) => wanted with { Failover = value },
             (request, value) => request with { Failover = value })
         {
-            Row = view => ("failover", view.Failover == FailoverPolicy.Auto
-                ? "auto: the cluster attaches it to another node if its node fails" : "manual"),
+            Row = view => ("failover", view.Failover switch
+            {
+                FailoverPolicy.Auto => "auto: the cluster attaches it to another node if its node fails",
+                FailoverPolicy.Release => "release: the cluster detaches it if its node fails" +
+                    (view.Released is { } last ? $", as from node {last.Node} at {last.At:u}" : ""),
+                _ => "manual",
+            }),
         },
         new Word<DegradePolicy>(
             "degrade",

@@ -81,6 +81,9 @@ internal sealed record VolumeRequest : PolicySettings
     /// <summary>Names of the nodes for the replicas; empty lets the cluster choose.</summary>
     public IReadOnlyList<string> Nodes { get; set; } = [];
 
+    /// <summary>A node that gets one of the replicas if the cluster chooses, and it can take one.</summary>
+    public string? PreferredNode { get; init; }
+
     /// <summary>
     /// Names the source from which the caller is going to fill it; null for an empty volume. It cannot be
     /// used before endFill.
@@ -109,7 +112,7 @@ internal sealed record AttachRequest
     /// <summary>Name of the node; null for the node that receives the request.</summary>
     public string? Node { get; init; }
 
-    /// <summary>Whether to create a ublk device on that node.</summary>
+    /// <summary>Whether to create a block device on that node: of ublk, or else of kernel NBD.</summary>
     public bool Ublk { get; init; }
 
     /// <summary>

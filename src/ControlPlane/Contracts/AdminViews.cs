@@ -96,6 +96,11 @@ internal sealed record AttachmentView
     public AttachRequest? Requested { get; init; }
 }
 
+/// <summary>That the cluster has detached a volume from a silent node.</summary>
+/// <param name="Node">Name of that node.</param>
+/// <param name="At">When it did.</param>
+internal sealed record ReleaseView(string Node, DateTimeOffset At);
+
 /// <summary>A volume as the cluster sees it.</summary>
 internal sealed record VolumeView : PolicySettings
 {
@@ -166,6 +171,9 @@ internal sealed record VolumeView : PolicySettings
 
     /// <summary>Null while the volume is detached.</summary>
     public AttachmentView? Attachment { get; init; }
+
+    /// <summary>Its last release from a silent node, until that node has its device again.</summary>
+    public ReleaseView? Released { get; init; }
 
     /// <summary>Null unless two nodes share the volume; the attachment is then that of the writer.</summary>
     public SharingView? Sharing { get; init; }

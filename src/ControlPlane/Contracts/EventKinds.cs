@@ -23,6 +23,7 @@ internal static class EventKinds
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
         "snapshot-missed", "backup-failed", "backup-overdue", "backup-stranded", "trial-failed", "excluded",
         "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
+        "released",
     ];
 
     private static readonly string[] s_notes =

@@ -4,8 +4,8 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.ControlPlane.Control;
 
 /// <summary>
-/// Keeps volumes available without an operator: fails over a volume whose host is silent
-/// (<see cref="FailoverPolicy.Auto"/>), rebuilds the replicas of lost nodes, and finishes abandoned changes.
+/// Keeps volumes available without an operator: fails over or releases a volume whose host is silent
+/// (<see cref="FailoverPolicy"/>), rebuilds the replicas of lost nodes, and finishes abandoned changes.
 /// Runs on every node, so that a new metadata leader already has the heartbeat history, but decides only on
 /// the leader. Safety does not depend on its state: two leaders, or a stale one, do no harm, because each
 /// change names the version it is based on, and the replicas decide which node writes. No threads, clocks or
@@ -105,7 +105,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             ControlAction? next = volume.Standing == VolumeStanding.Deleting ? Delete(moment, volume)
                 : volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment } ? null
                 : _watch.IsSilent(attachment.Node, moment.NowMs)
-                ? TakeOver(moment, volume, notes) : Repair(moment, volume, notes);
+                ? FailOver(moment, volume, notes) : Repair(moment, volume, notes);
             if (next is not null)
             {
                 _work[(next.Volume, next.GetType())] = new Work(IsRunning: true, 0);
@@ -166,18 +166,23 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         !_work.TryGetValue((volume.Name, typeof(T)), out Work? work) ||
         (!work.IsRunning && nowMs >= work.UntilMs);
 
-    private TakeOverAction? TakeOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
+    private ControlAction? FailOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
         AttachmentRecord? standby = volume.Sharing?.Standby is { } partner &&
             _watch.IsThere(partner.Node, moment.NowMs) ? partner : null;
-        bool isManual = volume.Failover != FailoverPolicy.Auto &&
+        bool isManual = volume.Failover == FailoverPolicy.Manual &&
             (standby is null || !volume.Sharing!.IsTurnWanted);
-        if (isManual || !volume.IsComplete || !IsFree<TakeOverAction>(volume, moment.NowMs))
+        AttachmentRecord attachment = volume.Attachment!;
+
+        // A job's attachment has no users for a scheduler to move, and a standby has been chosen already.
+        bool releases =
+            volume.Failover == FailoverPolicy.Release && standby is null && !attachment.IsTemporary;
+        if (isManual || !volume.IsComplete || !IsFree<TakeOverAction>(volume, moment.NowMs) ||
+            !IsFree<ReleaseAction>(volume, moment.NowMs))
         {
             return null;
         }
 
-        AttachmentRecord attachment = volume.Attachment!;
         NodeRecord? from = moment.State.Node(attachment.Node);
         string host = from?.Name ?? $"{attachment.Node}";
         string silent = $"node {host}, which has volume {volume.Name}, is silent";
@@ -188,6 +193,14 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{silent}; {problem}"), notes);
             return null;
+        }
+
+        if (releases)
+        {
+            var note = new ControlNote("released", volume.Name, $"{silent}; the volume is released");
+            Tell(volume.Name, note, notes);
+            return new ReleaseAction(
+                volume.Name, note.Text, new ReleaseVolume(volume.Name, attachment.Epoch, moment.UnixMs));
         }
 
         string reason = $"{silent}; node {to.Name} takes over";

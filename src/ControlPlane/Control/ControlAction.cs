@@ -15,6 +15,10 @@ internal sealed record TakeOverAction(string Volume, string Reason, AttachVolume
     public long HeardMs { get; init; }
 }
 
+/// <summary>Detach the volume from its silent node.</summary>
+internal sealed record ReleaseAction(string Volume, string Reason, ReleaseVolume Command)
+    : ControlAction(Volume, Reason);
+
 /// <summary>Drop a non-voting replica from the metadata.</summary>
 /// <param name="Command">The metadata command; it names the version it is based on.</param>
 internal sealed record ForgetAction(string Volume, string Reason, DropReplica Command)

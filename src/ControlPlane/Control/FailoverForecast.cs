@@ -28,10 +28,12 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
 
 /// <summary>What the controller would do about the volumes of a lost node.</summary>
 /// <param name="Leader">The node that would decide; null if the metadata would have no majority.</param>
-/// <param name="TakeOvers">For each volume that would fail over: to which node, and after how long.</param>
+/// <param name="TakeOvers">
+/// For each volume that would fail over: to which node, or null for a release, and after how long.
+/// </param>
 /// <param name="Notes">What the controller would say in the end, such as why a volume waits.</param>
 internal sealed record FailoverForecast(
-    uint? Leader, IReadOnlyDictionary<string, (uint Node, long AfterMs)> TakeOvers,
+    uint? Leader, IReadOnlyDictionary<string, (uint? Node, long AfterMs)> TakeOvers,
     IReadOnlyList<ControlNote> Notes)
 {
     /// <summary>
@@ -43,7 +45,7 @@ internal sealed record FailoverForecast(
         ControlMoment now, IReadOnlyList<LiveNode> live, ControlOptions options, uint lost)
     {
         uint[] voters = [.. now.Voters.Where(one => one != lost && live.Any(node => node.Beat.Node == one))];
-        Dictionary<string, (uint, long)> takeOvers = new(StringComparer.Ordinal);
+        Dictionary<string, (uint?, long)> takeOvers = new(StringComparer.Ordinal);
         if (voters.Length <= now.Voters.Count / 2)
         {
             return new FailoverForecast(null, takeOvers, []);
@@ -56,7 +58,7 @@ internal sealed record FailoverForecast(
         VolumeRecord[] served =
         [
             .. now.State.Volumes.Where(
-                volume => volume.Attachment?.Node == lost && volume.Failover == FailoverPolicy.Auto),
+                volume => volume.Attachment?.Node == lost && volume.Failover != FailoverPolicy.Manual),
         ];
         bool mustPause = served.Any(volume => FailoverRules.ProblemOf(volume, now.UnixMs) is not null);
         live = [.. live.Select(node => node with { Beat = node.Beat with { Heard = [] } })];
@@ -73,10 +75,10 @@ internal sealed record FailoverForecast(
             }
 
             var moment = new ControlMoment(now.State, now.Voters, ms > 0, pastMs + ms, now.UnixMs + ms);
-            foreach (TakeOverAction action in
-                controller.Decide(moment with { Only = served }).Actions.OfType<TakeOverAction>())
+            foreach (ControlAction action in controller.Decide(moment with { Only = served }).Actions
+                .Where(action => action is TakeOverAction or ReleaseAction))
             {
-                takeOvers[action.Volume] = (action.Command.Node, ms);
+                takeOvers[action.Volume] = ((action as TakeOverAction)?.Command.Node, ms);
             }
         }
 

@@ -96,7 +96,7 @@ internal sealed class VolumeImpact(VolumeFacts before)
         uint lost, VolumeFacts after, VolumeSituation then, FailoverForecast forecast, int excludeMs)
     {
         VolumeRecord volume = before.Record;
-        if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint Node, long AfterMs) next))
+        if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint? Node, long AfterMs) next))
         {
             return WithoutFailover(after, then, forecast);
         }
@@ -112,10 +112,10 @@ internal sealed class VolumeImpact(VolumeFacts before)
             };
         }
 
-        string host = before.Nodes.First(node => node.Id == next.Node).Name;
+        string? host = before.Nodes.FirstOrDefault(node => node.Id == next.Node)?.Name;
         int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs + excludeMs) / 1000.0);
-        return new VolumeFateView(
-            volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then node {host} serves it")
+        return new VolumeFateView(volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then " +
+            (host is null ? "its scheduler can attach it to another node" : $"node {host} serves it"))
         {
             NextNode = host, PauseSeconds = seconds,
         };

@@ -35,5 +35,6 @@ internal sealed record Ability(int Level, string Name, string Description)
             "snapshots on all replicas, snapshot rollback, instant clones"),
         new(ClusterRules.SnapshotsLevel, "named-schedules",
             "schedules with --name, --selector, --every, --monthly or --yearly"),
+        new(ClusterRules.ReleaseLevel, "release", "volume create and set --failover release"),
     ];
 }

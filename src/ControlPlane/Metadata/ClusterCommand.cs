@@ -18,6 +18,7 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(DeleteVolume), "delete-volume")]
 [JsonDerivedType(typeof(AttachVolume), "attach-volume")]
 [JsonDerivedType(typeof(DetachVolume), "detach-volume")]
+[JsonDerivedType(typeof(ReleaseVolume), "release-volume")]
 [JsonDerivedType(typeof(ShareVolume), "share-volume")]
 [JsonDerivedType(typeof(UnshareVolume), "unshare-volume")]
 [JsonDerivedType(typeof(WantTurn), "want-turn")]

@@ -208,6 +208,7 @@ internal static partial class ClusterMachine
                     : volume.IsStandby(attach.Node) ? volume.Epoch : null,
             },
             Sharing = isSameNode ? volume.Sharing : null,
+            Released = volume.Released?.Node == attach.Node && attach.IsDevice ? null : volume.Released,
         }) with { Epoch = epoch };
     }
 

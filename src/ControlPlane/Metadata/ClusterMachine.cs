@@ -30,6 +30,7 @@ internal static partial class ClusterMachine
                 DeleteVolume delete => Apply(state, delete),
                 AttachVolume attach => Apply(state, attach),
                 DetachVolume detach => Apply(state, detach),
+                ReleaseVolume release => Apply(state, release),
                 ShareVolume share => Apply(state, share),
                 UnshareVolume unshare => Apply(state, unshare),
                 WantTurn want => Apply(state, want),

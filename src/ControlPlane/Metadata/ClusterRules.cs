@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = SnapshotsLevel;
+    public const int Level = ReleaseLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -60,6 +60,9 @@ internal static class ClusterRules
 
     /// <summary>Level of replicated snapshots, rollbacks, clones and named schedules.</summary>
     public const int SnapshotsLevel = 10;
+
+    /// <summary>Level of <see cref="FailoverPolicy.Release"/>.</summary>
+    public const int ReleaseLevel = 11;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -48,6 +48,8 @@ internal enum FailoverPolicy
     Manual,
     /// <summary>The cluster does so automatically.</summary>
     Auto,
+    /// <summary>The cluster detaches it, and a scheduler such as Kubernetes chooses the next node.</summary>
+    Release,
 }
 
 /// <summary>The lifecycle stage of a volume.</summary>

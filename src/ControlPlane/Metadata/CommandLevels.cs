@@ -33,6 +33,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        ReleaseVolume or CreateVolume { Failover: FailoverPolicy.Release } or
+            ChangeVolume { Failover: FailoverPolicy.Release } => ClusterRules.ReleaseLevel,
         RecordSnapshots or ReportCopies or DeleteSnapshot or BeginRollback or EndRestore or
             CreateVolume { Restore: not null } or CreateVolume { Original: not null } =>
             ClusterRules.SnapshotsLevel,

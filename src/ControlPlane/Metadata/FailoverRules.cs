@@ -7,6 +7,15 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="LastMs">Unix time in milliseconds of the last one.</param>
 internal sealed record FailoverHistory(int Count, long LastMs);
 
+/// <summary>That the cluster has detached a volume from a silent node.</summary>
+/// <param name="AtMs">Unix time in milliseconds.</param>
+internal sealed record ReleaseRecord(uint Node, long AtMs);
+
+/// <summary>Detaches a volume from a silent node. Its next writer fences the old one.</summary>
+/// <param name="Epoch">That of the attachment; a node that has returned meanwhile has another.</param>
+/// <param name="NowMs">Unix time in milliseconds.</param>
+internal sealed record ReleaseVolume(string Volume, ulong Epoch, long NowMs) : ClusterCommand;
+
 /// <summary>
 /// When a volume may fail over automatically. Unstable nodes must not keep it moving forever, so the pause
 /// between failovers grows. The state machine itself refuses an early failover, so the limit holds across
@@ -34,7 +43,7 @@ internal static class FailoverRules
             return why;
         }
 
-        if (volume.Failover != FailoverPolicy.Auto)
+        if (volume.Failover == FailoverPolicy.Manual)
         {
             return $"volume {volume.Name} has manual failover; to change that: " +
                 $"qublk volume set {volume.Name} --failover auto";

@@ -26,10 +26,11 @@ internal static class Placement
     /// <param name="count">Replicas to place, 1 or more.</param>
     /// <param name="sizeBytes">The most space that each replica can use.</param>
     /// <param name="nodes">The nodes, in order of choice; empty on failure.</param>
+    /// <param name="preferred">A node that is chosen first, if it can take a replica.</param>
     /// <returns>An error message with the reason for each node; null on success.</returns>
     public static string? Choose(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, IReadOnlyList<uint> taken, int count,
-        long sizeBytes, DomainSpread spread, out IReadOnlyList<uint> nodes)
+        long sizeBytes, DomainSpread spread, out IReadOnlyList<uint> nodes, uint? preferred = null)
     {
         var chosen = new List<uint>();
         var domains = taken.Select(node => DomainOf(state, node)).ToHashSet(StringComparer.Ordinal);
@@ -44,7 +45,8 @@ internal static class Placement
                 break;
             }
 
-            NodeLoad best = Lightest(apart.Count > 0 ? apart : fit);
+            NodeLoad best = Lightest(fit.FindAll(load => load.Node == preferred) is [_] wanted ? wanted
+                : apart.Count > 0 ? apart : fit);
             fit.Remove(best);
             chosen.Add(best.Node);
             domains.Add(DomainOf(state, best.Node));
@@ -74,12 +76,12 @@ internal static class Placement
     /// <exception cref="CommandException">Too few nodes can take a replica.</exception>
     public static IReadOnlyList<uint> Require(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, IReadOnlyList<uint> taken, int count,
-        int least, long sizeBytes, DomainSpread spread)
+        int least, long sizeBytes, DomainSpread spread, uint? preferred = null)
     {
         for (; ; count--)
         {
             string? problem =
-                Choose(state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes);
+                Choose(state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes, preferred);
             if (problem is null)
             {
                 return nodes;

@@ -116,6 +116,12 @@ internal sealed record VolumeRecord
     /// <summary>Its recent automatic failovers; null if it never had one.</summary>
     public FailoverHistory? Failovers { get; init; }
 
+    /// <summary>
+    /// Its last release, until that node attaches it again. It outlasts an attach elsewhere, because a
+    /// scheduler may learn of the release only then.
+    /// </summary>
+    public ReleaseRecord? Released { get; init; }
+
     public VolumeStanding Standing { get; init; }
 
     /// <summary>All its replicas, including non-voting ones.</summary>

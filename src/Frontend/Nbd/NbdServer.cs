@@ -161,6 +161,13 @@ public sealed class NbdServer
         return _connections.Count;
     }
 
+    /// <summary>
+    /// Completes when the present connections have closed, and the target has finished their requests.
+    /// </summary>
+    public async Task ConnectionsEndedAsync() => await Task.WhenAll(
+        await _loop.InvokeAsync(() => _connections.ConvertAll(one => one.Ended)).ConfigureAwait(false))
+        .ConfigureAwait(false);
+
     /// <summary>Removes a closed connection.</summary>
     internal Task ForgetAsync(NbdConnection connection) => _loop.InvokeAsync(() =>
     {

@@ -1,15 +1,24 @@
+using Ublk.Uring.Native;
+
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
 /// Finds processes that have a disk open. Before Linux 7.0 the kernel tells only of exclusive opens, and a
 /// hypervisor's is not one. It sees the processes of its PID namespace, and needs CAP_SYS_PTRACE for most.
 /// </summary>
-internal static class DeviceOpeners
+public static class DeviceOpeners
 {
-    /// <summary>Whether any process has the disk or one of its partitions open.</summary>
+    /// <summary>Whether the disk is mounted, or any process has it or a partition open.</summary>
     /// <param name="disk">Its path, such as /dev/ublkb0.</param>
     public static bool Exist(string disk)
     {
+        int result = FileHandle.TryOpen(disk, FileAccess.Read, OpenOptions.Exclusive, out FileHandle? file);
+        file?.Dispose();
+        if (result == -Errno.EBUSY)
+        {
+            return true;
+        }
+
         foreach (string process in Directory.EnumerateDirectories("/proc"))
         {
             if (char.IsAsciiDigit(Path.GetFileName(process)[0]) && HasOpen(process, disk))

@@ -146,13 +146,7 @@ public sealed class KernelUblkDriver : IUblkDriver
     }
 
     /// <inheritdoc/>
-    public bool IsInUse(int deviceId)
-    {
-        int result = FileHandle.TryOpen(
-            BlockPath(deviceId), FileAccess.Read, OpenOptions.Exclusive, out FileHandle? file);
-        file?.Dispose();
-        return result == -Errno.EBUSY || DeviceOpeners.Exist(BlockPath(deviceId));
-    }
+    public bool IsInUse(int deviceId) => DeviceOpeners.Exist(BlockPath(deviceId));
 
     /// <inheritdoc/>
     public void Dispose()

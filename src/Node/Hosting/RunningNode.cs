@@ -12,6 +12,7 @@ using Ublk.Node.Logging;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
+using Ublk.Node.Volumes.Devices;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -126,7 +127,7 @@ internal sealed class RunningNode : IAsyncDisposable
     {
         Node = Identity.Node,
         Nonce = _host.Nonce,
-        HasDevices = _host.Driver is not null,
+        HasDevices = _host.HasDevices,
         IsPausing = isPausing,
         Level = ClusterRules.Level,
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
@@ -190,6 +191,7 @@ internal sealed class RunningNode : IAsyncDisposable
         await replicas.StartAsync();
         loops.Open();
         var run = new VolumeRunDirectory(settings.Run);
+        KernelUblkDriver? ublk = isWitness ? null : OpenDriver(time);
         var host = new VolumeServices
         {
             Node = new NodeId(identity.Node),
@@ -198,7 +200,8 @@ internal sealed class RunningNode : IAsyncDisposable
             Addresses = book,
             Loops = loops,
             Replicas = replicas,
-            Driver = isWitness ? null : OpenDriver(time),
+            Driver = ublk,
+            HasDevices = ublk is not null || (!isWitness && NbdDriver.Open() is not null),
             Run = run,
             Hook = new VolumeHook(settings.Hook, run, context.Events, log, time),
             WindowBytes = settings.WindowBytes,

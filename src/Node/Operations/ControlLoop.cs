@@ -184,7 +184,7 @@ internal sealed class ControlLoop : IAsyncDisposable
 
     private async Task ActAsync(RunningNode node, ControlAction action, VolumeRecord subject)
     {
-        using Activity? span = Spans.Begin(action is TakeOverAction ? "failover" : "repair")
+        using Activity? span = Spans.Begin(action is TakeOverAction or ReleaseAction ? "failover" : "repair")
             ?.SetTag(Spans.Volume, action.Volume).SetTag("qublk.reason", action.Reason);
         string? problem;
         try
@@ -192,6 +192,7 @@ internal sealed class ControlLoop : IAsyncDisposable
             problem = await (action switch
             {
                 TakeOverAction attach => ProposeAsync(node, attach.Command),
+                ReleaseAction release => ProposeAsync(node, release.Command),
                 ForgetAction forget => ProposeAsync(node, forget.Command),
                 RebuildAction rebuild =>
                     DoneAsync(_operations.Replicas.RebuildAsync(subject, rebuild.Replica)),

@@ -217,6 +217,8 @@ internal sealed class ObservedCluster
             Replicas = [.. volume.Replicas.Select(replica =>
                 lag?.Judge(ViewOf(volume, replica), StatusOf(volume, replica)) ?? ViewOf(volume, replica))],
             Attachment = AttachmentViewOf(volume),
+            Released = volume.Released is { } release && State.Node(release.Node) is { } from
+                ? new ReleaseView(from.Name, DateTimeOffset.FromUnixTimeMilliseconds(release.AtMs)) : null,
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
                 DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
                 SharerOf(volume, SharingRules.DestinationOf(volume))),

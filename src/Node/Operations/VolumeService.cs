@@ -275,7 +275,8 @@ internal sealed class VolumeService(
         : Placement.Require(
             state, disks.Best, [], goal.Replicas,
             request.AllowsDegraded == true ? GoalRules.LeastOf(goal, degrade) : goal.Replicas,
-            request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer);
+            request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
+            state.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.PreferredNode)?.Id);
 
     // Deleting is safe: nothing was ever written to the volume.
     private async Task UndoAsync(VolumeRecord volume)

@@ -27,8 +27,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     // Cleanup after an earlier daemon, for volumes that the local metadata does not assign to this node.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
 
-    /// <summary>Whether this node can create ublk devices.</summary>
-    public bool HasDevices => host.Driver is not null;
+    /// <summary>Whether this node can create block devices.</summary>
+    public bool HasDevices => host.HasDevices;
 
     /// <summary>The attachments now.</summary>
     public ServedVolume[] All

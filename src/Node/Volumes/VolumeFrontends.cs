@@ -3,36 +3,33 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>The frontends of an attached volume: a ublk device, an NBD export, both, or neither.</summary>
+/// <summary>The frontends of an attached volume: a block device, an NBD export, both, or neither.</summary>
 internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest request)
 {
-    // All exports of a loop share one group. Group 1 is for the sessions with other nodes.
-    private const ushort NbdBufferGroup = 2;
-
-    private static readonly UblkDeviceOptions s_shape = new();
-
-    // Clients resend requests that are not answered within this time to the next daemon.
-    private static readonly TimeSpan s_leaveLimit = TimeSpan.FromMilliseconds(100);
+    /// <summary>All exports of a loop share it. Group 1 is for the sessions with other nodes.</summary>
+    public const ushort NbdBufferGroup = 2;
 
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_probePause = TimeSpan.FromMilliseconds(100);
 
     private readonly SerialQueue _ends = new();
-    private UblkDevice? _device;
-    private UblkCounters? _counters;
+    private IVolumeDevice? _device;
     private NbdService? _nbd;
-    private long _deviceBytes;
+
+    /// <summary>NBD clients resend what is not answered within this time to the next daemon.</summary>
+    public static TimeSpan LeaveLimit { get; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Maximum requests in flight to the volume, over all frontends.</summary>
-    public static int MaxRequests => s_shape.RequiredTargetRequests + NbdService.TargetRequests;
+    public static int MaxRequests => UblkVolumeDevice.Shape.RequiredTargetRequests + NbdService.TargetRequests;
 
     /// <summary>Path of the device; null for none.</summary>
-    public string? Device => _device?.Path;
+    public string? Device { get; private set; }
 
     /// <summary>The device's size, if the kernel could not grow it with the volume; otherwise null.</summary>
     public long? StuckDeviceBytes { get; private set; }
@@ -58,7 +55,7 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
 
         if (request.IsDevice)
         {
-            _ = UblkSupport.Require(Driver());
+            _ = NewDevice();
         }
     }
 
@@ -84,8 +81,9 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     });
 
     /// <summary>The device that an earlier daemon left; null if the kernel has none.</summary>
-    public int? LeftDevice() =>
-        host.Run.DeviceOf(request.Volume) is { } left && UblkSupport.Exists(Driver(), left) ? left : null;
+    public DeviceNumber? LeftDevice() =>
+        host.Run.DeviceOf(request.Volume) is { } left && DeviceOf(left.IsNbd)?.Exists(left.Number) == true
+            ? left : null;
 
     /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
     public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
@@ -93,19 +91,9 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     /// <summary>Grows the device to the volume's new size, if the kernel can.</summary>
     public async Task ResizeAsync(long sizeBytes)
     {
-        if (_device is not { } device || sizeBytes <= _deviceBytes || StuckDeviceBytes is not null)
+        if (_device is { } device && StuckDeviceBytes is null)
         {
-            return;
-        }
-
-        try
-        {
-            await Task.Run(() => UblkSupport.Resize(Driver(), device.Id, sizeBytes));
-            _deviceBytes = sizeBytes;
-        }
-        catch (UblkException refused) when (refused.Error == UblkError.KernelTooOld)
-        {
-            StuckDeviceBytes = _deviceBytes;
+            StuckDeviceBytes = await device.GrowAsync(sizeBytes);
         }
     }
 
@@ -124,8 +112,8 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         if (_device is not null)
         {
             await _device.StopAsync(isForced);
-            _device = null;
-            Forget();
+            (_device, Device) = (null, null);
+            host.Run.ForgetDevice(request.Volume);
         }
 
         await StopNbdAsync(isForced ? TimeSpan.Zero : NbdService.StopLimit);
@@ -145,8 +133,8 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
                 await StopAsync(isForced: false);
                 return;
             }
-            catch (UblkException busy) when (
-                busy.Error == UblkError.Busy && host.Time.GetElapsedTime(start) < s_probeLimit)
+            catch (Exception busy) when (ExitCodes.Of(busy) == ExitCode.Busy && _device is not null &&
+                host.Time.GetElapsedTime(start) < s_probeLimit)
             {
                 await Task.Delay(s_probePause, host.Time);
             }
@@ -159,35 +147,27 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     /// </summary>
     public Task BeginLeaveAsync() => _ends.RunAsync(async () =>
     {
-        await (_device?.LeaveFailuresAsync() ?? Task.CompletedTask);
+        await (_device?.BeginLeaveAsync() ?? Task.CompletedTask);
         await (_nbd?.BeginStopAsync() ?? Task.CompletedTask);
     });
 
     /// <summary>The device waits for the next daemon, and so do NBD clients.</summary>
     public Task LeaveAsync() => _ends.RunAsync(async () =>
     {
-        if (_device is not null)
-        {
-            _ = await _device.QuiesceAsync();
-            _device = null;
-        }
-
-        await StopNbdAsync(s_leaveLimit);
+        await (_device?.LeaveAsync() ?? Task.CompletedTask);
+        (_device, Device) = (null, null);
+        await StopNbdAsync(LeaveLimit);
     });
 
     /// <summary>Removes the device that an earlier daemon left of a lost volume, if any.</summary>
     public async Task DropAsync()
     {
-        if (host.Run.DeviceOf(request.Volume) is { } left && host.Driver is { } driver)
+        if (host.Run.DeviceOf(request.Volume) is { } left && DeviceOf(left.IsNbd) is { } device)
         {
-            await Task.Run(() =>
-            {
-                UblkSupport.Stop(driver, left, force: true);
-                _ = UblkSupport.Delete(driver, left);
-            });
+            await Task.Run(() => device.Drop(left.Number));
         }
 
-        Forget();
+        host.Run.ForgetDevice(request.Volume);
     }
 
     /// <summary>The device path and NBD URI, for messages.</summary>
@@ -207,24 +187,36 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         : NbdAddress.TryParse(text, out NbdAddress? address, out string? problem) ? address
         : throw new CommandException(ExitCode.Usage, problem!);
 
-    private IUblkDriver Driver() => host.Driver ?? throw new CommandException(ExitCode.Unsupported,
-        "this kernel has no ublk driver; load it with 'modprobe ublk_drv', or see 'qublk doctor'. To serve " +
-        $"NBD clients instead: qublk volume attach {request.Volume} --node " +
-        $"{host.Metadata.State.Node(host.Node.Value)?.Name} --nbd" +
+    private IVolumeDevice? DeviceOf(bool isNbd) =>
+        isNbd ? NbdDriver.Open() is { } nbd ? new NbdVolumeDevice(nbd, host, request.Volume) : null
+        : host.Driver is { } ublk
+        ? new UblkVolumeDevice(ublk, host.Run.CountersOf(request.Volume), host.Time) : null;
+
+    private IVolumeDevice NewDevice()
+    {
+        try
+        {
+            _ = host.Driver is { } ublk ? UblkSupport.Require(ublk) : default;
+        }
+        catch (UblkException old) when (old.Error == UblkError.KernelTooOld && DeviceOf(isNbd: true) is { } nbd)
+        {
+            return nbd;
+        }
+
+        return DeviceOf(isNbd: host.Driver is null) ?? throw new CommandException(ExitCode.Unsupported,
+            "this kernel has no ublk driver; load it with 'modprobe ublk_drv' or, before Linux 6.5, " +
+            "'modprobe nbd', or see 'qublk doctor'. To serve NBD clients instead: qublk volume attach " +
+            $"{request.Volume} --node {host.Metadata.State.Node(host.Node.Value)?.Name} --nbd" +
             (request.IsReadOnly ? " --read-only" : "") + (request.TakesOver ? " --takeover" : ""));
+    }
 
     private async Task StartDeviceAsync(Loop loop, IBlockTarget target, PayloadPool pool)
     {
-        _counters = UblkCounters.Create(host.Run.CountersOf(request.Volume));
-        int? left = LeftDevice();
-
-        // The volume may have grown while no daemon served the device.
-        _deviceBytes = left is null ? target.SizeBytes : UblkSupport.SizeOf(Driver(), left.Value);
-        _device = left is not null
-            ? await UblkDevice.RecoverAsync(
-                Driver(), left.Value, loop, target, pool, s_shape, _counters, host.Time)
-            : await UblkDevice.CreateAsync(Driver(), loop, target, pool, s_shape, _counters, host.Time);
-        host.Run.KeepDevice(request.Volume, _device.Id);
+        DeviceNumber? left = LeftDevice();
+        IVolumeDevice device = left is null ? NewDevice() : DeviceOf(left.Value.IsNbd)!;
+        DeviceNumber number = await device.StartAsync(left?.Number, loop, target, pool);
+        (_device, Device) = (device, number.Path);
+        host.Run.KeepDevice(request.Volume, number);
     }
 
     private async Task StopNbdAsync(TimeSpan limit)
@@ -234,12 +226,5 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
             _nbd = null;
             await nbd.StopAsync(limit);
         }
-    }
-
-    private void Forget()
-    {
-        host.Run.ForgetDevice(request.Volume);
-        _counters?.Dispose();
-        _counters = null;
     }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Ublk.Common;
+using Ublk.Node.Volumes.Devices;
 using Ublk.Replication.State;
 
 namespace Ublk.Node.Volumes;
@@ -29,6 +30,9 @@ internal sealed class VolumeRunDirectory(string root)
     /// <summary>The NBD socket of a volume that is attached only for a benchmark.</summary>
     public string BenchSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.bench"));
 
+    /// <summary>Where the kernel's NBD client reaches a volume for which it is the device.</summary>
+    public string DeviceSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.dev"));
+
     /// <summary>The path at which a volume's device is found, whatever its number.</summary>
     public string LinkOf(string volume) => Path.Combine(root, "devices", volume);
 
@@ -40,19 +44,14 @@ internal sealed class VolumeRunDirectory(string root)
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
 
     /// <summary>The device that serves a volume; null if none is recorded.</summary>
-    public int? DeviceOf(string volume)
-    {
-        string path = DevicePath(volume);
-        return File.Exists(path) && int.TryParse(
-            File.ReadAllText(path), NumberStyles.None, CultureInfo.InvariantCulture, out int device)
-            ? device : null;
-    }
+    public DeviceNumber? DeviceOf(string volume) =>
+        File.Exists(DevicePath(volume)) ? DeviceNumber.Parse(File.ReadAllText(DevicePath(volume))) : null;
 
     /// <summary>Records which device serves a volume.</summary>
-    public void KeepDevice(string volume, int device)
+    public void KeepDevice(string volume, DeviceNumber device)
     {
-        WholeFile.Write(DevicePath(volume), device.ToString(CultureInfo.InvariantCulture));
-        DeviceLink.Make(LinkOf(volume), device);
+        WholeFile.Write(DevicePath(volume), device.ToString());
+        DeviceLink.Make(LinkOf(volume), device.Path);
     }
 
     /// <summary>Removes the record, link and counters of a volume's device.</summary>
@@ -63,7 +62,7 @@ internal sealed class VolumeRunDirectory(string root)
         {
             if (DeviceOf(volume) is { } device)
             {
-                DeviceLink.Remove(LinkOf(volume), device);
+                DeviceLink.Remove(LinkOf(volume), device.Path);
             }
 
             File.Delete(DevicePath(volume));

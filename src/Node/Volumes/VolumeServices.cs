@@ -32,6 +32,9 @@ internal sealed record VolumeServices
     /// <summary>The ublk driver; null if the kernel has none.</summary>
     public required IUblkDriver? Driver { get; init; }
 
+    /// <summary>Whether it can create block devices, of ublk or else of the kernel's NBD client.</summary>
+    public required bool HasDevices { get; init; }
+
     /// <summary>Holds the files that last until reboot.</summary>
     public required VolumeRunDirectory Run { get; init; }
 

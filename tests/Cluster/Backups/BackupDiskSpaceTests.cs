@@ -1,6 +1,7 @@
 using Ublk.Backups;
 using Ublk.Cli;
 using Ublk.Cli.Snapshot;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;

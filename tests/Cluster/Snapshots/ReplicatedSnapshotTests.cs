@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Cli;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;

@@ -1,4 +1,5 @@
 using Ublk.Cli;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Xunit;

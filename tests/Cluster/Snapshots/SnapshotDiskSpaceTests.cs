@@ -1,6 +1,7 @@
 using Ublk.Cli;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Ublk.Cli;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;

@@ -17,6 +17,8 @@ internal enum ControlMistake
     RestartIsDeath,
     /// <summary>A volume with manual failover is moved automatically.</summary>
     ManualIsMoved,
+    /// <summary>A late release detaches the node that has got the volume meanwhile.</summary>
+    SuccessorReleased,
     /// <summary>A volume may be attached elsewhere as often as its nodes come and go.</summary>
     PauseIgnored,
     /// <summary>A node that must not take new volumes gets one.</summary>

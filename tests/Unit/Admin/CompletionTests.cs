@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Time.Testing;
 using Ublk.Cli;
+using Ublk.ControlPlane.Client;
 using Ublk.Testing;
 using Xunit;
 

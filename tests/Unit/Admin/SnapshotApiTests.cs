@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using Ublk.Cli;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Tests.Unit.Client;
 using Xunit;

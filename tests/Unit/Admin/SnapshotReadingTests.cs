@@ -2,6 +2,7 @@ using Microsoft.Extensions.Time.Testing;
 using Ublk.Cli;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
 using Ublk.Testing;

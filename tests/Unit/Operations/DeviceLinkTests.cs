@@ -13,9 +13,9 @@ public sealed class DeviceLinkTests : IDisposable
     [Fact]
     public void TheLinkFollowsItsDevice()
     {
-        DeviceLink.Make(Link, 4);
+        DeviceLink.Make(Link, "/dev/ublkb4");
         Assert.Equal("/dev/ublkb4", new FileInfo(Link).LinkTarget);
-        DeviceLink.Make(Link, 7);
+        DeviceLink.Make(Link, "/dev/ublkb7");
         Assert.Equal("/dev/ublkb7", new FileInfo(Link).LinkTarget);
         Assert.Single(Directory.GetFileSystemEntries(Path.GetDirectoryName(Link)!));
     }
@@ -24,11 +24,11 @@ public sealed class DeviceLinkTests : IDisposable
     [Fact]
     public void OnlyItsOwnDeviceRemovesTheLink()
     {
-        DeviceLink.Make(Link, 4);
-        DeviceLink.Remove(Link, 3);
+        DeviceLink.Make(Link, "/dev/ublkb4");
+        DeviceLink.Remove(Link, "/dev/ublkb3");
         Assert.Equal("/dev/ublkb4", new FileInfo(Link).LinkTarget);
-        DeviceLink.Remove(Link, 4);
-        DeviceLink.Remove(Link, 4);
+        DeviceLink.Remove(Link, "/dev/ublkb4");
+        DeviceLink.Remove(Link, "/dev/ublkb4");
         Assert.Null(new FileInfo(Link).LinkTarget);
     }
 
@@ -37,9 +37,9 @@ public sealed class DeviceLinkTests : IDisposable
     [Fact]
     public void AFileBesideTheLinkIsKept()
     {
-        DeviceLink.Make(Link, 4);
+        DeviceLink.Make(Link, "/dev/ublkb4");
         File.WriteAllText($"{Link}.new", "kept");
-        DeviceLink.Make(Link, 5);
+        DeviceLink.Make(Link, "/dev/ublkb5");
         Assert.Equal("kept", File.ReadAllText($"{Link}.new"));
     }
 }

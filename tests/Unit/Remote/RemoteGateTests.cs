@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using Ublk.Cli;
 using Ublk.Cli.Access;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;

@@ -13,7 +13,7 @@ public sealed partial class ModuleTests
     private static readonly string[] s_modules =
     [
         "ControlPlane.Raft", "ControlPlane.Metadata", "ControlPlane.Identity", "ControlPlane.Contracts",
-        "ControlPlane.Control", "ControlPlane.Explain",
+        "ControlPlane.Client", "ControlPlane.Control", "ControlPlane.Explain",
         "Node.Audit", "Node.Logging", "Node.Disks", "Node.Volumes", "Node.Peers", "Node.Snapshots.Storage",
         "Node.Admin", "Node.Hosting", "Node.Operations", "Node.Access", "Node.Snapshots", "Node.Drills",
         "Node.Monitoring",

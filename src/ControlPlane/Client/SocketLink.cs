@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using Ublk.Common;
 
-namespace Ublk.Cli;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>The way to the daemon of this host.</summary>
 internal sealed class SocketLink(string path) : IAdminLink

@@ -1,10 +1,9 @@
 using System.Net.Http.Headers;
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Drills;
 using Ublk.Replication.Snapshots;
 
-namespace Ublk.Cli;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>
 /// Calls a daemon's endpoints, and throws the errors that it returns. Requests that fail local validation
@@ -75,19 +74,5 @@ internal sealed class AdminClient(IAdminLink link) : IDisposable
         SnapshotRules.Range(offsetBytes, bytes.Length, AdminMedia.MaxWriteBytes);
         return _connection.PutBytesAsync(
             DataApi.FillBytes.For(volume, fill, offsetBytes).Target, bytes, cancellationToken);
-    }
-
-    /// <summary>A whole file of a drill's report.</summary>
-    public async Task<byte[]> ReportFileAsync(string drill, string file, CancellationToken cancellationToken)
-    {
-        List<byte> bytes = [];
-        while (await CallAsync(
-            DrillApi.DrillFile.For(drill, file).Since((ulong)bytes.Count), cancellationToken)
-            is { Base64.Length: > 0 } part)
-        {
-            bytes.AddRange(Convert.FromBase64String(part.Base64));
-        }
-
-        return [.. bytes];
     }
 }

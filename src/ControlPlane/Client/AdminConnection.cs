@@ -6,7 +6,7 @@ using System.Text.Json.Serialization.Metadata;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
-namespace Ublk.Cli;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>
 /// HTTP over a link to a daemon. Every failure becomes a <see cref="CommandException"/>, with the exit code
@@ -238,7 +238,10 @@ internal sealed class AdminConnection : IDisposable
             !IsUnknownThere(problem) ? problem.Detail
                 : $"the daemon at {_link.Place} runs an older program, which cannot do this " +
                 $"({problem.Detail.Split(';')[0]}); nothing was changed; update it first, see " +
-                "'qublk upgrade plan'");
+                "'qublk upgrade plan'")
+        {
+            Reason = problem.Reason,
+        };
     }
 
     // This client sends only the routes and members of its own release. Older daemons use these words.

@@ -1,6 +1,6 @@
 using Ublk.Common;
 
-namespace Ublk.Cli;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>The way to a daemon: its socket on this host, or the nodes of a remote cluster.</summary>
 internal interface IAdminLink : IDisposable

@@ -1,0 +1,30 @@
+using Ublk.Uring;
+using Ublk.Wire.Blocks;
+
+namespace Ublk.Node.Volumes.Devices;
+
+/// <summary>The block device of an attached volume. It outlives the daemon. One call at a time.</summary>
+internal interface IVolumeDevice
+{
+    /// <summary>Whether the kernel still has a device that was recorded for the volume.</summary>
+    bool Exists(int number);
+
+    /// <summary>Creates a device, or takes over the one that an earlier daemon has left.</summary>
+    Task<DeviceNumber> StartAsync(int? left, Loop loop, IBlockTarget target, PayloadPool pool);
+
+    /// <summary>Any thread. Returns the device's size if the kernel cannot change it; otherwise null.</summary>
+    Task<long?> GrowAsync(long sizeBytes);
+
+    /// <summary>Removes the device; requests in flight get a reply.</summary>
+    /// <param name="isForced">Whether to remove it even while it is in use.</param>
+    Task StopAsync(bool isForced);
+
+    /// <summary>From now on, failed requests are not reported, but go to the next daemon.</summary>
+    Task BeginLeaveAsync();
+
+    /// <summary>Leaves the device to the next daemon.</summary>
+    Task LeaveAsync();
+
+    /// <summary>Removes a device that an earlier daemon has left; its users get errors.</summary>
+    void Drop(int number);
+}
