@@ -7,6 +7,7 @@ using Ublk.Cli.Apply;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Bench;
 using Ublk.Cli.Capture;
+using Ublk.Cli.Csi;
 using Ublk.Cli.Disk;
 using Ublk.Cli.Doctor;
 using Ublk.Cli.Drill;
@@ -57,6 +58,7 @@ internal sealed class QublkCommand
             new BenchCommand(_names).Build(),
             ClusterCommands.Job(),
             ServeCommand.Build(),
+            CsiCommands.Build(),
             MetadataCommands.Build(),
             LocalCommands.Build(),
             ReplicaCommands.Build(),

@@ -145,8 +145,9 @@ async function snapshots() {
   }));
   assert(block.equals(Buffer.from(bytes)));
   await ok(() => api.DELETE("/v1/readings/{reading}", reading));
-  await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
+  await finish(() => api.POST("/v1/rollbacks", { body: { snapshots: ["copy@first"], skipsUndo: true } }));
+  await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
   await schedules(copy);
   const { revision } = await ok(() => api.GET("/v1/watch"));
   await ok(() => api.PATCH("/v1/volumes/{name}/labels", { ...copy, body: { labels: { tier: "gold" } } }));
@@ -166,6 +167,16 @@ async function schedules(volume: typeof db) {
     api.POST("/v1/volumes/{name}/backup-results", { ...volume, body: { repository, backup: "1" } }));
   assert.equal(lastBackup?.backup, "1");
   await ok(() => api.DELETE("/v1/volumes/{name}/backup-schedule", volume));
+
+  const params = { path: { schedule: "gold" } }, selector = "tier=platinum";
+  await ok(() =>
+    api.PUT("/v1/snapshot-schedules/{schedule}", { params, body: { selector, snapshots: { daily: 1 } } }));
+  await ok(() => api.PUT("/v1/backup-schedules/{schedule}", {
+    params, body: { selector, backups: { repository, at: "02:30" } },
+  }));
+  assert.equal((await ok(() => api.GET("/v1/schedules"))).length, 2);
+  await ok(() => api.DELETE("/v1/snapshot-schedules/{schedule}", { params }));
+  await ok(() => api.DELETE("/v1/backup-schedules/{schedule}", { params }));
 }
 
 async function replicas() {

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Ublk.Cli;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;

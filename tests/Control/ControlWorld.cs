@@ -62,8 +62,10 @@ internal sealed class ControlWorld
 
     public ControlNode Node(uint id) => Nodes[(int)id - 1];
 
-    public FailoverPolicy NextPolicy() =>
-        Random.Next(4) switch { 0 => FailoverPolicy.Manual, 1 => FailoverPolicy.Release, _ => FailoverPolicy.Auto };
+    public FailoverPolicy NextPolicy() => Random.Next(4) switch
+    {
+        0 => FailoverPolicy.Manual, 1 => FailoverPolicy.Release, _ => FailoverPolicy.Auto,
+    };
 
     public void Cut(uint one, uint other) => _cuts.Add((Math.Min(one, other), Math.Max(one, other)));
 

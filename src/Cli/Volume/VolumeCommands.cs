@@ -48,7 +48,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         return command.Changes(async session =>
         {
             using var wait = new CommandWait(session);
-            VolumeSpec wanted = options.Read(session, session.Value(name));
+            VolumeSpec wanted = options.Read(session.Parse, session.Value(name));
             (VolumeView view, bool isNew) = await (sources.Read(session) is { } source
                 ? new FillRun(session, wait, wanted, source).CreateAsync()
                 : CreateAsync(session, wait, wanted));

@@ -88,23 +88,23 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
     }
 
     /// <summary>What the user asked for; an omitted option is null.</summary>
-    public VolumeSpec Read(AdminSession session, string name) => new()
+    public VolumeSpec Read(ParseResult parse, string name) => new()
     {
         Name = name,
-        SizeBytes = Given(session, _size),
-        Replicas = session.Value(_replicas) is not 0 and int replicas ? replicas : null,
-        WriteQuorum = session.Value(_quorum) is not 0 and int quorum ? quorum : null,
-        BlockBytes = Given(session, _blockSize),
-        HasChecksums = Given(session, _checksums),
-        Settings = VolumeSetting.Given(session.Parse),
-        AllowsDegraded = session.Value(_allowsDegraded),
-        Labels = VolumeLabelCommands.Read(session.Value(_labels) ?? []),
-        RequiresDomains = session.Value(_domains) == Require,
-        Nodes = session.Value(_nodes) is { Length: > 0 } nodes ? nodes : null,
+        SizeBytes = Given(parse, _size),
+        Replicas = parse.GetValue(_replicas) is not 0 and int replicas ? replicas : null,
+        WriteQuorum = parse.GetValue(_quorum) is not 0 and int quorum ? quorum : null,
+        BlockBytes = Given(parse, _blockSize),
+        HasChecksums = Given(parse, _checksums),
+        Settings = VolumeSetting.Given(parse),
+        AllowsDegraded = parse.GetValue(_allowsDegraded),
+        Labels = VolumeLabelCommands.Read(parse.GetValue(_labels) ?? []),
+        RequiresDomains = parse.GetValue(_domains) == Require,
+        Nodes = parse.GetValue(_nodes) is { Length: > 0 } nodes ? nodes : null,
     };
 
-    private static T? Given<T>(AdminSession session, Option<T> option) where T : struct =>
-        session.Parse.GetResult(option) is { Implicit: false } ? session.Value(option) : null;
+    private static T? Given<T>(ParseResult parse, Option<T> option) where T : struct =>
+        parse.GetResult(option) is { Implicit: false } ? parse.GetValue(option) : null;
 
     private static Option<string> FailureDomain()
     {

@@ -80,8 +80,8 @@ internal static class Placement
     {
         for (; ; count--)
         {
-            string? problem =
-                Choose(state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes, preferred);
+            string? problem = Choose(
+                state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes, preferred);
             if (problem is null)
             {
                 return nodes;

@@ -26,7 +26,8 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     public static TimeSpan LeaveLimit { get; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Maximum requests in flight to the volume, over all frontends.</summary>
-    public static int MaxRequests => UblkVolumeDevice.Shape.RequiredTargetRequests + NbdService.TargetRequests;
+    public static int MaxRequests =>
+        UblkVolumeDevice.Shape.RequiredTargetRequests + NbdService.TargetRequests;
 
     /// <summary>Path of the device; null for none.</summary>
     public string? Device { get; private set; }
@@ -198,7 +199,8 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         {
             _ = host.Driver is { } ublk ? UblkSupport.Require(ublk) : default;
         }
-        catch (UblkException old) when (old.Error == UblkError.KernelTooOld && DeviceOf(isNbd: true) is { } nbd)
+        catch (UblkException old) when (
+            old.Error == UblkError.KernelTooOld && DeviceOf(isNbd: true) is { } nbd)
         {
             return nbd;
         }

@@ -1,5 +1,4 @@
 using Ublk.Backups;
-using Ublk.Cli;
 using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Ublk.Cli;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Monitoring.Metrics;

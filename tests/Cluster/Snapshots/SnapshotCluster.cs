@@ -1,4 +1,3 @@
-using Ublk.Cli;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;

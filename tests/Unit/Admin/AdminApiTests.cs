@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text.Json;
-using Ublk.Cli;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;

@@ -75,7 +75,7 @@ public sealed class WitnessDrillTests
 
     private static VolumeFateView? Fate(FactsBuilder now, uint lost, FactsBuilder then) =>
         new VolumeImpact(now.Facts).Without(lost, _ => then.Facts, new FailoverForecast(
-            2, new Dictionary<string, (uint, long)>(StringComparer.Ordinal) { ["db"] = (2, 1800) }, []));
+            2, new Dictionary<string, (uint?, long)>(StringComparer.Ordinal) { ["db"] = (2, 1800) }, []));
 
     private static ClusterState StateOf(FactsBuilder story) => new()
     {

@@ -31,7 +31,8 @@ public sealed partial class TidyTests
         ["Backups"] = ["Common"],
         ["Local"] = ["Common"],
         ["Node"] = ["ControlPlane"],
-        ["Cli"] = ["Node", "Backups", "Local"],
+        ["Csi"] = ["ControlPlane"],
+        ["Cli"] = ["Node", "Backups", "Csi", "Local"],
     };
 
     private static readonly string[] s_hotPath =

@@ -27,8 +27,9 @@ say 'three nodes and a volume'
 cluster_begin
 within 60 cluster_has_voters 3
 node 1 volume create tank --size 16M
-expect_code 3 node 1 volume attach tank --ublk
-says --nbd
+node 1 volume attach tank
+[[ $(readlink "$cluster/1/run/devices/tank") == /dev/nbd* ]] || fail 'the device is not of kernel NBD'
+node 1 volume detach tank
 node 1 volume attach tank --nbd /tmp/tank.nbd
 nbd-client -unix /tmp/tank.nbd /dev/nbd0 -name tank -block-size 4096
 make_fs ext4 /dev/nbd0

@@ -14,8 +14,8 @@ internal readonly record struct DeviceNumber(int Number, bool IsNbd)
     public static DeviceNumber? Parse(string text)
     {
         bool isNbd = text.StartsWith(Nbd, StringComparison.Ordinal);
-        return int.TryParse(
-            text.AsSpan(isNbd ? Nbd.Length : 0), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
+        ReadOnlySpan<char> digits = text.AsSpan(isNbd ? Nbd.Length : 0);
+        return int.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out int number)
             ? new DeviceNumber(number, isNbd) : null;
     }
 

@@ -12,7 +12,9 @@ internal interface IVolumeDevice
     /// <summary>Creates a device, or takes over the one that an earlier daemon has left.</summary>
     Task<DeviceNumber> StartAsync(int? left, Loop loop, IBlockTarget target, PayloadPool pool);
 
-    /// <summary>Any thread. Returns the device's size if the kernel cannot change it; otherwise null.</summary>
+    /// <summary>
+    /// Any thread. Returns the device's size if the kernel cannot change it; otherwise null.
+    /// </summary>
     Task<long?> GrowAsync(long sizeBytes);
 
     /// <summary>Removes the device; requests in flight get a reply.</summary>

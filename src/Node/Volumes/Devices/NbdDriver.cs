@@ -89,7 +89,8 @@ internal sealed class NbdDriver
         Call($"disconnect /dev/nbd{number}", _family, DisconnectCommand, Number(Index, number));
 
     private void Reconfigure(string what, int number, string backend, byte[] change) =>
-        Call(what, _family, ReconfigureCommand, [.. Number(Index, number), .. Text(Backend, backend), .. change]);
+        Call(what, _family, ReconfigureCommand,
+            [.. Number(Index, number), .. Text(Backend, backend), .. change]);
 
     private static string SettingOf(int number, string name) =>
         $"{s_standIn ?? "/sys/block"}/nbd{number}/{name}";
@@ -143,7 +144,8 @@ internal sealed class NbdDriver
             int length = kernel.Receive(message);
             if (length < HeadBytes + CommandBytes || BitConverter.ToUInt16(message, 4) == Acknowledgement)
             {
-                int error = length < HeadBytes + CommandBytes ? -Errno.EIO : BitConverter.ToInt32(message, HeadBytes);
+                int error = length < HeadBytes + CommandBytes
+                    ? -Errno.EIO : BitConverter.ToInt32(message, HeadBytes);
                 return error == 0 ? reply : throw new SystemCallException(what, error);
             }
 

@@ -29,12 +29,14 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
         NbdAddress address = NbdAddress.TryParse(_socket, out NbdAddress? parsed, out string? problem)
             ? parsed! : throw new CommandException(ExitCode.Usage, problem!);
         _service = await NbdService.BindAsync(
-            loop, pool, [new NbdExport(volume, volume, target, UblkVolumeDevice.Shape.RequiredTargetRequests)],
+            loop, pool,
+            [new NbdExport(volume, volume, target, UblkVolumeDevice.Shape.RequiredTargetRequests)],
             new NbdOffer { Address = address, Name = volume }, VolumeFrontends.NbdBufferGroup, host.Time);
         _service.Open();
         try
         {
-            _device = new DeviceNumber(await ConnectAsync(left, target.Limits.LogicalBlockBytes), IsNbd: true);
+            _device = new DeviceNumber(
+                await ConnectAsync(left, target.Limits.LogicalBlockBytes), IsNbd: true);
         }
         catch
         {

@@ -1,0 +1,1 @@
+../../prometheus/qublk.rules.yml

@@ -1,0 +1,98 @@
+{{/* The labels of a component. Takes a list of the root and the component's name. */}}
+{{- define "qublk.labels" -}}
+app.kubernetes.io/name: qublk
+app.kubernetes.io/instance: {{ (first .).Release.Name }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "qublk.image" -}}
+image: {{ printf "%s:%s" .Values.image.repository (toString .Values.image.tag) | quote }}
+imagePullPolicy: IfNotPresent
+{{- end }}
+
+{{/* Where all three kinds of pods run: each needs the daemon of its node. */}}
+{{- define "qublk.placement" -}}
+nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.nodeSelector | toJson }}
+tolerations: {{ append .Values.tolerations (dict "key" "qublk.csi/fenced" "operator" "Exists") | toJson }}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+enableServiceLinks: false
+{{- end }}
+
+{{/* A service account, and its roles in the cluster and in the release's namespace. */}}
+{{- define "qublk.account" -}}
+{{- $name := printf "%s-%s" .root.Release.Name .name -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: {{ $name }}}
+{{- range $kind, $rules := dict "ClusterRole" .cluster "Role" .own }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata: {name: {{ $name }}}
+rules: {{ toJson $rules }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata: {name: {{ $name }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.root.Release.Namespace }}}]
+{{- end }}
+{{- end }}
+
+{{- define "qublk.daemonPod" -}}
+{{ include "qublk.placement" . }}
+serviceAccountName: {{ .Release.Name }}-daemon
+# At a shutdown of the node, the kubelet stops pods of this class last.
+priorityClassName: system-node-critical
+terminationGracePeriodSeconds: 60
+hostNetwork: true
+# Some kernels refuse a ublk server in another PID namespace.
+hostPID: true
+containers:
+  - name: daemon
+    {{- include "qublk.image" . | nindent 4 }}
+    args:
+      - csi
+      - daemon
+      - --secret={{ .Release.Name }}-cluster
+      - --node=$(NODE_NAME)
+      - --address=$(QUBLK_ADDRESS)
+      - --domain-label={{ .Values.daemon.domainLabel }}
+    env:
+      - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+      - {name: QUBLK_ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+      {{- if .Values.monitoring.serviceMonitor }}
+      - {name: QUBLK_WEB, value: $(QUBLK_ADDRESS)}
+      {{- end }}
+      {{- range $name, $value := .Values.daemon.settings }}
+      - {name: QUBLK_{{ $name | upper | replace "-" "_" }}, value: {{ toString $value | quote }}}
+      {{- end }}
+    securityContext: {privileged: true}
+    resources: {{ toJson .Values.daemon.resources }}
+    # No liveness probe: a restart would only add a pause.
+    readinessProbe:
+      exec: {command: [qublk, csi, probe]}
+      timeoutSeconds: 5
+    # Never the kubelet's directory: a daemon that holds a mount of its own device cannot exit.
+    volumeMounts:
+      - {name: run, mountPath: /run/qublk}
+      - {name: data, mountPath: /var/lib/qublk}
+      - {name: dev, mountPath: /dev}
+      - {name: modules, mountPath: /lib/modules, readOnly: true}
+      {{- range $index, $path := .Values.daemon.disks }}
+      - {name: disk-{{ $index }}, mountPath: {{ quote $path }}}
+      {{- end }}
+volumes:
+  - {name: run, hostPath: {path: {{ quote .Values.runDir }}, type: DirectoryOrCreate}}
+  - {name: data, hostPath: {path: {{ quote .Values.daemon.dataDir }}, type: DirectoryOrCreate}}
+  - {name: dev, hostPath: {path: /dev}}
+  - {name: modules, hostPath: {path: {{ quote .Values.daemon.modulesDir }}}}
+  {{- range $index, $path := .Values.daemon.disks }}
+  - {name: disk-{{ $index }}, hostPath: {path: {{ quote $path }}, type: DirectoryOrCreate}}
+  {{- end }}
+{{- end }}
+
+{{/* The controller replaces each daemon whose pod has another revision than its DaemonSet. */}}
+{{- define "qublk.revision" -}}
+qublk.csi/daemon-revision: {{ include "qublk.daemonPod" . | sha256sum | trunc 12 | quote }}
+{{- end }}

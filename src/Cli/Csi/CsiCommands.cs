@@ -1,0 +1,127 @@
+using System.CommandLine;
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Csi.Controllers;
+using Ublk.Csi.Daemons;
+using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Mounting;
+using Ublk.Node.Logging;
+
+namespace Ublk.Cli.Csi;
+
+/// <summary>The verb <c>csi</c>: the programs of the Helm chart's pods.</summary>
+internal static class CsiCommands
+{
+    private const string Scheme = "unix://";
+
+    private static readonly Option<string?> s_endpoint = new("--endpoint")
+    {
+        Description = "Serve the Container Storage Interface at this socket", HelpName = "PATH",
+        CustomParser = result => result.Tokens[0].Value.Replace(Scheme, "", StringComparison.Ordinal),
+    };
+
+    public static Command Build() => new("csi", "Run a part of the driver for Kubernetes, as its chart does")
+    {
+        AdminVerb.Socket, Node(), Controller(), Daemon(), Probe(),
+    };
+
+    private static Command Node()
+    {
+        var kubelet = new Option<string?>("--kubelet")
+        {
+            Description = "Register with the kubelet that has this directory", HelpName = "DIR",
+        };
+        var command = new Command("node", "Attach, format and mount volumes for the pods of this host")
+        {
+            s_endpoint, kubelet,
+        };
+        return command.Serves(kubelet, (parse, daemon, logs, ending) => NodePlugin.RunAsync(
+            daemon, FullPathOf(parse, s_endpoint), FullPathOf(parse, kubelet), logs, TimeProvider.System,
+            ending));
+    }
+
+    private static Command Controller()
+    {
+        var release = new Option<string?>("--release")
+        {
+            Description = "Watch Kubernetes from a pod of this Helm release", HelpName = "NAME",
+        };
+        var sidecars = new Option<bool>("--sidecars")
+        {
+            Description = "Leave provisioning, growth and snapshots to the standard sidecars at --endpoint",
+        };
+        var command = new Command("controller", "Make volumes for claims, and replace the pods of dead nodes")
+        {
+            s_endpoint, release, sidecars,
+        };
+        return command.Serves(release, (parse, daemon, logs, ending) =>
+            new ControllerPlugin(
+                FullPathOf(parse, s_endpoint), parse.GetValue(release), parse.GetValue(sidecars))
+                .RunAsync(daemon, new ClassOptions().Read, logs, TimeProvider.System, ending));
+    }
+
+    private static Command Daemon()
+    {
+        Option<string> secret = Required("--secret", "The Secret through which the daemons form a cluster");
+        Option<string> node = Required("--node", "The name of this node in Kubernetes");
+        Option<string> address = Required("--address", "Where the other nodes reach this one");
+        Option<string> domain = Required("--domain-label", "The label of a Node with its failure domain");
+        var command = new Command("daemon", "Run 'qublk serve' in a pod, restart it, and join the cluster")
+        {
+            secret, node, address, domain,
+        };
+        return command.Serves(null, (parse, daemon, logs, ending) =>
+        {
+            var formation = new ClusterFormation(
+                parse.GetValue(secret)!, parse.GetValue(node)!, parse.GetValue(address)!,
+                parse.GetValue(domain)!);
+            return DaemonSupervisor.RunAsync(formation, daemon, logs, TimeProvider.System, ending);
+        });
+
+        static Option<string> Required(string name, string help) =>
+            new(name) { Description = help, Required = true };
+    }
+
+    // Other commands would advise 'node init', and so a second cluster, in the pod's events.
+    private static Command Probe() =>
+        new Command("probe", "Succeed if the daemon of this pod has joined its cluster").Runs(async session =>
+            (await session.Cluster.CallAsync(ClusterApi.Status, session.Ended)).Node is not null
+                ? (int)ExitCode.Success
+                : session.Output.Fail(ExitCode.NotFound, "this node has not joined; see the log of its pod"));
+
+    private static string? FullPathOf(ParseResult parse, Option<string?> option) =>
+        parse.GetValue(option) is { } path ? Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)) : null;
+
+    // Runs until a signal comes. A command needs the option orEndpoint, or --endpoint.
+    private static Command Serves(
+        this Command command, Option<string?>? orEndpoint,
+        Func<ParseResult, AdminClient, ILoggerFactory, CancellationToken, Task> serve)
+    {
+        command.Run(async (parse, _, ending) =>
+        {
+            if (orEndpoint is not null && (parse.GetValue(orEndpoint) ?? parse.GetValue(s_endpoint)) is null)
+            {
+                throw new CommandException(
+                    ExitCode.Usage, $"give {orEndpoint.Name}, {s_endpoint.Name} or both");
+            }
+
+            TimeProvider time = TimeProvider.System;
+            using ILoggerFactory logs = LogOutput.Create(
+                LogFormat.Text, new LogLevels(time), () => null, time);
+            using var daemon = new AdminClient(AdminVerb.PathOf(parse));
+            try
+            {
+                await serve(parse, daemon, logs, ending);
+            }
+            catch (OperationCanceledException) when (ending.IsCancellationRequested)
+            {
+                // That is the orderly end.
+            }
+
+            return (int)ExitCode.Success;
+        });
+        return command;
+    }
+}

@@ -1,0 +1,140 @@
+using Grpc.Core;
+using Ublk.Common;
+using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Protocol;
+using Ublk.Csi.Provisioning;
+
+namespace Ublk.Csi.Controllers;
+
+/// <summary>Gives claims their volumes, and deletes the volumes that claims have released.</summary>
+internal sealed class ClaimController(ControllerContext context, VolumeProvisioner volumes)
+{
+    // Set before the volume is made, and removed when a PersistentVolume owns it. So no volume is forgotten.
+    private const string ClaimFinalizer = $"{DriverNames.Driver}/provisioning";
+
+    private const string SelectedNode = "volume.kubernetes.io/selected-node";
+
+    private readonly KubeClient _api = context.Api;
+
+    public IEnumerable<WorkItem> List(KubeState state) =>
+    [
+        .. from claim in state.Claims.Values
+           where claim.HasFinalizer(ClaimFinalizer) ||
+               (Waits(claim) && !state.Volumes.ContainsKey(ClaimTranslation.VolumeNameOf(claim)))
+           select new WorkItem($"provisioning of {claim.Metadata.Uid}", ended => ProvisionAsync(claim, ended))
+           {
+               Failure = (KubeKind.Claims, claim, "ProvisioningFailed"),
+           },
+        .. from volume in state.Volumes.Values
+           where IsDue(volume)
+           select new WorkItem($"deletion of {volume.Name}", ended => ReclaimAsync(volume.Name, ended))
+           {
+               Failure = (KubeKind.Volumes, volume, "VolumeFailedDelete"),
+           },
+    ];
+
+    // A PersistentVolume that is deleted before its claim stays bound until that has gone too.
+    private static bool IsDue(PersistentVolume volume) =>
+        volume.Handle is not null &&
+        volume.Annotation(ClaimTranslation.ProvisionedBy) == DriverNames.Driver &&
+        (DeletesVolume(volume) || (volume.IsDeleted && volume.Status?.Phase is not ("Bound" or "Pending"))) &&
+        (!volume.IsDeleted || volume.HasFinalizer(ClaimTranslation.VolumeFinalizer));
+
+    private static bool DeletesVolume(PersistentVolume volume) =>
+        volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
+
+    // Another kind of source is filled by its populator.
+    private static bool Waits(Claim claim) =>
+        claim is { IsDeleted: false, Spec.VolumeName: null or "" } &&
+        claim.Annotation("volume.kubernetes.io/storage-provisioner") == DriverNames.Driver &&
+        claim.Spec.DataSourceRef is null or { Kind: "PersistentVolumeClaim", ApiGroup: null or "" } or
+            { Kind: "VolumeSnapshot", ApiGroup: KubeKind.SnapshotGroup };
+
+    private async Task ProvisionAsync(Claim known, CancellationToken ended)
+    {
+        if (await _api.GetAsync(KubeKind.Claims, known.Key, ended) is not { } claim ||
+            claim.Metadata.Uid != known.Metadata.Uid)
+        {
+            return;
+        }
+
+        string name = ClaimTranslation.VolumeNameOf(claim);
+        if (claim.Spec.VolumeName != name && await _api.GetAsync(KubeKind.Volumes, name, ended) is null)
+        {
+            if (Waits(claim))
+            {
+                await CreateAsync(claim, ended);
+                claim = await _api.GetAsync(KubeKind.Claims, known.Key, ended) ?? claim;
+            }
+            else if (claim.HasFinalizer(ClaimFinalizer))
+            {
+                _ = await volumes.DeleteAsync(new() { VolumeId = name }, ended);
+            }
+        }
+
+        _ = await _api.SetFinalizerAsync(KubeKind.Claims, claim, ClaimFinalizer, isSet: false, ended);
+    }
+
+    private async Task CreateAsync(Claim claim, CancellationToken ended)
+    {
+        StorageClass kind = context.Classes.GetValueOrDefault(claim.Spec.StorageClassName ?? "") ??
+            throw CsiErrors.Invalid($"there is no StorageClass {claim.Spec.StorageClassName} of this driver");
+        var translation = new ClaimTranslation(claim, kind);
+        CreateVolumeRequest request = translation.ToRequest(
+            context.State.Nodes.GetValueOrDefault(claim.Annotation(SelectedNode) ?? "")?.StorageName,
+            claim.Spec.DataSourceRef is { } source ? await SourceAsync(claim, source, ended) : null);
+        _ = await _api.SetFinalizerAsync(KubeKind.Claims, claim, ClaimFinalizer, isSet: true, ended);
+        Volume volume = (await volumes.CreateAsync(request, ended)).Volume;
+        await _api.CreateAsync(KubeKind.Volumes, null, translation.ToPersistentVolume(volume), ended);
+        await context.Events.TellAsync(KubeKind.Claims, claim, "ProvisioningSucceeded",
+            $"volume {volume.VolumeId} has {Sizes.Format(volume.CapacityBytes)}", ended, isWarning: false);
+    }
+
+    private async Task<VolumeContentSource> SourceAsync(
+        Claim claim, Reference source, CancellationToken ended)
+    {
+        string key = (source.Namespace ?? claim.Metadata.Namespace) == claim.Metadata.Namespace
+            ? KubeObject.KeyOf(claim.Metadata.Namespace, source.Name!)
+            : throw CsiErrors.Invalid("the source of a claim must be in its namespace");
+        if (source.Kind == KubeKind.Claims.Kind)
+        {
+            KubeState state = context.State;
+            Claim? original = state.Claims.GetValueOrDefault(key);
+            return original is { Status.Phase: "Bound" } && state.VolumeOf(key)?.Handle is { } handle &&
+                original.Spec.VolumeMode == claim.Spec.VolumeMode
+                ? new() { Volume = new() { VolumeId = handle } }
+                : throw CsiErrors.Invalid(
+                    $"the source {key} must be a bound claim of this driver, with the same volumeMode");
+        }
+
+        // The content must name the snapshot too, or a user could name another namespace's content.
+        VolumeSnapshot? snapshot = await _api.GetAsync(KubeKind.VolumeSnapshots, key, ended);
+        SnapshotContent content = context.Contents.FirstOrDefault(one => one.Handle is not null &&
+            one.Name == snapshot?.Status?.BoundVolumeSnapshotContentName &&
+            one.Spec.VolumeSnapshotRef.Uid == snapshot.Metadata.Uid) ??
+            throw CsiErrors.Fail(StatusCode.Unavailable,
+                $"the VolumeSnapshot {key} is missing, not ready, or another driver's");
+        return (content.Spec.SourceVolumeMode ?? claim.Spec.VolumeMode) == claim.Spec.VolumeMode ||
+            content.Annotation("snapshot.storage.kubernetes.io/allow-volume-mode-change") == "true"
+            ? new() { Snapshot = new() { SnapshotId = content.Handle } }
+            : throw CsiErrors.Invalid($"the VolumeSnapshot {key} is of a claim with another volumeMode");
+    }
+
+    private async Task ReclaimAsync(string name, CancellationToken ended)
+    {
+        if (await _api.GetAsync(KubeKind.Volumes, name, ended) is not { } volume || !IsDue(volume))
+        {
+            return;
+        }
+
+        if (DeletesVolume(volume))
+        {
+            _ = await volumes.DeleteAsync(new() { VolumeId = volume.Handle }, ended);
+            context.Log.Said($"volume {volume.Handle} is deleted");
+        }
+
+        _ = await _api.SetFinalizerAsync(
+            KubeKind.Volumes, volume, ClaimTranslation.VolumeFinalizer, isSet: false, ended);
+        await _api.DeleteAsync(KubeKind.Volumes, volume, ended);
+    }
+}

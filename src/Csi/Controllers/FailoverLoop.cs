@@ -1,0 +1,143 @@
+using System.Net;
+using System.Text.Json;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Csi.Kubernetes;
+
+namespace Ublk.Csi.Controllers;
+
+/// <summary>
+/// Carries out the <see cref="FailoverPlan"/>. Every controller runs it, so none waits for an election.
+/// </summary>
+internal sealed class FailoverLoop(ControllerContext context)
+{
+    // A node's return changes no metadata, so it is looked for; soon, if something waits for it.
+    private static readonly TimeSpan s_alertPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_gather = TimeSpan.FromMilliseconds(50);
+
+    private readonly KubeClient _api = context.Api;
+
+    public async Task RunAsync(CancellationToken ending)
+    {
+        var failures = new FailureLog(context.Log, "the failover of pods");
+        for (; ; await Task.Delay(s_gather, context.Time, ending))
+        {
+            try
+            {
+                ClusterView cluster = await context.Daemon.CallAsync(ClusterApi.Status, ending);
+                var plan = new FailoverPlan(context.State, cluster);
+                await CarryOutAsync(plan, ending);
+                await WaitAsync(
+                    cluster,
+                    isAlert: !plan.IsEmpty || cluster.Leader is null ||
+                        context.State.Nodes.Values.Any(node => node.HasTaint(FailoverPlan.Taint)),
+                    ending);
+                failures.Clear();
+            }
+            catch (KubeException raced) when (raced.Status == HttpStatusCode.Conflict)
+            {
+                // Another controller has done the same, or the node has changed.
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                failures.Tell(failure.Message);
+                await Task.Delay(s_alertPause, context.Time, ending);
+            }
+        }
+    }
+
+    // The status asks every node, so a change in Kubernetes is first tried against the last one.
+    private async Task WaitAsync(ClusterView cluster, bool isAlert, CancellationToken ending)
+    {
+        using var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
+        Task<Task> due = Task.WhenAny(
+            RevisedAsync(cluster.Revision, over.Token),
+            Task.Delay(isAlert ? s_alertPause : s_restPause, context.Time, over.Token));
+        Task changed = context.Changed;
+        while (!due.IsCompleted && (isAlert || new FailoverPlan(context.State, cluster).IsEmpty))
+        {
+            _ = await Task.WhenAny(due, changed);
+            await Task.WhenAny(due, Task.Delay(s_gather, context.Time, over.Token));
+            changed = context.Changed;
+        }
+
+        await (due.IsCompleted ? await due : Task.CompletedTask);
+        await over.CancelAsync();
+    }
+
+    private async Task RevisedAsync(ulong revision, CancellationToken ended)
+    {
+        while ((await context.Daemon.CallAsync(ClusterApi.Watch.Since(revision), ended)).Revision == revision)
+        {
+            // The daemon answers after some seconds even without a change.
+        }
+    }
+
+    private async Task CarryOutAsync(FailoverPlan plan, CancellationToken ended)
+    {
+        foreach (KubeNode node in plan.ToTaint)
+        {
+            await SetTaintAsync(node, isSet: true, ended);
+        }
+
+        await Task.WhenAll(
+        [
+            .. plan.Evictions.Select(one => EvictAsync(one, ended)),
+            .. plan.Detachments.Select(one => DetachAsync(one, ended)),
+            .. plan.ToUntaint.Select(node => SetTaintAsync(node, isSet: false, ended)),
+        ]);
+    }
+
+    private async Task SetTaintAsync(KubeNode node, bool isSet, CancellationToken ended)
+    {
+        IEnumerable<Taint> others = (node.Spec?.Taints ?? []).Where(taint => taint.Key != FailoverPlan.Taint);
+        var spec = new NodeSpec(
+            [.. isSet ? others.Append(new Taint(FailoverPlan.Taint, "NoSchedule")) : others]);
+        _ = await _api.PatchAsync(
+            KubeKind.Nodes, node,
+            new() { ["spec"] = JsonSerializer.SerializeToNode(spec, KubeJson.Default.NodeSpec) }, ended);
+        (string reason, string text) = isSet ? ("NodeFenced", "is silent, so it gets no new pods")
+            : ("NodeUnfenced", "answers again");
+        await context.Events.TellAsync(KubeKind.Nodes, node, reason, $"its daemon {text}", ended, isSet);
+    }
+
+    private async Task EvictAsync(Eviction eviction, CancellationToken ended)
+    {
+        await (eviction.Obstacle is null
+            ? _api.DeleteAsync(KubeKind.Pods, eviction.Pod, ended, eviction.IsForced) : Task.CompletedTask);
+        string text = eviction.Obstacle is null ? $"{eviction.Cause}; pod {eviction.Pod.Name} is replaced"
+            : $"{eviction.Cause}; pod {eviction.Pod.Name} is not replaced, because {eviction.Obstacle}";
+        await context.Events.TellAsync(KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended);
+        foreach (Claim claim in eviction.Pod.Claims()
+            .Select(one => context.State.Claims.GetValueOrDefault(one.Key)).OfType<Claim>())
+        {
+            await context.Events.TellAsync(KubeKind.Claims, claim, "VolumeLost", text, ended);
+        }
+    }
+
+    private async Task DetachAsync(Detachment detachment, CancellationToken ended)
+    {
+        // The copy of Kubernetes may be old: this also fails while the API server does not answer.
+        KubeNode? host =
+            (await _api.ListAsync(KubeKind.Nodes, null, ended, $"{DriverNames.NodeKey}={detachment.Node}"))
+            .Items.FirstOrDefault();
+        if (host?.Metadata.ResourceVersion != detachment.Host?.Metadata.ResourceVersion)
+        {
+            return;
+        }
+
+        try
+        {
+            _ = await context.Daemon.CallAsync(
+                VolumeApi.DetachVolume.For(detachment.Volume),
+                new(detachment.IsForced) { Holder = detachment.Node }, ended);
+            context.Log.Said(
+                $"volume {detachment.Volume} is detached from node {detachment.Node}, where no pod uses it");
+        }
+        catch (CommandException busy) when (busy.Code == ExitCode.Busy)
+        {
+            // The kubelet is still unmounting it, or it has moved on.
+        }
+    }
+}

@@ -1,0 +1,129 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.Csi.Kubernetes;
+
+namespace Ublk.Csi.Controllers;
+
+/// <summary>A pod that has lost a volume.</summary>
+/// <param name="IsForced">Whether its node is silent, so that no kubelet will confirm its end.</param>
+/// <param name="Obstacle">Why it is left alone; null if it is to be deleted.</param>
+internal sealed record Eviction(Pod Pod, string Cause, bool IsForced, string? Obstacle);
+
+/// <summary>A volume that is attached to a node on which no pod will use it again.</summary>
+/// <param name="Host">That node in Kubernetes; null if it is deleted there.</param>
+/// <param name="IsForced">False if the daemon is to refuse it while the device is in use.</param>
+internal sealed record Detachment(string Volume, string Node, KubeNode? Host, bool IsForced);
+
+/// <summary>
+/// Decides which pods to replace and which nodes to taint. Whether a node is dead is the storage cluster's
+/// word alone: a silent kubelet changes nothing. No data depends on it, because the replicas fence an old
+/// writer. No threads, clocks or I/O.
+/// </summary>
+internal sealed class FailoverPlan
+{
+    public const string Taint = $"{DriverNames.Driver}/fenced";
+    public const string OutOfService = "node.kubernetes.io/out-of-service";
+
+    private const string OptOut = $"{DriverNames.Driver}/failover";
+
+    private readonly KubeState _state;
+    private readonly Dictionary<string, VolumeView> _volumes;
+    private readonly HashSet<string> _silent;
+
+    public FailoverPlan(KubeState state, ClusterView cluster)
+    {
+        _state = state;
+        _volumes = cluster.Volumes.ToDictionary(volume => volume.Name, StringComparer.Ordinal);
+        _silent = [.. cluster.Nodes.Where(node => !node.IsReachable).Select(node => node.Name)];
+
+        // Without a leader, this node may be the one that is cut off.
+        if (cluster.Leader is not null)
+        {
+            Evictions = [.. state.Pods.Values.Select(EvictionOf).OfType<Eviction>()];
+            Detachments = [.. state.Volumes.Values.Select(DetachmentOf).OfType<Detachment>()];
+            ToTaint = [.. state.Nodes.Values.Where(node => !node.HasTaint(Taint) && Evictions.Any(
+                one => one is { IsForced: true, Obstacle: null } && one.Pod.Spec.NodeName == node.Name))];
+            ToUntaint = [.. state.Nodes.Values.Where(node => node.HasTaint(Taint) && !IsSilent(node) &&
+                node.Status?.IsReady == true)];
+        }
+    }
+
+    /// <summary>They are tainted first, or the scheduler would put the next pod there too.</summary>
+    public IReadOnlyList<KubeNode> ToTaint { get; } = [];
+
+    public IReadOnlyList<KubeNode> ToUntaint { get; } = [];
+
+    public IReadOnlyList<Eviction> Evictions { get; } = [];
+
+    public IReadOnlyList<Detachment> Detachments { get; } = [];
+
+    public bool IsEmpty => ToTaint.Count + ToUntaint.Count + Evictions.Count + Detachments.Count == 0;
+
+    private static bool IsOn(VolumeView volume, string node) => volume.Sharing is { } both
+        ? both.Source.Node == node || both.Destination.Node == node : volume.Attachment?.Node == node;
+
+    private bool IsSilent(KubeNode node) => _silent.Contains(node.StorageName ?? "");
+
+    private Eviction? EvictionOf(Pod pod)
+    {
+        if (pod.HasEnded ||
+            _state.Nodes.GetValueOrDefault(pod.Spec.NodeName ?? "") is not { StorageName: { } node } host)
+        {
+            return null;
+        }
+
+        VolumeView[] volumes = [.. pod.Claims()
+            .Select(claim => _volumes.GetValueOrDefault(_state.VolumeOf(claim.Key)?.Handle ?? ""))
+            .OfType<VolumeView>()];
+
+        // A pod that has come to a returned node after the release is not the one that lost the volume.
+        bool isSilent = IsSilent(host);
+        VolumeView? released = Array.Find(volumes, one => one.Released?.Node == node && !IsOn(one, node) &&
+            (isSilent || pod.Metadata.CreationTimestamp?.AddSeconds(1) < one.Released.At));
+        VolumeView? failed =
+            Array.Find(volumes, one => one.Label(DriverNames.FailedPodLabel) == pod.Metadata.Uid);
+        string? cause = released is not null ? $"node {node} was silent, and has lost volume {released.Name}"
+            : failed is not null ? $"the mount of volume {failed.Name} has failed" : null;
+        bool isForced = isSilent && released is not null;
+        return cause is null || (pod.IsDeleted && !isForced) ? null
+            : new Eviction(pod, cause, isForced,
+                ObstacleOf(pod, isForced, isForced ? Array.Find(volumes, one => IsOn(one, node)) : null));
+    }
+
+    private string? ObstacleOf(Pod pod, bool isForced, VolumeView? held) =>
+        pod.Annotation(OptOut) == "false" ? $"it has the annotation {OptOut}: \"false\""
+        : !pod.IsDeleted && pod.Metadata.OwnerReferences is null or [] ? "no controller would create it again"
+        : isForced && pod.Metadata.OwnerReferences?.Any(owner => owner.Kind == "DaemonSet") == true
+        ? "it belongs to its node"
+        : held is not null ? $"its node still has volume {held.Name}"
+        : isForced && HasForeignVolume(pod) ? "it may still write to a volume of another driver" : null;
+
+    private bool HasForeignVolume(Pod pod) =>
+        pod.Claims().Any(claim => !claim.IsReadOnly && _state.VolumeOf(claim.Key)?.Handle is null) ||
+        (pod.Spec.Volumes ?? [])
+            .Any(volume => (volume.Csi ?? volume.Nfs ?? volume.Iscsi ?? volume.Fc) is { ReadOnly: not true });
+
+    private Detachment? DetachmentOf(PersistentVolume volume)
+    {
+        if (_volumes.GetValueOrDefault(volume.Handle ?? "") is not
+            { Sharing: null, Attachment: { Requested.Ublk: true, Node: var node } })
+        {
+            return null;
+        }
+
+        KubeNode? host = _state.Nodes.Values.FirstOrDefault(one => one.StorageName == node);
+        if (host?.HasTaint(OutOfService) ?? _silent.Contains(node))
+        {
+            return new Detachment(volume.Handle!, node, host, IsForced: true);
+        }
+
+        // A kubelet forgets to unstage if its pod went while the host was down. An operator's attachment
+        // stays for as long as nobody else wants the volume.
+        string claim = KubeObject.KeyOf(volume.Spec.ClaimRef?.Namespace, volume.Spec.ClaimRef?.Name ?? "");
+        Pod[] users = [.. _state.Users[claim].Where(pod => pod.Spec.NodeName is not null)];
+        bool isWanted = users.Length > 0 ||
+            volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
+        return host is not null && !IsSilent(host) && isWanted &&
+            users.All(pod => pod.Spec.NodeName != host.Name)
+            ? new Detachment(volume.Handle!, node, host, IsForced: false) : null;
+    }
+}

@@ -1,0 +1,120 @@
+using System.Text.Json.Nodes;
+using Grpc.Core;
+using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Protocol;
+using Ublk.Csi.Provisioning;
+using static Ublk.Csi.Kubernetes.KubeClient;
+
+namespace Ublk.Csi.Controllers;
+
+/// <summary>
+/// Takes and deletes the snapshots of VolumeSnapshotContents. The cluster's snapshot-controller makes those
+/// from VolumeSnapshots, and the names here are its protocol.
+/// </summary>
+internal sealed class SnapshotController(ControllerContext context, SnapshotProvisioner snapshots)
+{
+    private const string Prefix = "snapshot.storage.kubernetes.io";
+    private const string BeingCreated = $"{Prefix}/volumesnapshot-being-created";
+    private const string BeingDeleted = $"{Prefix}/volumesnapshot-being-deleted";
+    private const string Finalizer = $"{Prefix}/volumesnapshotcontent-bound-protection";
+
+    private readonly KubeClient _api = context.Api;
+
+    public IEnumerable<WorkItem> List() =>
+    [
+        .. from content in context.Contents
+           where IsToDelete(content) ? content.HasFinalizer(Finalizer)
+               : content.Status?.SnapshotHandle is null || content.Annotation(BeingCreated) is not null
+           select new WorkItem(
+               $"snapshot {content.Name}",
+               ended => IsToDelete(content) ? DeleteAsync(content, ended) : TakeAsync(content, ended))
+           {
+               Failure = (KubeKind.Contents, content, "SnapshotFailed"),
+           },
+        new WorkItem("the check of snapshots", CheckAsync) { Rest = TimeSpan.FromMinutes(1) },
+    ];
+
+    private static bool IsToDelete(SnapshotContent content) => content.IsDeleted &&
+        (content.Annotation(BeingDeleted) == "yes" || content.Spec.VolumeSnapshotRef.Uid is null or "");
+
+    private static string NameOf(SnapshotContent content) => $"snapshot-{content.Spec.VolumeSnapshotRef.Uid}";
+
+    private async Task TakeAsync(SnapshotContent content, CancellationToken ended)
+    {
+        if (content.Status?.SnapshotHandle is null)
+        {
+            content = await _api.AnnotateAsync(KubeKind.Contents, content, BeingCreated, "yes", ended);
+            content = await ShowAsync(content, await SnapshotForAsync(content, ended), ended);
+        }
+
+        _ = await _api.AnnotateAsync(KubeKind.Contents, content, BeingCreated, null, ended);
+    }
+
+    private async Task<Snapshot> SnapshotForAsync(SnapshotContent content, CancellationToken ended)
+    {
+        try
+        {
+            if (content.Spec.Source.VolumeHandle is not { } volume)
+            {
+                return (await snapshots.ListAsync(ended))
+                    .FirstOrDefault(one => one.SnapshotId == content.Handle)
+                    ?? throw CsiErrors.Fail(StatusCode.NotFound, $"there is no snapshot {content.Handle}");
+            }
+
+            var request = new CreateSnapshotRequest { SourceVolumeId = volume, Name = NameOf(content) };
+            return (await snapshots.CreateAsync(request, ended)).Snapshot;
+        }
+        catch (Exception failure) when (CsiErrors.StatusOf(failure) is { } status)
+        {
+            // From there, the snapshot-controller brings it to the user's VolumeSnapshot.
+            _ = await FailAsync(content, status.Detail, ended);
+            throw;
+        }
+    }
+
+    // A snapshot may exist although its content does not name it yet.
+    private async Task DeleteAsync(SnapshotContent content, CancellationToken ended)
+    {
+        content = await _api.GetAsync(KubeKind.Contents, content.Key, ended) ?? content;
+        if (content.Spec.DeletionPolicy == "Delete" && content.HasFinalizer(Finalizer))
+        {
+            string id = content.Handle ?? $"{content.Spec.Source.VolumeHandle}@{NameOf(content)}";
+            _ = await snapshots.DeleteAsync(new() { SnapshotId = id }, ended);
+        }
+
+        _ = await _api.SetFinalizerAsync(KubeKind.Contents, content, Finalizer, isSet: false, ended);
+    }
+
+    // A snapshot can be lost with its disks, or be deleted by hand.
+    private async Task CheckAsync(CancellationToken ended)
+    {
+        ILookup<string, Snapshot>? found = null;
+        foreach (SnapshotContent content in context.Contents)
+        {
+            if (content is { IsDeleted: false, Status: { SnapshotHandle: { } id, ReadyToUse: var wasReady } })
+            {
+                found ??= (await snapshots.ListAsync(ended)).Where(one => one.ReadyToUse)
+                    .ToLookup(one => one.SnapshotId, StringComparer.Ordinal);
+                _ = wasReady == found.Contains(id) ? content
+                    : found.Contains(id) ? await ShowAsync(content, found[id].First(), ended)
+                    : await FailAsync(content, $"snapshot {id} is lost; see 'qublk snapshot list'", ended);
+            }
+        }
+    }
+
+    private Task<SnapshotContent> ShowAsync(
+        SnapshotContent content, Snapshot snapshot, CancellationToken ended) =>
+        SetStatusAsync(content, new JsonObject
+        {
+            ["snapshotHandle"] = snapshot.SnapshotId, ["restoreSize"] = snapshot.SizeBytes,
+            ["creationTime"] = (snapshot.CreationTime.Seconds * 1_000_000_000) + snapshot.CreationTime.Nanos,
+            ["readyToUse"] = snapshot.ReadyToUse, ["error"] = null,
+        }, ended);
+
+    private Task<SnapshotContent> FailAsync(SnapshotContent content, string why, CancellationToken ended) =>
+        SetStatusAsync(content, new() { ["readyToUse"] = false, ["error"] = At(["message"], why) }, ended);
+
+    private Task<SnapshotContent> SetStatusAsync(
+        SnapshotContent content, JsonObject status, CancellationToken ended) =>
+        _api.PatchAsync(KubeKind.Contents, content, new() { ["status"] = status }, ended, "/status");
+}

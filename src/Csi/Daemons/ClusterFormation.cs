@@ -1,0 +1,121 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Kubernetes;
+
+namespace Ublk.Csi.Daemons;
+
+/// <summary>
+/// Makes the daemons of a chart one cluster, through a Secret. The first to write its name there creates the
+/// cluster. Each member keeps a valid join token there, for the nodes that come later.
+/// </summary>
+/// <param name="Host">This node's name in Kubernetes.</param>
+/// <param name="DomainLabel">The label of a Node that names its failure domain.</param>
+internal sealed record ClusterFormation(string SecretName, string Host, string Address, string DomainLabel)
+{
+    private const string Founder = "founder", Cluster = "cluster", Token = "token", Nodes = "nodes";
+    private const long TokenSeconds = 86_400;
+
+    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_rest = TimeSpan.FromMinutes(1);
+
+    public async Task RunAsync(
+        AdminClient daemon, KubeClient api, ILogger log, TimeProvider time, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the forming of the cluster waits");
+        while (true)
+        {
+            TimeSpan pause = s_pause;
+            try
+            {
+                ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
+                string key = KubeObject.KeyOf(api.Namespace, SecretName);
+                Secret secret = await api.GetAsync(KubeKind.Secrets, key, ending) ??
+                    throw new KubeException(null, $"there is no Secret {key}; 'helm upgrade' creates it");
+                await (cluster.Cluster is null ? EnterAsync(daemon, api, secret, ending)
+                    : OfferTokenAsync(daemon, api, secret, cluster, time.GetUtcNow(), ending));
+                failures.Clear();
+                pause = cluster.Cluster is null ? TimeSpan.Zero : s_rest;
+            }
+            catch (KubeException raced) when (raced.Status == HttpStatusCode.Conflict)
+            {
+                // Another node has written to the Secret first.
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                failures.Tell(failure.Message);
+            }
+
+            await Task.Delay(pause, time, ending);
+        }
+    }
+
+    private static Task<Secret> WriteAsync(
+        KubeClient api, Secret secret, JsonObject texts, CancellationToken ended) =>
+        api.PatchAsync(KubeKind.Secrets, secret, new() { ["stringData"] = texts }, ended);
+
+    private async Task EnterAsync(AdminClient daemon, KubeClient api, Secret secret, CancellationToken ended)
+    {
+        if (secret.Text(Token) is null)
+        {
+            secret = (secret.Text(Founder) ?? secret.Text(Cluster)) is null
+                ? await WriteAsync(api, secret, new() { [Founder] = Host }, ended) : secret;
+            if (secret.Text(Founder) != Host || secret.Text(Cluster) is not null)
+            {
+                throw new CommandException(
+                    ExitCode.Busy,
+                    $"node {secret.Text(Founder)} has not put a join token into the Secret {SecretName} yet");
+            }
+        }
+
+        string? domain = (await api.GetAsync(KubeKind.Nodes, Host, ended))?.Label(DomainLabel);
+        _ = await daemon.CallAsync(NodeApi.BeginNode, new NodeRequest
+        {
+            Name = DriverNames.Allowed(Host), Address = Address, Token = secret.Text(Token),
+            Domain = domain is null or "" ? "" : DriverNames.Allowed(domain.ToLowerInvariant()),
+        }, ended);
+    }
+
+    private async Task OfferTokenAsync(
+        AdminClient daemon, KubeClient api, Secret secret, ClusterView cluster, DateTimeOffset now,
+        CancellationToken ended)
+    {
+        if ((secret.Text(Cluster) ?? cluster.Cluster) != cluster.Cluster)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"this node belongs to cluster {cluster.Cluster}, but the Secret {SecretName} names " +
+                $"{secret.Text(Cluster)}");
+        }
+
+        // A token has the addresses of its time, so it is also replaced when the nodes have changed.
+        string nodes = DriverNames.DigestOf(string.Join(' ', cluster.Nodes.Select(node => node.Address)));
+        _ = JoinToken.TryParse(secret.Text(Token) ?? "", out JoinToken? offered, out _);
+        TokenView? old = (await daemon.CallAsync(TokenApi.Tokens, ended))
+            .FirstOrDefault(one => one.Id == offered?.Id);
+        if (secret.Text(Nodes) == nodes && old?.ExpiresAt > now.AddSeconds(TokenSeconds / 2))
+        {
+            return;
+        }
+
+        TokenView made = await daemon.CallAsync(
+            TokenApi.CreateToken, new(TokenSeconds, ClusterRules.MaxTokenUses), ended);
+        TokenView? spare = made;
+        try
+        {
+            _ = await WriteAsync(
+                api, secret, new() { [Cluster] = cluster.Cluster, [Token] = made.Token, [Nodes] = nodes },
+                ended);
+            spare = old;
+        }
+        finally
+        {
+            await (spare is null
+                ? Task.CompletedTask : daemon.CallAsync(TokenApi.RevokeToken.For(spare.Id), ended));
+        }
+    }
+}

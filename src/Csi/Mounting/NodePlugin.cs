@@ -1,0 +1,59 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Csi.Mounting;
+
+/// <summary>What 'qublk csi node' runs.</summary>
+internal static class NodePlugin
+{
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
+
+    /// <param name="endpoint">The socket of the CSI; null for one in the kubelet's directory.</param>
+    /// <param name="kubelet">The directory of the kubelet to register with; null for none.</param>
+    public static async Task RunAsync(
+        AdminClient daemon, string? endpoint, string? kubelet, ILoggerFactory logs, TimeProvider time,
+        CancellationToken ending)
+    {
+        ILogger log = logs.CreateLogger("qublk");
+        endpoint ??= $"{kubelet}/plugins/{DriverNames.Driver}/csi.sock";
+        var node = new NodeService(daemon, await OwnNodeAsync(daemon, log, time, ending), log, time);
+        var registration = new RegistrationService(endpoint, log);
+        string[] sockets =
+            kubelet is null
+                ? [endpoint] : [endpoint, $"{kubelet}/plugins_registry/{DriverNames.Driver}.sock"];
+        await using WebApplication server =
+            await CsiServer.StartAsync(sockets, daemon, logs, node: node, registration: registration);
+        log.Said($"the node service listens at {endpoint}");
+        try
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"the kubelet has refused the driver: {await registration.Refused.WaitAsync(ending)}");
+        }
+        finally
+        {
+            await server.StopAsync(CancellationToken.None);
+        }
+    }
+
+    private static async Task<NodeView> OwnNodeAsync(
+        AdminClient daemon, ILogger log, TimeProvider time, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the node service waits");
+        for (; ; await Task.Delay(s_pause, time, ending))
+        {
+            try
+            {
+                ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
+                return cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node) ??
+                    throw new CommandException(ExitCode.NotFound, "the daemon belongs to no cluster yet");
+            }
+            catch (CommandException failure)
+            {
+                failures.Tell(failure.Message);
+            }
+        }
+    }
+}

@@ -1,0 +1,219 @@
+using System.Collections.ObjectModel;
+using Grpc.Core;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Protocol;
+
+namespace Ublk.Csi.Provisioning;
+
+/// <summary>
+/// Creates, grows and deletes volumes. A volume's ID is its name. Every call can be repeated.
+/// </summary>
+internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader options, TimeProvider time)
+{
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan s_cloneLimit = TimeSpan.FromSeconds(8);
+
+    private readonly CallGate _gate = new();
+
+    public static Volume Describe(VolumeView volume, VolumeContentSource? source = null) => new()
+    {
+        VolumeId = volume.Name, CapacityBytes = volume.SizeBytes, ContentSource = source,
+        AccessibleTopology = { DriverNames.Anywhere() },
+    };
+
+    public Task<CreateVolumeResponse> CreateAsync(CreateVolumeRequest request, CancellationToken ended)
+    {
+        string name = DriverNames.Allowed(CsiErrors.Required(request.Name, "a name"));
+        return _gate.RunAsync(name, async () =>
+        {
+            VolumeRequest wanted = RequestFor(name, request);
+            VolumeView volume = await FindOrMakeAsync(wanted, request, ended);
+            if (volume.Label(DriverNames.RequestLabel) != wanted.Labels![DriverNames.RequestLabel] ||
+                volume.SizeBytes < wanted.SizeBytes ||
+                (request.CapacityRange is { LimitBytes: > 0 } range && volume.SizeBytes > range.LimitBytes))
+            {
+                throw CsiErrors.Fail(
+                    StatusCode.AlreadyExists, $"volume {name} exists, but was made for another request");
+            }
+
+            volume = await FilledAsync(volume, ended);
+            await DeleteCloneSnapshotAsync(volume.Label(DriverNames.SourceLabel), name, ended);
+            return new CreateVolumeResponse { Volume = Describe(volume, request.VolumeContentSource) };
+        });
+    }
+
+    public Task<DeleteVolumeResponse> DeleteAsync(DeleteVolumeRequest request, CancellationToken ended) =>
+        _gate.RunAsync(CsiErrors.Required(request.VolumeId, "a volume"), async () =>
+        {
+            string name = request.VolumeId;
+            SnapshotsView all = await daemon.CallAsync(SnapshotApi.Snapshots, ended);
+            await CsiErrors.IfExistsAsync(async () =>
+            {
+                GuardDeletion(await ReadAsync(CsiErrors.VolumeOf(name), ended), all.Snapshots);
+                await daemon.CallAsync(VolumeApi.DeleteVolume.For(name), ended);
+            });
+
+            // It is left if the clone was given up half way.
+            await DeleteCloneSnapshotAsync(
+                all.Snapshots.FirstOrDefault(one => one.Name == CloneSnapshotOf(name))?.Volume, name, ended);
+            return new DeleteVolumeResponse();
+        });
+
+    public Task<ControllerExpandVolumeResponse> ExpandAsync(
+        ControllerExpandVolumeRequest request, CancellationToken ended) =>
+        _gate.RunAsync(CsiErrors.Required(request.VolumeId, "a volume"), async () =>
+        {
+            CapacityRange range = CsiErrors.Required(request.CapacityRange, "a size");
+            VolumeView volume = await daemon.VolumeAsync(request.VolumeId, ended);
+            long size = range.RequiredBytes == 0
+                ? volume.SizeBytes : VolumeClass.SizeIn(range, volume.SizeBytes);
+            if (size > volume.SizeBytes || volume.IsChanging)
+            {
+                volume = await daemon.CallAsync(VolumeApi.ResizeVolume.For(volume.Name), new(size), ended);
+            }
+
+            return new ControllerExpandVolumeResponse
+            {
+                CapacityBytes = volume.SizeBytes, NodeExpansionRequired = true,
+            };
+        });
+
+    public async Task<GetCapacityResponse> CapacityAsync(
+        GetCapacityRequest request, CancellationToken ended) =>
+        VolumeClass.Of(request.Parameters, options)
+            .CapacityIn(await daemon.CallAsync(ClusterApi.Status, ended));
+
+    private static string CloneSnapshotOf(string clone) => $"clone-{DriverNames.DigestOf(clone)}";
+
+    private static void GuardDeletion(VolumeView volume, IEnumerable<SnapshotView> snapshots)
+    {
+        string kept = string.Join(
+            ", ", from one in snapshots where one.Volume == volume.Name && !one.IsScheduled select one.Name);
+        string? problem = volume.Label(DriverNames.RequestLabel) is null
+            ? $"the driver has not made it; to delete it: qublk volume delete {volume.Name}"
+            : kept != "" ? $"its snapshots would go with it; it is deleted after the last of them: {kept}"
+            : volume.Attachment is { Requested.Ublk: true } on ? $"node {on.Node} has not unmounted it yet"
+            : null;
+        if (problem is not null)
+        {
+            throw CsiErrors.Fail(
+                StatusCode.FailedPrecondition, $"volume {volume.Name} stays, because {problem}");
+        }
+    }
+
+    private static VolumeRequest With(VolumeRequest request, string label, string? value) =>
+        value is null ? request : request with
+        {
+            Labels = new Dictionary<string, string>(
+                request.Labels?.AsEnumerable() ?? [], StringComparer.Ordinal) { [label] = value },
+        };
+
+    private VolumeRequest RequestFor(string name, CreateVolumeRequest request)
+    {
+        _ = CsiErrors.Required(request.VolumeCapabilities.FirstOrDefault(), "a capability");
+        VolumeUse[] uses = [.. request.VolumeCapabilities.Select(VolumeUse.Of)];
+        var kind = VolumeClass.Of(request.Parameters, options);
+        if (uses.Any(use => use.IsShared) && !kind.AllowsSharing)
+        {
+            throw CsiErrors.Invalid("ReadWriteMany is for the live migration of a virtual machine, and " +
+                "needs a class with the parameter shared: \"true\"; else ask for ReadWriteOnce");
+        }
+
+        TopologyRequirement where = request.AccessibilityRequirements ?? new();
+        VolumeRequest wanted = kind.Template with
+        {
+            Name = name,
+            SizeBytes = VolumeClass.SizeIn(request.CapacityRange ?? new(), uses.Max(kind.LeastBytesFor)),
+            PreferredNode = where.Preferred.Concat(where.Requisite)
+                .Select(one => one.Segments.GetValueOrDefault(DriverNames.NodeKey)).FirstOrDefault(),
+        };
+        VolumeContentSource? source = request.VolumeContentSource;
+        string digest = DriverNames.DigestOf(string.Join('\n', request.Parameters
+            .Where(one => !VolumeClass.IsForCaller(one.Key)).Select(one => $"{one.Key}={one.Value}")
+            .Order(StringComparer.Ordinal)
+            .Append($"{source?.Snapshot?.SnapshotId}{source?.Volume?.VolumeId}")));
+        wanted = With(wanted, DriverNames.EncryptionLabel, kind.IsEncrypted ? DriverNames.Luks : null);
+        return With(wanted, DriverNames.RequestLabel, digest);
+    }
+
+    private async Task<VolumeView> FindOrMakeAsync(
+        VolumeRequest wanted, CreateVolumeRequest request, CancellationToken ended)
+    {
+        if (await CsiErrors.FindAsync(ReadAsync(wanted.Name, ended)) is { } found)
+        {
+            if (found.Standing == VolumeStanding.Ready || found.Label(DriverNames.RequestLabel) is null)
+            {
+                return found;
+            }
+
+            // A daemon has died while it made the volume, which was thus never handed out.
+            await daemon.CallAsync(VolumeApi.DeleteVolume.For(wanted.Name), ended);
+        }
+
+        wanted = request.VolumeContentSource is null
+            ? With(wanted, DriverNames.UnformattedLabel, DriverNames.Untouched)
+            : await CloneAsync(wanted, request, ended);
+        return await daemon.CallAsync(VolumeApi.CreateVolume, wanted, ended);
+    }
+
+    private async Task<VolumeRequest> CloneAsync(
+        VolumeRequest wanted, CreateVolumeRequest request, CancellationToken ended)
+    {
+        const string Encryption = DriverNames.EncryptionLabel, Unformatted = DriverNames.UnformattedLabel;
+        VolumeContentSource source = request.VolumeContentSource;
+        (string volume, string name) = source.Snapshot is { } given
+            ? SnapshotProvisioner.Parse(given.SnapshotId)
+            : (source.Volume?.VolumeId ?? "", CloneSnapshotOf(wanted.Name));
+        VolumeView original = await daemon.VolumeAsync(volume, ended);
+        if (original.Label(Encryption) != wanted.Labels!.GetValueOrDefault(Encryption))
+        {
+            throw CsiErrors.Invalid($"a copy of volume {volume} needs a class with the same encryption");
+        }
+
+        SnapshotView snapshot = source.Snapshot is null
+            ? await SnapshotProvisioner.TakeAsync(daemon, volume, name, ended)
+            : await daemon.CallAsync(SnapshotApi.Snapshot.For(volume, name), ended);
+        wanted = With(wanted, DriverNames.SourceLabel, source.Snapshot is null ? volume : null);
+        bool isFormatted = original.Label(Unformatted) is null;
+        wanted = With(wanted, Unformatted, isFormatted ? null : DriverNames.Untouched);
+        var range = new CapacityRange
+        {
+            RequiredBytes = wanted.SizeBytes, LimitBytes = request.CapacityRange?.LimitBytes ?? 0,
+        };
+        return wanted with
+        {
+            From = $"{volume}@{name}", BlockBytes = original.BlockBytes,
+            SizeBytes = VolumeClass.SizeIn(range, snapshot.SizeBytes),
+        };
+    }
+
+    // Without reflinks, a job copies a clone's data.
+    private async Task<VolumeView> FilledAsync(VolumeView volume, CancellationToken ended)
+    {
+        long began = time.GetTimestamp();
+        while (volume.Restore is { } restore)
+        {
+            if (restore.Problem is not null || time.GetElapsedTime(began) > s_cloneLimit)
+            {
+                throw CsiErrors.Fail(StatusCode.Aborted, restore.Problem ??
+                    $"volume {volume.Name} is still getting the contents of snapshot {restore.Snapshot}");
+            }
+
+            await Task.Delay(s_pause, time, ended);
+            volume = await daemon.VolumeAsync(volume.Name, ended);
+        }
+
+        return volume;
+    }
+
+    private Task DeleteCloneSnapshotAsync(string? source, string clone, CancellationToken ended) =>
+        source is null ? Task.CompletedTask : CsiErrors.IfExistsAsync(
+            () => daemon.CallAsync(SnapshotApi.DeleteSnapshot.For(source, CloneSnapshotOf(clone)), ended));
+
+    // A change of no label asks the metadata leader, whereas a plain read may be answered from an old copy.
+    private Task<VolumeView> ReadAsync(string name, CancellationToken ended) => daemon.CallAsync(
+        VolumeApi.LabelVolume.For(name),
+        new LabelChange { Labels = ReadOnlyDictionary<string, string>.Empty }, ended);
+}

@@ -1,0 +1,44 @@
+using System.ComponentModel;
+using System.Text;
+using System.Text.RegularExpressions;
+using Grpc.Core;
+using Ublk.Common;
+
+namespace Ublk.Csi;
+
+/// <summary>Runs the programs that format, mount and encrypt. None is ever interrupted.</summary>
+internal sealed class SystemPrograms(TimeProvider time)
+{
+    private const int KeptLength = 2000;
+
+    /// <param name="input">Its standard input; for keys, which a command line would show to all.</param>
+    /// <param name="secrets">Options that it may repeat in its complaint, and that no log may have.</param>
+    public async Task RunAsync(string[] command, string input = "", IEnumerable<string>? secrets = null)
+    {
+        ChildResult result;
+        try
+        {
+            // In a container, device-mapper would wait for ever for the host's udev.
+            result = await ChildProcess.Piped(command[0], command[1..])
+                .WithEnvironment(("DM_DISABLE_UDEV", "1"))
+                .RunAsync(Encoding.UTF8.GetBytes(input), KeptLength, Timeout.InfiniteTimeSpan, time, default);
+        }
+        catch (Win32Exception failure)
+        {
+            throw CsiErrors.Fail(StatusCode.FailedPrecondition,
+                $"{command[0]} cannot be started: {ChildProcess.ReasonOf(failure)}; use the image of the " +
+                "chart");
+        }
+
+        if (result.ExitCode != 0)
+        {
+            throw CsiErrors.Fail(StatusCode.Internal,
+                $"{command[0]} has failed: {Without(secrets ?? [], string.Join(' ', result.LastLines(3)))}");
+        }
+    }
+
+    private static string Without(IEnumerable<string> options, string text) => options
+        .SelectMany(option => option.Split([',', '=', '"'], StringSplitOptions.RemoveEmptyEntries))
+        .Aggregate(text, (rest, word) => Regex.Replace(
+            rest, $@"(?<!\w){Regex.Escape(word)}(?!\w)", "***", RegexOptions.None, TimeSpan.FromSeconds(1)));
+}

@@ -1,0 +1,162 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi;
+using Ublk.Csi.Controllers;
+using Ublk.Csi.Kubernetes;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Csi;
+
+/// <summary>
+/// The pod db on node a, which is silent, and from which its volume v was released a moment ago.
+/// </summary>
+public sealed class FailoverPlanTests
+{
+    private static readonly DateTimeOffset s_released = DateTimeOffset.UnixEpoch.AddDays(1);
+
+    private readonly List<Pod> _pods = [PodOn("a")];
+    private readonly List<KubeNode> _hosts = [Host("a"), Host("b")];
+    private readonly List<VolumeView> _volumes = [VolumeOf("v") with { Released = new("a", s_released) }];
+    private bool _isReachable;
+    private string? _leader = "b";
+
+    [Fact]
+    public void ASilentNodeIsTaintedAndLosesItsPod() => Assert.Equal(["taint a", "force db"], Plan());
+
+    [Fact]
+    public void ThePodGoesAlsoIfItsSuccessorHasTheVolumeAlready()
+    {
+        _volumes[0] = On("b", _volumes[0]);
+        _pods.Add(PodOn("b", "next"));
+        Assert.Equal(["taint a", "force db"], Plan());
+    }
+
+    [Fact]
+    public void NothingHappensBeforeTheRelease()
+    {
+        _volumes[0] = On("a", VolumeOf("v"));
+        Assert.Empty(Plan());
+    }
+
+    [Fact]
+    public void AControllerThatIsCutOffDoesNothing()
+    {
+        _leader = null;
+        Assert.Empty(Plan());
+    }
+
+    [Fact]
+    public void AReturnedNodeLosesItsTaintAndItsOldPodButNotANewOne()
+    {
+        _isReachable = true;
+        _hosts[0] = Host("a", FailoverPlan.Taint);
+        Pod next = PodOn("a", "next");
+        _pods.Add(next with { Metadata = next.Metadata with { CreationTimestamp = s_released } });
+        Assert.Equal(["untaint a", "delete db"], Plan());
+    }
+
+    [Theory]
+    [InlineData("annotation")]
+    [InlineData("no controller")]
+    [InlineData("belongs to its node")]
+    [InlineData("another driver")]
+    [InlineData("still has volume w")]
+    public void SomePodsAreLeftAlone(string obstacle)
+    {
+        Pod pod = _pods[0];
+        _volumes.Add(On("a", VolumeOf("w")));
+        _pods[0] = obstacle switch
+        {
+            "annotation" => pod with
+            {
+                Metadata = pod.Metadata with
+                {
+                    Annotations = new(StringComparer.Ordinal) { ["qublk.csi/failover"] = "false" },
+                },
+            },
+            "no controller" => pod with { Metadata = pod.Metadata with { OwnerReferences = null } },
+            "belongs to its node" =>
+                pod with { Metadata = pod.Metadata with { OwnerReferences = [new(Kind: "DaemonSet")] } },
+            _ => pod with
+            {
+                Spec = new("a",
+                    [.. pod.Spec.Volumes!, new("more", new(obstacle == "another driver" ? "foreign" : "w"))]),
+            },
+        };
+        Assert.Contains(obstacle, Assert.Single(Plan()), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("out-of-service", true, "force v")]
+    [InlineData("deleted", false, "force v")]
+    [InlineData("deleted", true, null)]
+    [InlineData("wanted elsewhere", true, "detach v")]
+    [InlineData("wanted elsewhere", false, null)]
+    [InlineData("wanted by nobody", true, null)]
+    public void AVolumeLeavesANodeThatHasNoUseForIt(string change, bool isReachable, string? expected)
+    {
+        (_volumes[0], _isReachable) = (On("a", VolumeOf("v")), isReachable);
+        _pods.Clear();
+        _pods.AddRange(change == "wanted elsewhere" ? [PodOn("b")] : []);
+        _hosts[0] = change == "out-of-service" ? Host("a", FailoverPlan.OutOfService)
+            : Host(change == "deleted" ? "c" : "a");
+        Assert.Equal(expected, Plan().SingleOrDefault());
+    }
+
+    internal static NodeView NodeOf(string name, bool isReachable) => new()
+    {
+        Id = 1, Name = name, Address = "", Domain = "", Standing = NodeStanding.Active,
+        IsReachable = isReachable, IsVoter = true, IsLeader = false, Replicas = 0, Attachments = 0,
+    };
+
+    internal static ClusterView ClusterOf(NodeView[] nodes) =>
+        new() { Version = "", Nodes = nodes, Volumes = [], Jobs = [] };
+
+    private static VolumeView VolumeOf(string name) =>
+        Admin.Samples.Volume() with { Name = name, Attachment = null };
+
+    private static VolumeView On(string node, VolumeView volume) => volume with
+    {
+        Attachment = new() { Node = node, Epoch = 1, Stage = null, Requested = new() { Ublk = true } },
+    };
+
+    private static KubeNode Host(string name, string taint = "other") => new(
+        new(name, Labels: new(StringComparer.Ordinal) { [DriverNames.NodeKey] = name }),
+        new([new(taint, "NoSchedule")]),
+        new(null, [new("Ready", "True")]));
+
+    private static Pod PodOn(string node, string name = "db") => new(
+        new(name, "space", name, CreationTimestamp: s_released.AddHours(-1),
+            OwnerReferences: [new(Kind: "StatefulSet")]),
+        new(node, [new("data", new("v"))]), new("Running", null));
+
+    private static Dictionary<string, T> ByKey<T>(IEnumerable<T> all) where T : KubeObject =>
+        all.ToDictionary(one => one.Key, StringComparer.Ordinal);
+
+    private string[] Plan()
+    {
+        string[] names = ["v", "w", "foreign"];
+        var plan = new FailoverPlan(
+            new KubeState(
+                ByKey(_hosts), ByKey(_pods),
+                ByKey(names.Select(name =>
+                    new Claim(new(name, "space"),
+                        new([], new(null, null), null, name, null, null, null, null), null))),
+                ByKey(names.Select(name => new PersistentVolume(
+                    new(name), new(new(), new(name == "foreign" ? "other" : DriverNames.Driver, name),
+                        new(name, "space"), null),
+                    null)))),
+            ClusterOf([NodeOf("a", _isReachable), NodeOf("b", true)]) with
+            {
+                Leader = _leader, Volumes = _volumes,
+            });
+        return
+        [
+            .. plan.ToTaint.Select(node => $"taint {node.Name}"),
+            .. plan.ToUntaint.Select(node => $"untaint {node.Name}"),
+            .. plan.Evictions.Select(
+                one => one.Obstacle ?? $"{(one.IsForced ? "force" : "delete")} {one.Pod.Name}"),
+            .. plan.Detachments.Select(one => $"{(one.IsForced ? "force" : "detach")} {one.Volume}"),
+        ];
+    }
+}

@@ -1,0 +1,207 @@
+#!/usr/bin/env bash
+# title: the CSI node service on kernel NBD and on ublk: growth, LUKS, restarts, a lost quorum and a fenced node
+# disk: 3G
+# memory: 2G
+# modules: nbd
+# packages: curl:curl protoc:protobuf-compiler /usr/include/google/protobuf/wrappers.proto:libprotobuf-dev cryptsetup:cryptsetup-bin mkfs.xfs:xfsprogs mkfs.ext4:e2fsprogs
+# timeout: 1200
+# kernels: newest 6.12 6.1
+# shellcheck source=tests/Vm/scenarios/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=eng/lib/cluster.sh
+. "$root/eng/lib/cluster.sh"
+
+# An emulated daemon takes seconds to restart.
+export QUBLK_NO_NETNS=1 QUBLK_SILENCE=15s
+make_store ext4
+modprobe -a xfs dm_crypt
+allow_hung_tasks
+nodes=3
+
+# csi NODE SERVICE METHOD REQUEST: a gRPC call by other programs than ours. Prints the reply, or the error.
+csi() {
+    local protoc=(protoc -I "$root/src/Csi/Protocol" csi.proto) file length
+    file=$(mktemp)
+    "${protoc[@]}" "--encode=csi.v1.$3Request" <<<"$4" >"$file.message"
+    length=$(stat -c %s "$file.message")
+    { printf %b "$(printf '\\0\\0\\0\\x%x\\x%x' $((length >> 8)) $((length & 255)))" && cat "$file.message"; } >"$file"
+    curl --silent --http2-prior-knowledge --unix-socket "$cluster/$1/$2.sock" --data-binary "@$file" \
+        --header 'content-type: application/grpc' --dump-header "$file.head" --output "$file.reply" \
+        "http://localhost/csi.v1.$2/$3"
+    if ! grep -q '^grpc-status: 0' "$file.head"; then
+        grep '^grpc-' "$file.head"
+        return 1
+    fi
+    tail -c +6 "$file.reply" | "${protoc[@]}" "--decode=csi.v1.$3Response"
+}
+
+# The plugin dies after as many of its programs as /tmp/steps says.
+mkdir /tmp/fatal
+for program in mount umount cryptsetup mkfs.xfs xfs_growfs; do
+    cat >"/tmp/fatal/$program" <<END
+#!/bin/sh
+$(command -v "$program") "\$@" || exit
+read -r left </tmp/steps && echo \$((left - 1)) >/tmp/steps
+[ "\$left" != 1 ] || kill -KILL \$PPID
+END
+    chmod +x "/tmp/fatal/$program"
+done
+echo 0 >/tmp/steps
+
+# despite_kills COMMAND...: repeats it on node 1, whose plugin dies one step later each time.
+despite_kills() {
+    local steps
+    for steps in 1 2 3 4 5 6 7; do
+        echo "$steps" >/tmp/steps
+        if "$@"; then break; fi
+        [[ $(</tmp/steps) == 0 ]] || fail "$* has failed by itself"
+        start_plugin 1
+    done
+    echo 0 >/tmp/steps
+    "$@"
+}
+
+start_plugin() {
+    rm -f "$cluster/$1/Node.sock"
+    PATH=/tmp/fatal:$PATH cluster_spawn "$1" plugin csi node --endpoint "$cluster/$1/Node.sock"
+    within 60 test -S "$cluster/$1/Node.sock"
+}
+
+# The functions below are for the volume $volume, with the filesystem $fs and the passphrase $key.
+use() { echo "mount { fs_type: '$fs' } access_mode { mode: SINGLE_NODE_WRITER }"; }
+staged() { echo "volume_id: '$volume' staging_target_path: '/mnt/$1/staged-$volume'"; }
+stage_request() { echo "$(staged "$1") volume_capability { $(use) } secrets { key: 'passphrase' value: '$key' }"; }
+stage() { csi "$1" Node NodeStageVolume "$(stage_request "$1")"; }
+
+# create MIB [MORE]
+create() {
+    csi 1 Controller CreateVolume "name: '$volume' capacity_range { required_bytes: $(($1 << 20)) }
+        volume_capabilities { $(use) } ${2:-}" >/dev/null
+}
+
+publish() {
+    stage "$1" &&
+        csi "$1" Node NodePublishVolume "$(stage_request "$1") target_path: '/mnt/$1/$volume'"
+}
+
+unpublish() {
+    csi "$1" Node NodeUnpublishVolume "volume_id: '$volume' target_path: '/mnt/$1/$volume'" &&
+        csi "$1" Node NodeUnstageVolume "$(staged "$1")"
+}
+
+stats() { csi "$1" Node NodeGetVolumeStats "volume_id: '$volume' volume_path: '/mnt/$1/$volume'"; }
+has_failed() { stats "$1" | grep 'has failed'; }
+is_healthy() { node 2 volume show "$volume" --json | grep -q '"health": "healthy"'; }
+is_released() { ! node 2 volume show "$volume" --json | grep -q '"attachment"'; }
+
+# grow MIB: on node 1. Before Linux 6.16, a ublk device grows only when it is made again.
+grow() {
+    local range="volume_id: '$volume' capacity_range { required_bytes: $(($1 << 20)) }"
+    csi 1 Controller ControllerExpandVolume "$range" >/dev/null
+    if ! message=$(csi 1 Node NodeExpandVolume "$range volume_path: '/mnt/1/$volume'"); then
+        says 'restart the pod'
+        [[ $kind == ublkb && $(uname -r) == 6.12* ]] || fail "the device has not grown: $message"
+        unpublish 1
+        publish 1
+    fi
+    (($(df --output=size -BM "/mnt/1/$volume" | tr -dc 0-9) > $1 * 3 / 4)) || fail "$volume has not grown"
+}
+
+restarts() {
+    local round
+    load_begin "/mnt/1/$volume"
+    for ((round = 1; round <= $(pick 1 50); round++)); do
+        kill -KILL "$(cluster_pid 1 plugin)"
+        start_plugin 1
+    done
+    for ((round = 1; round <= $(pick 3 20); round++)); do
+        server=$(cluster_pid 1)
+        cluster_signal "$( ((round % 3)) && echo KILL || echo TERM)" 1
+        within 60 is_gone "$server"
+        cluster_start 1
+        if ((round != 1)); then load_goes_on "restart $round of the daemon"; fi
+    done
+    within 120 is_healthy
+    cluster_signal STOP 2
+    cluster_signal STOP 3
+    within 60 sh -c "QUBLK_RUN_DIR=$cluster/1/run $qublk volume show $volume --json | grep -q suspended"
+    cluster_signal CONT 2
+    cluster_signal CONT 3
+    load_goes_on 'after the loss of the quorum'
+    load_end
+    no_io_errors
+}
+
+# Faults 2 and 15.
+fenced() {
+    within 120 is_healthy
+    cluster_signal STOP 1
+    within 120 is_released
+    publish 2
+    load_check "/mnt/2/$volume"
+    cluster_signal CONT 1
+    if dd if=/dev/zero of="/mnt/1/$volume/load" bs=4k count=1 conv=notrunc,fsync 2>/dev/null; then
+        fail 'the old node has written'
+    fi
+    within 60 has_failed 1
+    unpublish 1
+    if stats 2 | grep 'has failed'; then fail 'the old node has detached the new one'; fi
+    load_check "/mnt/2/$volume"
+    unpublish 2
+}
+
+# Fault 4.
+zeroed() {
+    within 60 node 1 volume attach "$volume"
+    dd if=/dev/zero of="$cluster/1/run/devices/$volume" bs=64k count=1 conv=fsync status=none
+    within 60 node 1 volume detach "$volume"
+    expect_code 1 stage 1
+    says 'mount has failed'
+    is_released
+}
+
+encrypted() {
+    local volume=secret fs=xfs key='open sesame'
+    create 1 'parameters { key: "encryption" value: "luks2" }'
+    despite_kills publish 1
+    echo 'plain words' >"/mnt/1/$volume/file"
+    grow 600
+    despite_kills unpublish 1
+    key=wrong expect_code 1 stage 2
+    says 'cryptsetup has failed'
+    publish 2
+    grep -q 'plain words' "/mnt/2/$volume/file"
+    unpublish 2
+    [[ -z $(find /dev/mapper -name 'qublk-*') ]]
+    if grep -r "$key" "$cluster"/*/log || grep -q 'plain words' "$(find "$cluster/2/data" -name '*.img')"; then
+        fail 'a secret is readable'
+    fi
+    csi 1 Controller DeleteVolume "volume_id: '$volume'"
+}
+
+for kind in nbd ublkb; do
+    [[ $kind == nbd ]] || modprobe ublk_drv || break
+    say "devices of $kind on $(uname -r)"
+    cluster=$store/$kind volume=db fs=ext4 key=''
+    mkdir "$cluster"
+    cluster_begin >/dev/null
+    within 60 cluster_has_voters 3
+    cluster_spawn 1 controller csi controller --endpoint "$cluster/1/Controller.sock"
+    start_plugin 1
+    start_plugin 2
+    within 60 test -S "$cluster/1/Controller.sock"
+    encrypted
+    say 'LUKS2 with XFS: grown, moved, and unreadable without its key'
+    create 32
+    publish 1
+    [[ $(findmnt --noheadings --output SOURCE /mnt/1/db) == /dev/$kind* ]]
+    expect_code 6 node 1 volume detach db
+    grow 96
+    restarts
+    fenced
+    zeroed
+    say 'ext4: grown, served through restarts, fenced, and not formatted again'
+    kill "$(cluster_pid 1 plugin)" "$(cluster_pid 2 plugin)" "$(cluster_pid 1 controller)"
+    cluster_end
+    dmesg --clear
+done
