@@ -74,7 +74,11 @@ init_of() { pgrep --parent "$(<"$work/$1.pid")"; }
 on() { nsenter --target "$(init_of "$1")" --mount --net --pid "${@:2}"; }
 
 # ask NODE ARGUMENT...: runs qublk against a node's daemon.
-ask() { QUBLK_SOCKET=/proc/$(init_of "$1")/root/run/qublk/admin.sock "$qublk" "${@:2}"; }
+ask() {
+    local init
+    init=$(init_of "$1")
+    QUBLK_SOCKET=/proc/$init/root/run/qublk/admin.sock "$qublk" "${@:2}"
+}
 
 # node_start NODE: also after its death; its disk has what was written, and its memory is gone.
 node_start() {

@@ -141,7 +141,7 @@ internal static class RequestRules
             Refuse("from", request.Filling is null ? null : "a clone is filled by the cluster; omit filling");
         }
 
-        foreach (string node in request.Nodes.Append(request.PreferredNode).OfType<string>())
+        foreach (string node in request.PreferredNode is { } one ? [.. request.Nodes, one] : request.Nodes)
         {
             Node(node);
         }

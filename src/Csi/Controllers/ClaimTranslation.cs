@@ -34,7 +34,7 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
         Dictionary<string, string> parameters = kind.Parameters ?? [];
         string? problem = claim.Spec.Selector is not null ? "a claim with a selector gets no new volume"
             : claim.Spec.VolumeAttributesClassName is not (null or "")
-            ? "the driver has no VolumeAttributesClass; use 'qublk volume set' to change a volume"
+            ? "the driver has no VolumeAttributesClass; see 'qublk volume set --help'"
             : parameters.Keys.Where(VolumeClass.IsForCaller)
                 .FirstOrDefault(key => key is not (FsType or SecretName or SecretSpace)) is { } unknown
             ? $"the class has the unknown parameter {unknown}" : null;

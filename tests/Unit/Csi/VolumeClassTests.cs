@@ -46,9 +46,9 @@ public sealed class VolumeClassTests
 
     [Theory]
     [InlineData(0, 0, 0, GiB)]
-    [InlineData(0, 5000, 0, 4096)]
-    [InlineData(4097, 0, 0, 8192)]
-    [InlineData(1, 0, 1 << 20, 1 << 20)]
+    [InlineData(0, 5000, 0, 4096L)]
+    [InlineData(4097, 0, 0, 8192L)]
+    [InlineData(1, 0, 1 << 20, 1L << 20)]
     [InlineData(4097, 8191, 0, null)]
     [InlineData(long.MaxValue, 0, 0, null)]
     public void ASizeIsRoundedUpWithinItsLimit(long required, long limit, long least, long? expected)
