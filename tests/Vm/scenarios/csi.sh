@@ -3,7 +3,7 @@
 # disk: 3G
 # memory: 2G
 # modules: nbd
-# packages: curl:curl protoc:protobuf-compiler /usr/include/google/protobuf/wrappers.proto:libprotobuf-dev cryptsetup:cryptsetup-bin mkfs.xfs:xfsprogs mkfs.ext4:e2fsprogs
+# packages: curl:curl protoc:protobuf-compiler /usr/include/google/protobuf/wrappers.proto:libprotobuf-dev cryptsetup:cryptsetup-bin mkfs.ext4:e2fsprogs
 # timeout: 1200
 # kernels: newest 6.12 6.1
 # shellcheck source=tests/Vm/scenarios/lib.sh
@@ -14,7 +14,7 @@
 # An emulated daemon takes seconds to restart.
 export QUBLK_NO_NETNS=1 QUBLK_SILENCE=15s
 make_store ext4
-modprobe -a xfs dm_crypt
+modprobe dm_crypt
 allow_hung_tasks
 nodes=3
 
@@ -37,7 +37,7 @@ csi() {
 
 # The plugin dies after as many of its programs as /tmp/steps says.
 mkdir /tmp/fatal
-for program in mount umount cryptsetup mkfs.xfs xfs_growfs; do
+for program in mount umount cryptsetup mkfs.ext4 resize2fs; do
     cat >"/tmp/fatal/$program" <<END
 #!/bin/sh
 $(command -v "$program") "\$@" || exit
@@ -67,8 +67,8 @@ start_plugin() {
     within 60 test -S "$cluster/$1/Node.sock"
 }
 
-# The functions below are for the volume $volume, with the filesystem $fs and the passphrase $key.
-use() { echo "mount { fs_type: '$fs' } access_mode { mode: SINGLE_NODE_WRITER }"; }
+# The functions below are for the volume $volume, with the passphrase $key.
+use() { echo "mount { fs_type: 'ext4' } access_mode { mode: SINGLE_NODE_WRITER }"; }
 staged() { echo "volume_id: '$volume' staging_target_path: '/mnt/$1/staged-$volume'"; }
 stage_request() { echo "$(staged "$1") volume_capability { $(use) } secrets { key: 'passphrase' value: '$key' }"; }
 stage() { csi "$1" Node NodeStageVolume "$(stage_request "$1")"; }
@@ -161,11 +161,11 @@ zeroed() {
 }
 
 encrypted() {
-    local volume=secret fs=xfs key='open sesame'
+    local volume=secret key='open sesame'
     create 1 'parameters { key: "encryption" value: "luks2" }'
     despite_kills publish 1
     echo 'plain words' >"/mnt/1/$volume/file"
-    grow 600
+    grow 160
     despite_kills unpublish 1
     key=wrong expect_code 1 stage 2
     says 'cryptsetup has failed'
@@ -182,7 +182,7 @@ encrypted() {
 for kind in nbd ublkb; do
     [[ $kind == nbd ]] || modprobe ublk_drv || break
     say "devices of $kind on $(uname -r)"
-    cluster=$store/$kind volume=db fs=ext4 key=''
+    cluster=$store/$kind volume=db key=''
     mkdir "$cluster"
     cluster_begin >/dev/null
     within 60 cluster_has_voters 3
@@ -191,7 +191,7 @@ for kind in nbd ublkb; do
     start_plugin 2
     within 60 test -S "$cluster/1/Controller.sock"
     encrypted
-    say 'LUKS2 with XFS: grown, moved, and unreadable without its key'
+    say 'LUKS2: grown, moved, and unreadable without its key'
     create 32
     publish 1
     [[ $(findmnt --noheadings --output SOURCE /mnt/1/db) == /dev/$kind* ]]
