@@ -16,7 +16,7 @@ public sealed class ControlHistoryTests
     // Seeds that expose mistakes that took many histories to find. The search starts there.
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
-        [ControlMistake.MinorityDecides] = 47, [ControlMistake.UnfinishedLeft] = 141,
+        [ControlMistake.MinorityDecides] = 47, [ControlMistake.UnfinishedLeft] = 647,
         [ControlMistake.EpochNotCompared] = 435,
         [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness,
         [ControlMistake.ExcludedIsForgotten] = ControlHistory.FirstWithWitness,

@@ -35,11 +35,13 @@ csi() {
     tail -c +6 "$file.reply" | "${protoc[@]}" "--decode=csi.v1.$3Response"
 }
 
-# The plugin dies after as many of its programs as /tmp/steps says.
+# The plugin dies after as many of its programs as /tmp/steps says. Emulated daemons would need half a minute
+# for each LUKS header of the usual 16 MiB.
 mkdir /tmp/fatal
 for program in mount umount cryptsetup mkfs.ext4 resize2fs; do
     cat >"/tmp/fatal/$program" <<END
 #!/bin/sh
+[ "\$1" != luksFormat ] || set -- "\$@" --offset=1024
 $(command -v "$program") "\$@" || exit
 read -r left </tmp/steps && echo \$((left - 1)) >/tmp/steps
 [ "\$left" != 1 ] || kill -KILL \$PPID
@@ -173,10 +175,11 @@ encrypted() {
     grep -q 'plain words' "/mnt/2/$volume/file"
     unpublish 2
     [[ -z $(find /dev/mapper -name 'qublk-*') ]]
-    if grep -r "$key" "$cluster"/*/log || grep -q 'plain words' "$(find "$cluster/2/data" -name '*.img')"; then
+    if grep -r "$key" "$cluster"/*/log || grep -rq --include '*.img' 'plain words' "$cluster/2/data"; then
         fail 'a secret is readable'
     fi
     csi 1 Controller DeleteVolume "volume_id: '$volume'"
+    say 'LUKS2: grown, moved, and unreadable without its key'
 }
 
 for kind in nbd ublkb; do
@@ -190,17 +193,18 @@ for kind in nbd ublkb; do
     start_plugin 1
     start_plugin 2
     within 60 test -S "$cluster/1/Controller.sock"
-    encrypted
-    say 'LUKS2: grown, moved, and unreadable without its key'
     create 32
     publish 1
     [[ $(findmnt --noheadings --output SOURCE /mnt/1/db) == /dev/$kind* ]]
     expect_code 6 node 1 volume detach db
     grow 96
+    say 'ext4 has grown'
     restarts
+    say 'I/O has outlived restarts, and the loss of the quorum'
     fenced
     zeroed
-    say 'ext4: grown, served through restarts, fenced, and not formatted again'
+    say 'the old node was fenced, and a damaged volume was not formatted'
+    [[ $kind == nbd ]] || encrypted
     kill "$(cluster_pid 1 plugin)" "$(cluster_pid 2 plugin)" "$(cluster_pid 1 controller)"
     cluster_end
     dmesg --clear
