@@ -84,6 +84,8 @@ ask() {
 node_start() {
     local number
     number=$(number_of "$1")
+    # A host boots without cgroups. A kubelet would wait six seconds for each old one's container.
+    if [[ -d $cgroup/$1 ]]; then within 30 find "$cgroup/$1" -depth -type d -delete; fi
     mkdir -p "$cgroup/$1" "$work/$1"/{lib,log} "$work/journal"
     # shellcheck disable=SC2016 # for the inner shell
     spawn "$1" sh -c 'echo 0 >"$0/cgroup.procs" && exec "$@"' "$cgroup/$1" \
