@@ -43,7 +43,7 @@ internal sealed class UpgradeController(ControllerContext context, string releas
         (Pod Pod, RestartView? Restart)[] due =
         [
             .. from pod in daemons
-               join plugin in pods on pod.Spec.NodeName equals plugin.Spec.NodeName
+               from plugin in pods.Where(one => one.Spec.NodeName == pod.Spec.NodeName)
                where !IsNew(pod) && Is(plugin, "node") && IsNew(plugin) && plugin.Status?.IsReady == true
                let place = restarts.FindIndex(one => one.Node == DriverNames.Allowed(pod.Spec.NodeName!))
                orderby place

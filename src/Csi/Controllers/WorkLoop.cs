@@ -1,4 +1,3 @@
-using System.Net;
 using Ublk.Csi.Kubernetes;
 
 namespace Ublk.Csi.Controllers;
