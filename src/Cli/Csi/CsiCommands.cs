@@ -5,7 +5,6 @@ using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Csi.Controllers;
 using Ublk.Csi.Daemons;
-using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Mounting;
 using Ublk.Node.Logging;
 
