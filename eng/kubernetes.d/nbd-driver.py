@@ -40,7 +40,7 @@ def make_node(name: str, loop: int) -> None:
 
 class Device:
     def __init__(self, home: Path, connection: socket.socket, size: int, block: int, backend: bytes) -> None:
-        self.size, self.is_dead = size, False
+        self.size, self.is_dead, self.has_loop = size, False, False
         self.connection: socket.socket | None = connection
         self.changed = threading.Condition()
         self.file = home / os.urandom(8).hex()
@@ -53,6 +53,7 @@ class Device:
         checked(libc.umount2(bytes(self.file), MNT_DETACH))
         self.file.unlink()
         self.number, loop = self.take_loop(backing, block)
+        self.has_loop = True
         # Their last close may wait for this process, and so would never end if it were killed with them.
         self.holder = subprocess.Popen(["sleep", "infinity"], stdin=backing, stdout=loop)
         os.close(backing)
@@ -140,7 +141,8 @@ class Device:
         if operation == FALLOCATE:
             return self.request(NBD_ZERO, *struct.unpack_from("=8xQQ", body))
         if operation == FSYNC:
-            return self.request(NBD_FLUSH)
+            # The first comes from take_loop. If that waited for a dead daemon, this process could not be killed.
+            return self.request(NBD_FLUSH) if self.has_loop else b""
         if operation == RELEASE:
             return b""
         raise OSError(errno.ENOSYS, "not needed")
