@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Ublk.Replication.Replica;
+using Ublk.Testing;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Xunit;
@@ -260,10 +261,7 @@ public sealed class ChecksumAccessTests : IDisposable
     public void NothingIsAllocatedOnceWarm()
     {
         using var bench = new ChecksumBench(6 * PageSpan, 512);
-        Work(bench);
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        Work(bench);
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+        Assert.Equal(0, Allocation.Steady(() => Work(bench)));
     }
 
     private void Work(ChecksumBench bench)

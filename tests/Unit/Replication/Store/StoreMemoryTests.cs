@@ -1,4 +1,5 @@
 using Ublk.Replication.Store;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Benchmarks;
 using Ublk.Tests.Unit.Replication.Replica;
 using Ublk.Wire.Blocks;
@@ -33,15 +34,17 @@ public sealed class StoreMemoryTests
     public void TheMissingMapOfATebibyteIsSmall(int absences, int mostBytes)
     {
         int regions = MetadataState.RegionsOf(TiB);
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        var missing = new MissingMap(regions);
-        for (int region = 0; region < regions; region++)
+        MissingMap? missing = null;
+        long bytes = Allocation.Steady(() =>
         {
-            _ = missing.TryAdd(region, 1, new HistoryPoint(1, (ulong)(region % absences)));
-        }
-
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 1, mostBytes);
-        Assert.Equal((regions, absences), (missing.Count, missing.ClaimCount));
+            missing = new MissingMap(regions);
+            for (int region = 0; region < regions; region++)
+            {
+                _ = missing.TryAdd(region, 1, new HistoryPoint(1, (ulong)(region % absences)));
+            }
+        });
+        Assert.InRange(bytes, 1, mostBytes);
+        Assert.Equal((regions, absences), (missing!.Count, missing.ClaimCount));
     }
 
     [Fact]
