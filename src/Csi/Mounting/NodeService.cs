@@ -18,6 +18,11 @@ internal sealed class NodeService : Protocol.Node.NodeBase
 {
     private static readonly TimeSpan s_growthLimit = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
+    private static readonly Capability[] s_capabilities =
+    [
+        Capability.StageUnstageVolume, Capability.GetVolumeStats, Capability.ExpandVolume,
+        Capability.VolumeCondition, Capability.SingleNodeMultiWriter,
+    ];
 
     private readonly CallGate _gate = new();
     private readonly AdminClient _daemon;
@@ -40,8 +45,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         {
             Capabilities =
             {
-                Enum.GetValues<Capability>().Where(one => one != Capability.Unknown)
-                    .Select(one => new NodeServiceCapability { Rpc = new() { Type = one } }),
+                s_capabilities.Select(one => new NodeServiceCapability { Rpc = new() { Type = one } }),
             },
         });
 

@@ -12,14 +12,21 @@ internal sealed class ControllerService(
 {
     private const string TokenPrefix = "from/";
 
+    private static readonly Capability[] s_capabilities =
+    [
+        Capability.CreateDeleteVolume, Capability.ListVolumes, Capability.GetCapacity,
+        Capability.CreateDeleteSnapshot, Capability.ListSnapshots, Capability.CloneVolume,
+        Capability.ExpandVolume, Capability.VolumeCondition, Capability.GetVolume,
+        Capability.SingleNodeMultiWriter,
+    ];
+
     public override Task<ControllerGetCapabilitiesResponse> ControllerGetCapabilities(
         ControllerGetCapabilitiesRequest request, ServerCallContext context) =>
         Task.FromResult(new ControllerGetCapabilitiesResponse
         {
             Capabilities =
             {
-                Enum.GetValues<Capability>().Where(one => one != Capability.Unknown)
-                    .Select(one => new ControllerServiceCapability { Rpc = new() { Type = one } }),
+                s_capabilities.Select(one => new ControllerServiceCapability { Rpc = new() { Type = one } }),
             },
         });
 
