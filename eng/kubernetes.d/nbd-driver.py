@@ -2,11 +2,10 @@
 
 A daemon with QUBLK_NBD_DRIVER=DIRECTORY sends its netlink messages here. Each device is a loop device on a FUSE
 file, whose requests go to the daemon one at a time, and wait for the next daemon as the kernel's do.
-Sources: linux/fuse.h, loop.h and nbd-netlink.h, and proto.md of the nbd project.
+Sources: linux/fuse.h and nbd-netlink.h, and proto.md of the nbd project.
 """
 import ctypes
 import errno
-import fcntl
 import os
 import shutil
 import socket
@@ -21,8 +20,7 @@ INDEX, SIZE, BLOCK, SOCKETS, BACKEND = 1, 2, 3, 7, 10
 CONNECT, DISCONNECT, FIND_FAMILY, FAMILY = 1, 2, 16, 99
 GETATTR, OPEN, READ, WRITE, STATFS, RELEASE, FSYNC, INIT, INTERRUPT, FALLOCATE = 3, 14, 15, 16, 17, 18, 20, 26, 36, 43
 NBD_READ, NBD_WRITE, NBD_FLUSH, NBD_ZERO = 0, 1, 3, 6
-LOOP_SET_CAPACITY, LOOP_CONFIGURE, LOOP_GET_FREE, AUTOCLEAR, LOOP_MAJOR = 0x4C07, 0x4C0A, 0x4C82, 4, 7
-PIDFD_GETFD, MNT_DETACH, DIRECT_IO, NO_FLUSH, MOST_BYTES = 438, 2, 1, 1 << 5, 1 << 17
+LOOP_MAJOR, PIDFD_GETFD, MNT_DETACH, DIRECT_IO, NO_FLUSH, MOST_BYTES = 7, 438, 2, 1, 1 << 5, 1 << 17
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -40,7 +38,7 @@ def make_node(name: str, loop: int) -> None:
 
 class Device:
     def __init__(self, home: Path, connection: socket.socket, size: int, block: int, backend: bytes) -> None:
-        self.size, self.is_dead, self.has_loop = size, False, False
+        self.size, self.is_dead = size, False
         self.connection: socket.socket | None = connection
         self.changed = threading.Condition()
         self.file = home / os.urandom(8).hex()
@@ -49,40 +47,25 @@ class Device:
         options = f"fd={self.fuse},rootmode=100000,user_id=0,group_id=0,allow_other,max_read={MOST_BYTES}"
         checked(libc.mount(b"nbd", bytes(self.file), b"fuse", 0, options.encode()))
         threading.Thread(target=self.serve, daemon=True).start()
-        backing = os.open(self.file, os.O_RDWR)
+        self.holder = subprocess.Popen(
+            [sys.executable, "-S", Path(__file__).with_name("loop-holder.py"), self.file, str(block)],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self.number = self.ask_holder()
         checked(libc.umount2(bytes(self.file), MNT_DETACH))
         self.file.unlink()
-        self.number, loop = self.take_loop(backing, block)
-        self.has_loop = True
-        # Their last close may wait for this process, and so would never end if it were killed with them.
-        self.holder = subprocess.Popen(["sleep", "infinity"], stdin=backing, stdout=loop)
-        os.close(backing)
-        os.close(loop)
         make_node(f"/dev/nbd{self.number}", self.number)
         self.settings = home / f"nbd{self.number}"
         (self.settings / "queue").mkdir(parents=True)
         (self.settings / "backend").write_bytes(backend)
 
-    def take_loop(self, backing: int, block: int) -> tuple[int, int]:
-        """The other nodes take their loop devices from the same kernel."""
-        while True:
-            with open("/dev/loop-control", "rb") as control:
-                number = fcntl.ioctl(control, LOOP_GET_FREE)
-            make_node(f"/dev/loop{number}", number)
-            loop = os.open(f"/dev/loop{number}", os.O_RDWR)
-            try:
-                fcntl.ioctl(loop, LOOP_CONFIGURE, struct.pack("=II52xI240x", backing, block, AUTOCLEAR))
-                return number, loop
-            except OSError as failure:
-                os.close(loop)
-                if failure.errno != errno.EBUSY:
-                    raise
+    def ask_holder(self) -> int:
+        assert self.holder.stdin and self.holder.stdout
+        self.holder.stdin.write(b"\n")
+        return int(self.holder.stdout.readline())
 
     def resize(self, size: int) -> None:
         self.size = size
-        os.stat(f"/proc/{self.holder.pid}/fd/0")
-        with open(f"/dev/loop{self.number}", "rb") as loop:
-            fcntl.ioctl(loop, LOOP_SET_CAPACITY)
+        self.ask_holder()
 
     def reconnect(self, connection: socket.socket) -> None:
         with self.changed:
@@ -141,8 +124,7 @@ class Device:
         if operation == FALLOCATE:
             return self.request(NBD_ZERO, *struct.unpack_from("=8xQQ", body))
         if operation == FSYNC:
-            # The first comes from take_loop. If that waited for a dead daemon, this process could not be killed.
-            return self.request(NBD_FLUSH) if self.has_loop else b""
+            return self.request(NBD_FLUSH)
         if operation == RELEASE:
             return b""
         raise OSError(errno.ENOSYS, "not needed")
@@ -212,7 +194,7 @@ def serve_caller(home: Path, devices: dict[int, Device], caller: socket.socket) 
 def main() -> None:
     home = Path(sys.argv[1])
     home.mkdir(parents=True)
-    # For the kubelet, which puts a loop device on each raw block volume.
+    # Also for the kubelet, which puts a loop device on each raw block volume.
     for number in range(256):
         make_node(f"/dev/loop{number}", number)
     devices: dict[int, Device] = {}
