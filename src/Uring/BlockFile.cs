@@ -69,7 +69,10 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     /// <summary>Short transfers that had to be continued.</summary>
     public long ShortTransferCount { get; private set; }
 
-    /// <summary>Reads into a buffer; completes with 0 or −errno.</summary>
+    /// <summary>
+    /// Reads into a buffer; completes with 0 or −errno. Every failure with a scatter list is −EINVAL: its
+    /// memory may be the cause, so only a read into other memory tells anything about the disk.
+    /// </summary>
     /// <param name="buffer">Where the bytes go; all of it is filled.</param>
     public void Read(in IoBuffer buffer, long offsetBytes, in TCompletion completion) =>
         Start(TransferKind.Read, buffer, offsetBytes, completion);
@@ -125,7 +128,11 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         }
 
         bool movesBytes = transfer.Kind is not (TransferKind.None or TransferKind.Allocate);
-        if (result > 0 && movesBytes)
+        if (movesBytes && transfer.Buffer.IsScattered)
+        {
+            result = result == transfer.Buffer.LengthBytes ? 0 : -Errno.EINVAL;
+        }
+        else if (result > 0 && movesBytes)
         {
             int left = transfer.Buffer.LengthBytes - result;
             bool canGoOn = left > 0 && (result & (_alignBytes - 1)) == 0;
@@ -178,11 +185,13 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private void Issue(int slot)
     {
         ref Transfer transfer = ref _transfers[slot];
-        if (_inline is not null && transfer.Kind != TransferKind.Allocate && transfer.Buffer.IsMemory)
+        ref readonly IoBuffer buffer = ref transfer.Buffer;
+        if (_inline is not null && transfer.Kind != TransferKind.Allocate &&
+            (buffer.IsMemory || buffer.IsScattered))
         {
-            _inline.Add((ulong)slot, transfer.Kind == TransferKind.Read
-                ? _file.ReadAt(transfer.Buffer.Span, transfer.OffsetBytes)
-                : _file.WriteAt(transfer.Buffer.Span, transfer.OffsetBytes));
+            _inline.Add((ulong)slot, buffer.IsScattered ? _file.ScatterAt(buffer, transfer.OffsetBytes)
+                : transfer.Kind == TransferKind.Read ? _file.ReadAt(buffer.Span, transfer.OffsetBytes)
+                : _file.WriteAt(buffer.Span, transfer.OffsetBytes));
             return;
         }
 

@@ -48,6 +48,8 @@ public static class Entries
     private const uint FsyncDataSync = 1;
     private const ushort ReceiveMultishot = 2;
     private const ushort AcceptMultishot = 1;
+    private const uint PollMultishot = 1;
+    private const uint PollReadable = 1;
     private const uint AsyncCancelAll = 1;
 
     /// <summary>Does nothing.</summary>
@@ -56,8 +58,27 @@ public static class Entries
     /// <summary>Reads at an offset.</summary>
     /// <param name="buffer">Where the bytes go.</param>
     /// <param name="offsetBytes">Offset in the file.</param>
-    public static SubmissionEntry Read(RingFile file, in IoBuffer buffer, long offsetBytes) =>
-        Transfer(RingOpcode.Read, RingOpcode.ReadFixed, file, buffer, offsetBytes);
+    public static SubmissionEntry Read(RingFile file, in IoBuffer buffer, long offsetBytes)
+    {
+        SubmissionEntry entry = Transfer(RingOpcode.Read, RingOpcode.ReadFixed, file, buffer, offsetBytes);
+        if (buffer.IsScattered)
+        {
+            (entry.Opcode, entry.Length) = (RingOpcode.ReadVectors, (uint)buffer.PartCount);
+        }
+
+        return entry;
+    }
+
+    /// <summary>
+    /// Completes each time that a file is signalled as readable; ends when a completion lacks
+    /// <see cref="CompletionFlags.More"/>.
+    /// </summary>
+    public static SubmissionEntry PollMany(RingFile file)
+    {
+        SubmissionEntry entry = Bare(RingOpcode.Poll, file);
+        (entry.Length, entry.OperationFlags) = (PollMultishot, PollReadable);
+        return entry;
+    }
 
     /// <summary>Writes at an offset.</summary>
     /// <param name="buffer">The bytes.</param>

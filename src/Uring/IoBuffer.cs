@@ -3,9 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Ublk.Uring;
 
 /// <summary>
-/// The buffer of one operation: plain memory, memory that is also registered in the loop's buffer table, or
-/// only a registered buffer (a ublk request's own pages, which have no address here). 16 bytes, passed by
-/// value. It owns nothing: the owner of the memory must keep it alive.
+/// The buffer of one operation: plain memory, memory that is also registered in the loop's buffer table, only
+/// a registered buffer (a ublk request's own pages, which have no address here), or a scatter list. 16 bytes,
+/// passed by value. It owns nothing: the owner of the memory must keep it alive.
 /// </summary>
 public readonly unsafe struct IoBuffer
 {
@@ -27,6 +27,7 @@ public readonly unsafe struct IoBuffer
     private const short Plain = 0;
     private const short RegisteredMemory = 1;
     private const short RegisteredOnly = 2;
+    private const short Scattered = 3;
     private const int KindBits = 2;
     private const int PartFlag = 1 << 14;
 
@@ -34,10 +35,13 @@ public readonly unsafe struct IoBuffer
     public int LengthBytes => _length;
 
     /// <summary>Whether the process can see the bytes (not so for a ublk request's own pages).</summary>
-    public bool IsMemory => Kind != RegisteredOnly;
+    public bool IsMemory => Kind < RegisteredOnly;
+
+    /// <summary>Whether it is one of <see cref="ScatterLists"/>, which has no slices.</summary>
+    public bool IsScattered => Kind == Scattered;
 
     /// <summary>Index in the loop's buffer table, or −1.</summary>
-    public int TableIndex => Kind == Plain ? NoIndex : _index;
+    public int TableIndex => Kind is Plain or Scattered ? NoIndex : _index;
 
     /// <summary>The bytes.</summary>
     /// <exception cref="InvalidOperationException">When they are not memory of this process.</exception>
@@ -53,6 +57,9 @@ public readonly unsafe struct IoBuffer
 
     /// <summary>Whether it may begin inside the pool's block that it stands for.</summary>
     internal bool IsPart => (_kindAndUnit & PartFlag) != 0;
+
+    /// <summary>The parts of a scatter list.</summary>
+    internal int PartCount => _index;
 
     private int Kind => _kindAndUnit & ((1 << KindBits) - 1);
 
@@ -72,7 +79,8 @@ public readonly unsafe struct IoBuffer
     /// <param name="offsetBytes">Start of the part.</param>
     public IoBuffer Slice(int offsetBytes, int lengthBytes)
     {
-        if ((uint)offsetBytes > (uint)_length || (uint)lengthBytes > (uint)(_length - offsetBytes))
+        if ((uint)offsetBytes > (uint)_length || (uint)lengthBytes > (uint)(_length - offsetBytes) ||
+            IsScattered)
         {
             throw new ArgumentOutOfRangeException(nameof(offsetBytes));
         }
@@ -85,6 +93,9 @@ public readonly unsafe struct IoBuffer
 
     /// <summary>The same memory as a unit of a pool, which has at most 1024.</summary>
     internal IoBuffer InUnit(int unit) => new(_address, _length, Kind | (unit << KindBits), _index);
+
+    internal static IoBuffer OfVectors(void* vectors, int count, int lengthBytes) =>
+        new((ulong)vectors, lengthBytes, Scattered, (ushort)count);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal static IoBuffer OfMemory(byte* pointer, int lengthBytes) =>

@@ -11,7 +11,7 @@ namespace Ublk.Uring;
 internal sealed class LoopMailbox : IDisposable
 {
     private readonly ConcurrentQueue<Letter> _letters = new();
-    private readonly FileHandle _wake = new(Libc.Check("eventfd", Libc.EventFd(0, Libc.CloseOnExec)));
+    private readonly FileHandle _wake = PassedFiles.CreateEvent();
     private readonly int _limit;
     private int _wakeSent;
     private volatile bool _isClosed;
@@ -93,14 +93,13 @@ internal sealed class LoopMailbox : IDisposable
 
     // The loop's thread may close the descriptor concurrently. The reference keeps its number from being
     // reused for another file, which this write would corrupt.
-    private unsafe void Wake()
+    private void Wake()
     {
         bool isHeld = false;
         try
         {
             _wake.DangerousAddRef(ref isHeld);
-            ulong one = 1;
-            _ = Libc.Write(_wake.Fd, &one, sizeof(ulong));
+            PassedFiles.Signal(_wake);
         }
         catch (ObjectDisposedException)
         {

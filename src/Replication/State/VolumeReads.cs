@@ -197,6 +197,10 @@ internal sealed class VolumeReads
         {
             _waiting.Enqueue(id); // No source is available; retry at the next grant.
         }
+        else if (read.Buffer.IsScattered)
+        {
+            _requests.Answer(slot, BlockStatus.NeedsMemory); // It cannot be read in pieces.
+        }
         else if (!request.IsInPieces && request.Request.LengthBytes > PieceBytes)
         {
             request.IsInPieces = true;

@@ -7,12 +7,16 @@ public enum RingOpcode : byte
 {
     /// <summary>IORING_OP_NOP.</summary>
     Nop = 0,
+    /// <summary>IORING_OP_READV.</summary>
+    ReadVectors = 1,
     /// <summary>IORING_OP_FSYNC.</summary>
     Fsync = 3,
     /// <summary>IORING_OP_READ_FIXED.</summary>
     ReadFixed = 4,
     /// <summary>IORING_OP_WRITE_FIXED.</summary>
     WriteFixed = 5,
+    /// <summary>IORING_OP_POLL_ADD.</summary>
+    Poll = 6,
     /// <summary>IORING_OP_SENDMSG.</summary>
     SendMessage = 9,
     /// <summary>IORING_OP_TIMEOUT.</summary>

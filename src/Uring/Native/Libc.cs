@@ -37,7 +37,9 @@ internal static unsafe partial class Libc
     public const int ProtectWrite = 2;
     public const int MapShared = 1;
     public const int MapPrivate = 2;
+    public const int MapFixed = 0x10;
     public const int MapAnonymous = 0x20;
+    public const int MapNoReserve = 0x4000;
     public const int MapPopulate = 0x8000;
 
     [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
@@ -62,6 +64,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "mlock", SetLastError = true)]
     public static partial int Lock(nint address, nuint length);
 
+    [LibraryImport("libc", EntryPoint = "munlock")]
+    public static partial int Unlock(nint address, nuint length);
+
     [LibraryImport("libc", EntryPoint = "mlockall", SetLastError = true)]
     public static partial int LockAll(int flags);
 
@@ -70,6 +75,9 @@ internal static unsafe partial class Libc
 
     [LibraryImport("libc", EntryPoint = "pread64", SetLastError = true)]
     public static partial nint PRead(int fd, void* buffer, nuint length, long offset);
+
+    [LibraryImport("libc", EntryPoint = "preadv64", SetLastError = true)]
+    public static partial nint PReadVectors(int fd, ulong vectors, int count, long offset);
 
     [LibraryImport("libc", EntryPoint = "pwrite64", SetLastError = true)]
     public static partial nint PWrite(int fd, void* buffer, nuint length, long offset);
@@ -85,6 +93,19 @@ internal static unsafe partial class Libc
 
     [LibraryImport("libc", EntryPoint = "socket", SetLastError = true)]
     public static partial int Socket(int family, int type, int protocol);
+
+    [LibraryImport("libc", EntryPoint = "recvmsg", SetLastError = true)]
+    public static partial nint ReceiveMessage(int fd, void* message, int flags);
+
+    [LibraryImport("libc", EntryPoint = "sendmsg", SetLastError = true)]
+    public static partial nint SendMessage(int fd, void* message, int flags);
+
+    [LibraryImport("libc", EntryPoint = "memfd_create", SetLastError = true,
+        StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int MemoryFd(string name, uint flags);
+
+    [LibraryImport("libc", EntryPoint = "sigaction", SetLastError = true)]
+    public static partial int SetSignalAction(int signal, ReadOnlySpan<long> action, nint former);
 
     [LibraryImport("libc", EntryPoint = "statvfs64", SetLastError = true,
         StringMarshalling = StringMarshalling.Utf8)]

@@ -11,6 +11,7 @@ public sealed unsafe class MemoryMapping : SafeHandle
 {
     private const int AdviceDontFork = 10;
     private const int AdviceHugePage = 14;
+    private const int AdviceDontDump = 16;
     private const int AdviceDontNeedLocked = 24; // Since 5.18.
 
     private MemoryMapping(nint address, nuint length) : base(nint.Zero, ownsHandle: true)
@@ -60,6 +61,17 @@ public sealed unsafe class MemoryMapping : SafeHandle
         int protection = Libc.ProtectRead | (writable ? Libc.ProtectWrite : 0);
         return Create(
             lengthBytes, protection, Libc.MapShared | Libc.MapPopulate, file.Fd, offsetBytes, "file");
+    }
+
+    /// <summary>Maps another process's memory: not populated, locked, inherited or dumped.</summary>
+    internal static MemoryMapping OpenForeign(FileHandle file, long lengthBytes)
+    {
+        MemoryMapping mapping = Create(lengthBytes, Libc.ProtectRead | Libc.ProtectWrite,
+            Libc.MapShared | Libc.MapNoReserve, file.Fd, 0, "shared memory");
+        _ = Libc.Unlock(mapping.handle, (nuint)lengthBytes);
+        _ = Libc.Advise(mapping.handle, (nuint)lengthBytes, AdviceDontFork);
+        _ = Libc.Advise(mapping.handle, (nuint)lengthBytes, AdviceDontDump);
+        return mapping;
     }
 
     /// <summary>Maps part of a ring.</summary>

@@ -17,6 +17,8 @@ public sealed partial class AbiConstantTests
     private const string Map = """
         RingOpcode
           Nop IORING_OP_NOP
+          ReadVectors IORING_OP_READV
+          Poll IORING_OP_POLL_ADD
           Fsync IORING_OP_FSYNC
           ReadFixed IORING_OP_READ_FIXED
           WriteFixed IORING_OP_WRITE_FIXED
@@ -89,7 +91,19 @@ public sealed partial class AbiConstantTests
           FsyncDataSync IORING_FSYNC_DATASYNC
           ReceiveMultishot IORING_RECV_MULTISHOT
           AcceptMultishot IORING_ACCEPT_MULTISHOT
+          PollMultishot IORING_POLL_ADD_MULTI
+          PollReadable POLLIN
           AsyncCancelAll IORING_ASYNC_CANCEL_ALL
+        PassedFiles part
+          SocketLevel SOL_SOCKET
+          Rights SCM_RIGHTS
+          DontWait MSG_DONTWAIT
+          NoSignal MSG_NOSIGNAL
+          CloseOnExec MSG_CMSG_CLOEXEC
+          MemoryCloseOnExec MFD_CLOEXEC
+        BusErrorGuard part
+          BusError SIGBUS
+          WithInfo SA_SIGINFO
         FallocateModes
           KeepSize FALLOC_FL_KEEP_SIZE
           PunchHole FALLOC_FL_PUNCH_HOLE
@@ -130,7 +144,9 @@ public sealed partial class AbiConstantTests
           ProtectWrite PROT_WRITE
           MapShared MAP_SHARED
           MapPrivate MAP_PRIVATE
+          MapFixed MAP_FIXED
           MapAnonymous MAP_ANONYMOUS
+          MapNoReserve MAP_NORESERVE
           MapPopulate MAP_POPULATE
           CurrentDirectory AT_FDCWD
           SeekData SEEK_DATA
