@@ -36,7 +36,9 @@ public sealed partial class TidyTests
     };
 
     private static readonly string[] s_hotPath =
-        ["src/Uring/", "src/Wire/", "src/Frontend/Ublk/", "src/Replication/Store/"];
+    [
+        "src/Uring/", "src/Wire/", "src/Frontend/Ublk/", "src/Frontend/VhostUser/", "src/Replication/Store/",
+    ];
 
     private static readonly string[] s_textEnds =
     [

@@ -1,0 +1,168 @@
+using System.Net.Sockets;
+using Ublk.Uring;
+
+namespace Ublk.Frontend.VhostUser;
+
+/// <summary>
+/// Serves a target as vhost-user-blk to one front-end at a time, such as QEMU. Messages are received on the
+/// thread pool; all else happens on the target's loop. Any thread.
+/// </summary>
+public sealed class VhostUserServer : IAsyncDisposable
+{
+    /// <summary>The most requests in flight at the target.</summary>
+    public const int TargetRequests = VirtioBlkDevice.MaxRequests;
+
+    // A front-end that reconnects may arrive before its old connection is seen to have ended.
+    private static readonly TimeSpan s_endLimit = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(250);
+
+    private readonly CancellationTokenSource _ending = new();
+    private readonly Socket _listener;
+    private readonly Loop _loop;
+    private readonly VhostUserExport _export;
+    private readonly TimeProvider _time;
+    private readonly LoopTimer _timer;
+    private readonly Task _accepting;
+    private volatile Task _serving = Task.CompletedTask;
+
+    // On the loop's thread.
+    private VhostUserSession? _session;
+    private bool _isLeaving;
+
+    /// <summary>Begins to serve.</summary>
+    /// <param name="listener">A unix socket that listens; owned from now on.</param>
+    public VhostUserServer(Socket listener, Loop loop, VhostUserExport export, TimeProvider time)
+    {
+        (_listener, _loop, _export, _time, _timer) = (listener, loop, export, time, new LoopTimer(Tick));
+        _accepting = AcceptAsync(_ending.Token);
+    }
+
+    /// <summary>Whether a front-end is connected, or has left requests in flight.</summary>
+    public bool IsInUse => !_serving.IsCompleted;
+
+    /// <summary>From now on, new and failed requests are left to the next daemon.</summary>
+    public Task BeginLeaveAsync() => _loop.InvokeAsync(() =>
+    {
+        _isLeaving = true;
+        _session?.Device.IsLeaving = true;
+    });
+
+    /// <summary>Waits for the requests in flight, and closes the sockets.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync().ConfigureAwait(false);
+        await _accepting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _listener.Dispose();
+        await _serving.ConfigureAwait(false);
+        _ending.Dispose();
+    }
+
+    private async Task AcceptAsync(CancellationToken ended)
+    {
+        while (true)
+        {
+            try
+            {
+                Socket socket = await _listener.AcceptAsync(ended).ConfigureAwait(false);
+                if (await RefusalAsync(ended).ConfigureAwait(false) is { } why)
+                {
+                    socket.Dispose();
+                    _export.Warn($"a vhost-user client was refused, because {why}");
+                }
+                else
+                {
+                    _serving = ServeAsync(socket, ended);
+                }
+            }
+            catch (SocketException failure)
+            {
+                _export.Warn($"a vhost-user client could not be accepted: {failure.Message}");
+                await Task.Delay(s_endLimit, _time, ended).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async Task<string?> RefusalAsync(CancellationToken ended)
+    {
+        for (long start = _time.GetTimestamp(); ;)
+        {
+            string? why = IsInUse ? "another one is connected"
+                : _export.IsQuiet() ? null : "the previous daemon still waits for a disk";
+            if (why is null || ended.IsCancellationRequested || _time.GetElapsedTime(start) > s_endLimit)
+            {
+                return why;
+            }
+
+            await Task.Delay(s_pause, _time, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    private async Task ServeAsync(Socket socket, CancellationToken ended)
+    {
+        VhostUserSession? session = null;
+        try
+        {
+            session = await _loop.InvokeAsync(Open).ConfigureAwait(false);
+            while (await VhostUserMessage.ReceiveAsync(socket, ended).ConfigureAwait(false) is { } message &&
+                await HandleAsync(socket, session, message).ConfigureAwait(false))
+            {
+            }
+        }
+        catch (Exception failure) when (failure is IOException or LoopFullException)
+        {
+            _export.Warn($"its vhost-user client was disconnected: {failure.Message}");
+        }
+        catch (Exception end) when (end is OperationCanceledException or SocketException)
+        {
+        }
+        finally
+        {
+            // The guest's memory stays mapped while the kernel may write to it.
+            if (session is not null)
+            {
+                await _loop.InvokeAsync(session.Device.CloseAsync).Unwrap().ConfigureAwait(false);
+                await _loop.InvokeAsync(Close).ConfigureAwait(false);
+            }
+
+            socket.Dispose();
+        }
+    }
+
+    // False if the connection is to end.
+    private async Task<bool> HandleAsync(Socket socket, VhostUserSession session, VhostUserMessage message)
+    {
+        using (message)
+        {
+            await _loop.InvokeAsync(() => session.PrepareAsync(message)).Unwrap().ConfigureAwait(false);
+
+            // A stopped ring would be taken for one without requests that are left to the next daemon.
+            (bool isLeaving, VhostUserMessage? reply) = await _loop.InvokeAsync(
+                () => (_isLeaving, _isLeaving ? null : session.Handle(message))).ConfigureAwait(false);
+            using (reply)
+            {
+                return !isLeaving && reply?.TrySend(socket.SafeHandle) != false;
+            }
+        }
+    }
+
+    private VhostUserSession Open()
+    {
+        _session = new VhostUserSession(_loop, _export);
+        Tick();
+        return _session;
+    }
+
+    private void Tick()
+    {
+        _session!.Tick();
+        _loop.Schedule(_timer, s_tick);
+    }
+
+    private void Close()
+    {
+        _timer.Cancel();
+        _session!.Dispose();
+        _session = null;
+    }
+}
