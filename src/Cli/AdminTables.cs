@@ -373,7 +373,8 @@ internal static class AdminTables
         : Role(node) == None ? "witness" : $"witness, {Role(node)}";
 
     private static string Device(AttachmentView attachment) =>
-        string.Join(", ", new[] { attachment.Device, attachment.Nbd }.OfType<string>().DefaultIfEmpty(None)) +
+        string.Join(", ", new[] { attachment.Device, attachment.Nbd, attachment.VhostUser }
+            .OfType<string>().DefaultIfEmpty(None)) +
         (attachment.Requested?.IsReadOnly == true ? ", read-only" : "");
 
     private static string Note(ReplicaView replica) =>

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
@@ -147,30 +146,14 @@ internal sealed class NbdService
     private static async Task<IConnectionListener> ListenAsync(
         RingConnectionListenerFactory listeners, NbdAddress address)
     {
-        if (address.SocketPath is { } path && Path.GetDirectoryName(path) is { } directory &&
-            !Directory.Exists(directory))
+        if (address.SocketPath is { } path)
         {
-            throw new CommandException(ExitCode.NotFound, $"there is no directory {directory}");
-        }
-
-        if (Path.Exists(address.SocketPath) && !PathStatus.IsSocket(address.SocketPath))
-        {
-            throw new CommandException(ExitCode.Busy,
-                $"{address} exists and is not a socket; give --nbd another path, or HOST:PORT");
+            SocketPath.Clear(path, "give --nbd another path, or HOST:PORT");
         }
 
         try
         {
-            EndPoint endPoint = address.Resolve();
-            try
-            {
-                return await listeners.BindAsync(endPoint);
-            }
-            catch (AddressInUseException) when (IsLeftBehind(endPoint))
-            {
-                File.Delete(address.SocketPath!);
-                return await listeners.BindAsync(endPoint);
-            }
+            return await listeners.BindAsync(address.Resolve());
         }
         catch (AddressInUseException)
         {
@@ -185,26 +168,6 @@ internal sealed class NbdService
                 _ => ExitCode.Failure,
             };
             throw new CommandException(code, $"cannot listen at {address}: {exception.Message}");
-        }
-    }
-
-    // A killed server leaves its socket file behind, and connections to it are refused.
-    private static bool IsLeftBehind(EndPoint endPoint)
-    {
-        if (endPoint is not UnixDomainSocketEndPoint)
-        {
-            return false;
-        }
-
-        using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            socket.Connect(endPoint);
-            return false;
-        }
-        catch (SocketException exception)
-        {
-            return exception.SocketErrorCode == SocketError.ConnectionRefused;
         }
     }
 }

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Ublk.Uring;
 
 namespace Ublk.Common;
 
@@ -17,6 +18,44 @@ internal static class SocketPath
         {
             throw new CommandException(ExitCode.Usage,
                 $"'{path}' is too long for the name of a socket, or empty; choose a shorter QUBLK_RUN_DIR");
+        }
+    }
+
+    /// <summary>Removes the socket that a killed server has left, so that its path can be bound.</summary>
+    /// <param name="remedy">What to do if another kind of file is there.</param>
+    /// <exception cref="CommandException">No socket can be bound there.</exception>
+    public static void Clear(string path, string remedy)
+    {
+        if (Path.GetDirectoryName(path) is { } directory && !Directory.Exists(directory))
+        {
+            throw new CommandException(ExitCode.NotFound, $"there is no directory {directory}");
+        }
+
+        if (!Path.Exists(path))
+        {
+            return;
+        }
+
+        if (!PathStatus.IsSocket(path))
+        {
+            throw new CommandException(ExitCode.Busy, $"{path} exists and is not a socket; {remedy}");
+        }
+
+        // Without blocking: a server that accepts nothing may have a full queue.
+        using var probe = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
+        {
+            Blocking = false,
+        };
+        try
+        {
+            probe.Connect(EndPointOf(path));
+        }
+        catch (SocketException failure)
+        {
+            if (failure.SocketErrorCode == SocketError.ConnectionRefused)
+            {
+                File.Delete(path);
+            }
         }
     }
 

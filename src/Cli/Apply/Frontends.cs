@@ -9,11 +9,9 @@ internal static class Frontends
 {
     private const string SocketKey = "?socket=";
 
-    public static bool HasFrontends(this AttachRequest request) => request.Ublk || request.Nbd is not null;
-
     /// <summary>False while its node starts it or is silent, and while it only serves a job.</summary>
     public static bool HasFrontends(this AttachmentView attachment) =>
-        attachment.Device is not null || attachment.Nbd is not null;
+        (attachment.Device ?? attachment.Nbd ?? attachment.VhostUser) is not null;
 
     public static bool HasTls(this AttachmentView attachment) =>
         attachment.Nbd?.StartsWith("nbds", StringComparison.Ordinal) == true;
@@ -43,7 +41,7 @@ internal static class Frontends
     /// <param name="nodeAddress">HOST:PORT of the node that it is attached to.</param>
     public static bool AreAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress) =>
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
-        now.Requested?.IsReadOnly == wanted.IsReadOnly &&
+        now.Requested?.IsReadOnly == wanted.IsReadOnly && now.Requested?.VhostUser == wanted.VhostUser &&
         (now.Nbd is null || wanted.Nbd is null ? now.Nbd == wanted.Nbd
             : wanted.Nbd.Length == 0 ? IsUsual(volume, AddressOf(now.Nbd))
             : IsAt(Parsed(AddressOf(now.Nbd)), Parsed(wanted.Nbd), Parsed(nodeAddress).Host));
@@ -52,6 +50,7 @@ internal static class Frontends
     public static string Describe(AttachRequest request) => string.Join(" and ", new[]
     {
         request.Ublk ? "a block device" : null,
+        request.VhostUser switch { null => null, "" => "vhost-user", var path => $"vhost-user at {path}" },
         request.Nbd is null ? null : (request.TlsCert is null ? "NBD" : "NBD with TLS") +
             (request.Nbd.Length == 0 ? "" : $" at {request.Nbd}"),
     }.OfType<string>()) + (request.IsReadOnly == true ? ", read-only" : "");

@@ -70,7 +70,11 @@ internal static class VolumeExport
         {
             AttachRequest request = Frontends.RequestOf(volume.Name, now);
             var attachment = new JsonObject { [Key.Node] = request.Node };
-            if (request.HasFrontends())
+            if (request.VhostUser is { } socket)
+            {
+                attachment[Key.VhostUser] = socket == "" ? JsonValue.Create(true) : JsonValue.Create(socket);
+            }
+            else if (request.HasFrontends())
             {
                 attachment[Key.Ublk] = request.Ublk;
                 attachment[Key.Nbd] = request.Nbd is { Length: > 0 } address

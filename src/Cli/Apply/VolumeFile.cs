@@ -23,7 +23,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     ];
 
     private static readonly string[] s_attachmentKeys =
-        [Key.Node, Key.Ublk, Key.Nbd, Key.ReadOnly, Key.TlsCert, Key.TlsKey, Key.TlsCa];
+        [Key.Node, Key.Ublk, Key.Nbd, Key.VhostUser, Key.ReadOnly, Key.TlsCert, Key.TlsKey, Key.TlsCa];
 
     private enum VolumeState
     {
@@ -171,15 +171,19 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         }
     }
 
+    private static string? AddressOf(string? text) =>
+        FileFields.TruthOf(text) switch { true => "", false => null, null => text };
+
     private static AttachRequest AttachmentOf(FileFields fields)
     {
-        string? nbd = fields.Text(Key.Nbd);
+        string? nbd = fields.Text(Key.Nbd), socket = fields.Text(Key.VhostUser);
         bool? ublk = fields.Truth(Key.Ublk);
         var request = new AttachRequest
         {
             Node = fields.Name(Key.Node),
             Ublk = ublk ?? false,
-            Nbd = FileFields.TruthOf(nbd) switch { true => "", false => null, null => nbd },
+            Nbd = AddressOf(nbd),
+            VhostUser = AddressOf(socket),
             IsReadOnly = fields.Truth(Key.ReadOnly) == true ? true : null,
             TlsCert = fields.Text(Key.TlsCert),
             TlsKey = fields.Text(Key.TlsKey),
@@ -200,14 +204,15 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
                 : $"'{text}' is not valid; write true, HOST:PORT or the absolute path of a socket");
         }
 
+        fields.Refuse(Key.VhostUser, RequestRules.ProblemOfVhostUser(request));
         if (!request.HasFrontends() && fields[Key.ReadOnly] is not null)
         {
             fields.Refuse(Key.ReadOnly, $"it belongs to a frontend; set {Key.Ublk} or {Key.Nbd} to true");
         }
 
-        if (!request.HasFrontends() && (ublk, nbd) is not (null, null))
+        if (!request.HasFrontends() && (ublk, nbd, socket) is not (null, null, null))
         {
-            fields.Refuse(ublk is null ? Key.Nbd : Key.Ublk,
+            fields.Refuse(ublk is not null ? Key.Ublk : nbd is not null ? Key.Nbd : Key.VhostUser,
                 $"no frontend is left; set {Key.Ublk} or {Key.Nbd} to true, or write " +
                 $"'{Key.Attachment}: {Key.Absent}'");
         }

@@ -25,6 +25,7 @@ internal static class VolumeKeys
     public const string Node = "node";
     public const string Ublk = "ublk";
     public const string Nbd = "nbd";
+    public const string VhostUser = "vhost-user";
     public const string ReadOnly = "read-only";
     public const string TlsCert = "tls-cert";
     public const string TlsKey = "tls-key";

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Explain;
 using Ublk.Replication.Primary;
 using Ublk.Uring;
@@ -61,6 +62,12 @@ internal sealed class BenchRun(
             _notes.Add($"node {survey.Node} holds no replica, so its disk only stands in for the others");
         }
 
+        if (survey.Volume.Acknowledges == Acknowledgement.Applied && BenchVerdict.HasCheapFlushes(_results))
+        {
+            _notes.Add("a flush costs this disk little; if the other nodes' disks are alike, commits are " +
+                $"faster from the next attach after: qublk volume set {Name} --ack durable");
+        }
+
         return new BenchReport
         {
             Volume = Name, Node = survey.Node, Frontend = attachment.Device is null ? "nbd" : "ublk",
@@ -91,7 +98,7 @@ internal sealed class BenchRun(
     private async Task<AttachmentView> AttachAndMeasureAsync(CancellationToken ended)
     {
         VolumeView volume = survey.Volume;
-        bool isDetached = volume.Attachment is null or { Requested: { Ublk: false, Nbd: null } };
+        bool isDetached = volume.Attachment is null || volume.Attachment.Requested?.HasFrontends() == false;
         if (isDetached)
         {
             // Not cancelled: the attach might complete after the cleanup has looked for it.
@@ -135,6 +142,9 @@ internal sealed class BenchRun(
     {
         { Node: var node } when node != survey.Node => throw new CommandException(ExitCode.Busy,
             $"volume {Name} is attached to node {node}; run this command there"),
+        { VhostUser: not null } => throw new CommandException(ExitCode.Busy,
+            $"volume {Name} is served only to a guest; measure it there, or detach it first with " +
+            $"'qublk volume detach {Name}'"),
         null or { Stage: not PrimaryStage.Serving } or { Device: null, Nbd: null } =>
             throw new CommandException(ExitCode.Busy,
                 $"volume {Name} is not served to clients now; see 'qublk volume explain {Name}'"),
@@ -217,7 +227,7 @@ internal sealed class BenchRun(
         // An operator may have attached it anew meanwhile.
         AttachmentView? now =
             (await cluster.CallAsync(VolumeApi.Volume.For(Name), CancellationToken.None)).Attachment;
-        if (IsOwn(now) || (now is { Device: null, Nbd: null } && now.Node == survey.Node))
+        if (IsOwn(now) || (now is { Device: null, Nbd: null, VhostUser: null } && now.Node == survey.Node))
         {
             CommandException? busy = await Polling.AskAsync<CommandException?>(
                 TryDetachAsync, refusal => refusal is not null, s_detachLimit, time);

@@ -18,6 +18,12 @@ internal sealed record BenchVerdict(Bottleneck Limit, string Text)
     // A volume cannot be faster than its disk; up to this factor, that is the scatter of two measurements.
     private const double Scatter = 1.5;
 
+    /// <summary>Whether the disk's flush is so cheap that a sync of every write costs little.</summary>
+    public static bool HasCheapFlushes(IReadOnlyList<WorkloadResult> results) =>
+        results.FirstOrDefault(one => one.Kind == WorkloadKind.Commit) is { Disk: { } commit } first &&
+        results.Any(one => one is { Kind: WorkloadKind.Write, Depth: 1, Disk: { } write } &&
+            one.SizeBytes <= first.SizeBytes && commit.P50Us <= write.P50Us * Scatter);
+
     /// <summary>
     /// Splits the median latency of commits, or without them of the lightest reads, into the local disk's
     /// time for the same workload, the round trips that a request must wait for, and the rest.

@@ -17,7 +17,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         Option<string?> node = names.NodeOption("Node to attach the volume to (default: this node)");
         var ublk = new Option<bool>("--ublk")
         {
-            Description = "Attach as a block device (the default unless --nbd is given)",
+            Description = "Attach as a block device (the default without --nbd and --vhost-user)",
         };
         var nbd = new Option<string?>("--nbd")
         {
@@ -25,6 +25,13 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
                 "[::]:PORT for all its addresses). Without a value, use the default socket (then put this " +
                 "option after NAME)",
             HelpName = "SOCKET|HOST:PORT",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        var guest = new Option<string?>("--vhost-user")
+        {
+            Description = "Serve one virtual machine by vhost-user-blk on a unix socket of that node. " +
+                "Without a value, use the default socket (then put this option after NAME)",
+            HelpName = "SOCKET",
             Arity = ArgumentArity.ZeroOrOne,
         };
         var takeOver = new Option<bool>("--takeover")
@@ -38,20 +45,22 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
         var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
         {
-            name, node, ublk, nbd, readOnly, takeOver, holder, AdminVerb.Yes,
+            name, node, ublk, nbd, guest, readOnly, takeOver, holder, AdminVerb.Yes,
         };
         var tls = new TlsFileOptions();
         tls.AddTo(command, nbd);
         return command.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            bool hasNbd = session.Parse.GetResult(nbd) is not null;
+            string? Address(Option<string?> option) =>
+                session.Parse.GetResult(option) is null ? null : session.Value(option) ?? "";
             ExportTlsFiles? files = tls.Read(session.Parse);
             AttachRequest request = RequestRules.Checked(new AttachRequest
             {
                 Node = session.Value(node),
-                Ublk = session.Value(ublk) || !hasNbd,
-                Nbd = hasNbd ? session.Value(nbd) ?? "" : null,
+                Ublk = session.Value(ublk) || (Address(nbd) ?? Address(guest)) is null,
+                Nbd = Address(nbd),
+                VhostUser = Address(guest),
                 TlsCert = files?.Certificate,
                 TlsKey = files?.Key,
                 TlsCa = files?.Authority,

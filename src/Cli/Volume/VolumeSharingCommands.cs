@@ -86,7 +86,8 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
         ? $"{view.Name} is shared by {Describe(sharing)}" : AdminTables.Attached(view));
 
     private static string Describe(SharerView sharer) => sharer.Node + " (" +
-        string.Join(", ", new[] { sharer.Device, sharer.Nbd, sharer.Problem }.OfType<string>()) + ")";
+        string.Join(", ", new[] { sharer.Device, sharer.Nbd, sharer.VhostUser, sharer.Problem }
+            .OfType<string>()) + ")";
 
     private Argument<string> Node(string description)
     {

@@ -120,6 +120,12 @@ internal sealed record AttachRequest
     /// </summary>
     public string? Nbd { get; init; }
 
+    /// <summary>
+    /// The path of a vhost-user-blk socket for one guest; empty for the default one; null for none. It
+    /// excludes the other frontends.
+    /// </summary>
+    public string? VhostUser { get; init; }
+
     /// <summary>For NBD over TLS: the server's certificate, a PEM file on the attached node.</summary>
     public string? TlsCert { get; init; }
 

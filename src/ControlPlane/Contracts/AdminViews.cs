@@ -86,6 +86,9 @@ internal sealed record AttachmentView
     /// <summary>The address for NBD clients; null for none.</summary>
     public string? Nbd { get; init; }
 
+    /// <summary>The path of the vhost-user socket; null for none.</summary>
+    public string? VhostUser { get; init; }
+
     /// <summary>Why it is not served; null when it is.</summary>
     public string? Problem { get; init; }
 

@@ -17,6 +17,9 @@ internal sealed record PeerAttachRequest
     /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
+    /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
+    public string? VhostUser { get; init; }
+
     /// <summary>Whether to take it over from another node, or from an earlier run of this daemon.</summary>
     public bool TakesOver { get; init; }
 
@@ -37,7 +40,7 @@ internal sealed record PeerAttachRequest
     public static PeerAttachRequest As(string volume, AttachmentRecord before) => new()
     {
         Volume = volume, IsDevice = before.IsDevice, Nbd = before.Nbd, SecureNbd = before.SecureNbd,
-        IsReadOnly = before.IsReadOnly,
+        VhostUser = before.VhostUser, IsReadOnly = before.IsReadOnly,
     };
 }
 

@@ -184,6 +184,8 @@ internal sealed record AttachmentReport
 
     public string? Nbd { get; init; }
 
+    public string? VhostUser { get; init; }
+
     /// <summary>Number of the configuration in force; 0 before it is served.</summary>
     public required ulong Configuration { get; init; }
 

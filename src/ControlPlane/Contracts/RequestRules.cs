@@ -182,9 +182,14 @@ internal static class RequestRules
         }
 
         _ = Checked(new DetachRequest { Holder = request.Holder });
-        if (!request.Ublk && request.Nbd is null)
+        if (!request.HasFrontends())
         {
-            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), or both");
+            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), both, or vhostUser");
+        }
+
+        if (ProblemOfVhostUser(request) is { } unfit)
+        {
+            throw Wrong($"vhost-user: {unfit}");
         }
 
         string?[] files = [request.TlsCert, request.TlsKey, request.TlsCa];
@@ -208,6 +213,18 @@ internal static class RequestRules
         return address!.SocketPath is null || Path.IsPathRooted(nbd) ? request
             : throw Wrong($"nbd: '{nbd}' is neither HOST:PORT nor an absolute path");
     }
+
+    public static bool HasFrontends(this AttachRequest request) =>
+        request.Ublk || (request.Nbd ?? request.VhostUser) is not null;
+
+    public static string? ProblemOfVhostUser(AttachRequest request) => request.VhostUser switch
+    {
+        null => null,
+        _ when request.Ublk || request.Nbd is not null =>
+            "a guest has its volume to itself; leave out the block device and NBD",
+        var path when path == "" || ClusterRules.IsPath(path) => null,
+        var path => $"'{path}' is not the absolute path of a socket",
+    };
 
     public static DetachRequest Checked(DetachRequest request) =>
         request with { Holder = request.Holder is { } holder ? Node(holder) : null };

@@ -32,8 +32,10 @@ internal sealed record UnshareRequest(string Node, bool IsForced = false)
 /// <param name="Device">Path of the device; null for none.</param>
 /// <param name="Nbd">The address for NBD clients; null for none.</param>
 /// <param name="Problem">Why the volume cannot be used there; null if it can.</param>
+/// <param name="VhostUser">The path of the vhost-user socket; null for none.</param>
 internal sealed record SharerView(
-    string Node, bool IsWriter, string? Device = null, string? Nbd = null, string? Problem = null);
+    string Node, bool IsWriter, string? Device = null, string? Nbd = null, string? Problem = null,
+    string? VhostUser = null);
 
 /// <summary>The two nodes that have a volume during a live migration.</summary>
 /// <param name="Since">When it was shared.</param>

@@ -211,6 +211,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             TakesOver = true,
             IsDevice = attachment.IsDevice,
             IsReadOnly = attachment.IsReadOnly,
+            VhostUser = attachment.VhostUser,
             Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
             SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
                 ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),

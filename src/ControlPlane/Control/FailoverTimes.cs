@@ -74,6 +74,7 @@ internal sealed class FailoverTimes
     {
         bool isServed = report is { Stage: PrimaryStage.Serving } && volume.Attachment is { } attachment &&
             (!attachment.IsDevice || report.Device is not null) &&
+            (attachment.VhostUser is null || report.VhostUser is not null) &&
             (attachment.NbdAddress is null || report.Nbd is not null);
         lock (_lock)
         {

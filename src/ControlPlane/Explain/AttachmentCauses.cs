@@ -172,10 +172,12 @@ internal static class AttachmentCauses
         AttachmentView? view = s.Facts.View.Attachment;
         bool lacksDevice = wanted is { IsDevice: true } && view?.Device is null;
         bool lacksNbd = wanted?.NbdAddress is not null && view?.Nbd is null;
-        if (s.Phase == VolumePhase.Serving && (lacksDevice || lacksNbd))
+        bool lacksSocket = wanted?.VhostUser is not null && view?.VhostUser is null;
+        if (s.Phase == VolumePhase.Serving && (lacksDevice || lacksNbd || lacksSocket))
         {
             string what = lacksDevice && lacksNbd ? "neither its device nor its NBD address is"
-                : lacksDevice ? "its device is not" : "its NBD address is not";
+                : lacksDevice ? "its device is not" : lacksNbd ? "its NBD address is not"
+                : "its vhost-user socket is not";
             yield return Findings.Of(FindingCode.FrontendMissing, Severity.Warning,
                 $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
                 $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +
@@ -186,7 +188,7 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> NoFrontend(VolumeSituation s)
     {
-        bool isAsked = s.Facts.Record.Attachment is { IsDevice: true } or { NbdAddress: not null };
+        bool isAsked = s.Facts.Record.Attachment is { IsTemporary: false };
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
         if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.Facts.Record.IsComplete &&
             s.AttachedNode is { } node)

@@ -102,7 +102,12 @@ internal static class OperatorCommand
         // A path is valid on every node. The old node's address is not, so use the default socket instead.
         string nbd = former?.NbdAddress is not { } address ? ""
             : address.StartsWith('/') ? $" --nbd {Quote(address)}" : " --nbd";
-        string device = former is { IsDevice: false, NbdAddress: not null } ? "" : " --ublk";
+        string device = former switch
+        {
+            { VhostUser: { } path } => path == "" ? " --vhost-user" : $" --vhost-user {Quote(path)}",
+            { IsDevice: false, NbdAddress: not null } => "",
+            _ => " --ublk",
+        };
         string tls = former?.SecureNbd is not { } files ? ""
             : $" --tls-cert {Quote(files.Certificate)} --tls-key {Quote(files.Key)}" +
                 $" --tls-ca {Quote(files.Authority)}";

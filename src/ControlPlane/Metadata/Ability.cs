@@ -36,5 +36,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.SnapshotsLevel, "named-schedules",
             "schedules with --name, --selector, --every, --monthly or --yearly"),
         new(ClusterRules.ReleaseLevel, "release", "volume create and set --failover release"),
+        new(ClusterRules.VhostUserLevel, "vhost-user", "volume attach --vhost-user"),
     ];
 }

@@ -226,6 +226,9 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
     /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
+    /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
+    public string? VhostUser { get; init; }
+
     /// <summary>Whether its frontends refuse writes.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsReadOnly { get; init; }

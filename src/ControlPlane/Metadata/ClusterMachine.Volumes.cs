@@ -148,7 +148,8 @@ internal static partial class ClusterMachine
 
         if (attach.Nonce == 0 || attach.Nonce > long.MaxValue ||
             attach.Above >= long.MaxValue - ClusterRules.EpochsAtOnce ||
-            ClusterRules.ProblemOfNbd(attach.SecureNbd?.Address ?? attach.Nbd) is not null)
+            ClusterRules.ProblemOfNbd(attach.SecureNbd?.Address ?? attach.Nbd) is not null ||
+            (attach.VhostUser is { Length: > 0 } socket && !ClusterRules.IsPath(socket)))
         {
             return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
         }
@@ -158,7 +159,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
         }
 
-        bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null };
+        bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null };
         return hasFrontend && volume.Incompleteness is { } why ? Change.Not(CommandStatus.Refused, why)
             : Attach(state, volume, attach);
     }
@@ -203,6 +204,7 @@ internal static partial class ClusterMachine
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
                 Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
+                VhostUser = attach.VhostUser,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
                 SharedUpTo = isSameNode ? now!.SharedUpTo
                     : volume.IsStandby(attach.Node) ? volume.Epoch : null,

@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = ReleaseLevel;
+    public const int Level = VhostUserLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -63,6 +63,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="FailoverPolicy.Release"/>.</summary>
     public const int ReleaseLevel = 11;
+
+    /// <summary>Level of <see cref="AttachVolume.VhostUser"/>.</summary>
+    public const int VhostUserLevel = 12;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

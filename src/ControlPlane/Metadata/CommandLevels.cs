@@ -33,6 +33,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        AttachVolume { VhostUser: not null } or ShareVolume { Standby.VhostUser: not null } =>
+            ClusterRules.VhostUserLevel,
         ReleaseVolume or CreateVolume { Failover: FailoverPolicy.Release } or
             ChangeVolume { Failover: FailoverPolicy.Release } => ClusterRules.ReleaseLevel,
         RecordSnapshots or ReportCopies or DeleteSnapshot or BeginRollback or EndRestore or

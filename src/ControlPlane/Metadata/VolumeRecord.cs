@@ -47,6 +47,9 @@ internal sealed record AttachmentRecord
     /// <summary>Replaces <see cref="Nbd"/> if clients must use TLS.</summary>
     public SecureNbd? SecureNbd { get; init; }
 
+    /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
+    public string? VhostUser { get; init; }
+
     /// <summary>Whether its frontends refuse writes.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsReadOnly { get; init; }
@@ -57,7 +60,7 @@ internal sealed record AttachmentRecord
 
     /// <summary>Whether it has no frontend, because it only serves a change of the volume.</summary>
     [JsonIgnore]
-    public bool IsTemporary => !IsDevice && NbdAddress is null;
+    public bool IsTemporary => !IsDevice && (NbdAddress ?? VhostUser) is null;
 
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }

@@ -76,8 +76,7 @@ internal sealed class VolumeAttacher(AdminClient daemon, string node, TimeProvid
 
     // A job's attachment has no frontend, and makes way.
     private static string? HolderOf(VolumeView volume) =>
-        volume.Attachment is { Requested: not null and ({ Ublk: true } or { Nbd: not null }) } held
-            ? held.Node : null;
+        volume.Attachment is { Requested: { } asked } held && asked.HasFrontends() ? held.Node : null;
 
     private SharerView? SharerOf(VolumeView volume) => volume.Sharing is not { } both ? null
         : both.Source.Node == node ? both.Source : both.Destination.Node == node ? both.Destination : null;

@@ -40,6 +40,8 @@ internal static class RemoteRules
         AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } or
             ShareRequest { Nbd.Length: > 0 } =>
             RefusalOf(access, AccessRole.Administer, "naming an NBD address or TLS files on a node"),
+        AttachRequest { VhostUser.Length: > 0 } =>
+            RefusalOf(access, AccessRole.Administer, "naming a socket on a node"),
         _ => null,
     };
 

@@ -57,7 +57,8 @@ internal static class DiskRules
                 $"{medianUs:0} us is too fast for {device}, if it is a {(isCard ? "card" : "spinning disk")}",
                 $"a cache answers in its place, and must survive a loss of power; {proof}")
             : new(Name, Ok, (hasCache ? $"{device} has a write cache, and is sent flushes; "
-                : $"{device} says that it has no write cache, so it is sent no flushes; ") + proof, null);
+                : $"{device} says that it has no write cache, so it is sent no flushes, and volumes " +
+                "on it commit faster with --ack durable; ") + proof, null);
     }
 
     /// <summary>Whether a voter on this disk answers in time.</summary>

@@ -39,6 +39,11 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             await cluster.NeedLevelAsync(state, ClusterRules.PoliciesLevel, cancellationToken);
         }
 
+        if (request.VhostUser is not null)
+        {
+            await cluster.NeedLevelAsync(state, ClusterRules.VhostUserLevel, cancellationToken);
+        }
+
         await RefuseHopelessAsync(VolumeIn(state, volume), request, cancellationToken);
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
@@ -52,7 +57,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             new PeerAttachRequest
             {
                 Volume = volume, IsDevice = request.Ublk, TakesOver = request.TakesOver,
-                Nbd = secure is null ? request.Nbd : null, SecureNbd = secure,
+                Nbd = secure is null ? request.Nbd : null, SecureNbd = secure, VhostUser = request.VhostUser,
                 Holder = request.Holder, IsReadOnly = request.IsReadOnly == true,
             },
             cancellationToken);

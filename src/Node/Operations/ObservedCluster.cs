@@ -348,8 +348,9 @@ internal sealed class ObservedCluster
         AttachmentReport? report = node == _lost ? null : _attachments.GetValueOrDefault((node, volume.Name));
         return new SharerView(
             MemberOf(node)?.Name ?? $"{node}", !volume.IsStandby(node), report?.Device, report?.Nbd,
-            report is { Device: not null } or { Nbd: not null } ? report.Problem
-            : _answers.Problems.GetValueOrDefault(node) ?? "its daemon has not started the volume");
+            (report?.Device ?? report?.Nbd ?? report?.VhostUser) is not null ? report!.Problem
+            : _answers.Problems.GetValueOrDefault(node) ?? "its daemon has not started the volume",
+            report?.VhostUser);
     }
 
     private AttachmentView? AttachmentViewOf(VolumeRecord volume)
@@ -368,13 +369,14 @@ internal sealed class ObservedCluster
             Device = report?.Device,
             DeviceSizeBytes = report?.DeviceSizeBytes,
             Nbd = report?.Nbd,
+            VhostUser = report?.VhostUser,
             Problem = report is null
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
                     "its daemon has not started the volume yet, or has stopped it"
                 : report.Problem,
             Requested = new AttachRequest
             {
-                Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress,
+                Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress, VhostUser = attachment.VhostUser,
                 TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
                 TlsCa = attachment.SecureNbd?.Authority, IsReadOnly = attachment.IsReadOnly ? true : null,
             },

@@ -87,6 +87,7 @@ internal sealed class AttachmentState(
         IsDevice = request.IsDevice,
         Nbd = request.Nbd,
         SecureNbd = request.SecureNbd,
+        VhostUser = request.VhostUser,
         IsReadOnly = request.IsReadOnly,
     };
 

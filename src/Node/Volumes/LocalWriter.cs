@@ -65,11 +65,14 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         if (Switch is null && !_isReleased)
         {
             VolumeRecord volume = RecordIn(host.Metadata.State);
+            bool isWriteThrough = volume.Acknowledges == Acknowledgement.Durable ||
+                host.Run.IsWriteThrough(attachment.Name);
             _seat = host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
             _pool = await Loop.InvokeAsync(() => PayloadPool.ForWrites(host.WindowBytes, Loop));
             BlockLimits limits = VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, MaxRequests);
             Switch = new SwitchedTarget(
-                limits with { IsReadOnly = attachment.IsReadOnly }, volume.Configuration.SizeBytes);
+                limits with { IsReadOnly = attachment.IsReadOnly, HasVolatileCache = !isWriteThrough },
+                volume.Configuration.SizeBytes);
             Limiter = new LimitedTarget(Switch, Loop);
             await LimitAsync(volume.Policies.Limits);
         }
@@ -204,7 +207,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         Volume = VolumePlaces.IdOf(volume),
         Writer = new Writer(host.Node, host.Nonce),
         Former = attachment.Former,
-        AcknowledgesDurable = volume.Acknowledges == Acknowledgement.Durable,
+        AcknowledgesDurable =
+            volume.Acknowledges == Acknowledgement.Durable || !Switch!.Limits.HasVolatileCache,
         OnQuorumLoss = volume.OnQuorumLoss == QuorumLossPolicy.Error ? QuorumLoss.Error : QuorumLoss.Suspend,
         Configuration = VolumeGroups.ConfigurationOf(volume),
         Places = places,

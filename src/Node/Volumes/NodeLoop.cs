@@ -14,6 +14,9 @@ internal sealed class NodeLoop
     // A replica needs up to 513 and a ublk device 128: enough for the most replicas that a node takes.
     private const int MaxOperations = 1 << 23;
 
+    // As many as every process may open. When they are used up, guests' reads are copied (GuestSocket).
+    private const int FileTableSlots = 1024;
+
     // One per remote replica of a volume attached here, and one per remote writer of a local replica.
     public const int MaxConnections = 8192;
 
@@ -60,6 +63,7 @@ internal sealed class NodeLoop
                 Processor = (options.Processor + number) % Environment.ProcessorCount,
                 Polls = options.Polls,
                 MaxOperations = MaxOperations, BufferTableSlots = Ring.BufferTableLimit,
+                FileTableSlots = FileTableSlots,
             },
             time, options.OnFault);
         try

@@ -48,6 +48,7 @@ internal sealed partial class ServedVolume
         {
             Node = _host.Node.Value, Nonce = _host.Nonce, Epoch = 0, IsDevice = _request.IsDevice,
             Nbd = _request.Nbd, SecureNbd = _request.SecureNbd, IsReadOnly = _request.IsReadOnly,
+            VhostUser = _request.VhostUser,
         };
         CommandAnswer answer = await _host.Metadata.ExecuteAsync(
             new ShareVolume(Name, standby, _host.Time.GetUtcNow().ToUnixTimeMilliseconds()).For(Id));
@@ -199,7 +200,7 @@ internal sealed partial class ServedVolume
     // corrupt that data. The metadata cannot rule this out: it may have been restored to an older state.
     private async Task DropIfOldAsync(ClusterVolumeTarget volume)
     {
-        if (_host.Run.DeviceOf(Name) is null && !_host.Run.IsStarted(Name))
+        if (!_frontends.HasLeftUsers && !_host.Run.IsStarted(Name))
         {
             return;
         }
@@ -220,7 +221,7 @@ internal sealed partial class ServedVolume
     // The operator's hook knows nothing of the drill volume, and must start no service for a benchmark.
     private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
         _request.Nbd == _host.Run.BenchSocketOf(Name) ? null
-        : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri);
+        : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser);
 
     // The hook may start a database, so it runs on the second node only when the first has left.
     private void StartHookIfDue(ClusterState state)

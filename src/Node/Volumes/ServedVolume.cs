@@ -172,6 +172,7 @@ internal sealed partial class ServedVolume : IDisposable
             Device = _frontends.Device,
             DeviceSizeBytes = _frontends.StuckDeviceBytes,
             Nbd = _frontends.NbdUri,
+            VhostUser = _frontends.VhostUser,
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },

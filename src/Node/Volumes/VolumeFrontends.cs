@@ -3,13 +3,16 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
+using Ublk.Frontend.VhostUser;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>The frontends of an attached volume: a block device, an NBD export, both, or neither.</summary>
+/// <summary>
+/// The frontends of an attached volume: a block device, an NBD export, both, a guest's socket, or none.
+/// </summary>
 internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest request)
 {
     /// <summary>All exports of a loop share it. Group 1 is for the sessions with other nodes.</summary>
@@ -21,11 +24,12 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     private readonly SerialQueue _ends = new();
     private IVolumeDevice? _device;
     private NbdService? _nbd;
+    private GuestSocket? _guest;
 
     /// <summary>NBD clients resend what is not answered within this time to the next daemon.</summary>
     public static TimeSpan LeaveLimit { get; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Maximum requests in flight to the volume, over all frontends.</summary>
+    /// <summary>Maximum requests in flight to the volume. A guest is alone, and needs fewer.</summary>
     public static int MaxRequests =>
         UblkVolumeDevice.Shape.RequiredTargetRequests + NbdService.TargetRequests;
 
@@ -39,9 +43,16 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     public string? NbdUri => _nbd?.Address.OnNode(host.Address)
         .UriOf(request.Volume, hasTls: request.SecureNbd is not null);
 
+    /// <summary>Path of the vhost-user socket; null for none.</summary>
+    public string? VhostUser => _guest is null ? null : VhostUserPathOf(request);
+
+    /// <summary>Whether an earlier daemon has left a device or a guest.</summary>
+    public bool HasLeftUsers =>
+        host.Run.DeviceOf(request.Volume) is not null || File.Exists(host.Run.GuestOf(request.Volume));
+
     /// <summary>Whether another order asks for the same frontends.</summary>
     public bool AreAs(PeerAttachRequest other) => other.IsDevice == request.IsDevice &&
-        other.IsReadOnly == request.IsReadOnly &&
+        other.IsReadOnly == request.IsReadOnly && VhostUserPathOf(other) == VhostUserPathOf(request) &&
         NbdTextOf(other) == NbdTextOf(request) && TlsOf(other) == TlsOf(request);
 
     /// <summary>Checks that the frontends can be started, without changing anything.</summary>
@@ -49,6 +60,7 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     public void Check()
     {
         _ = Address();
+        _ = VhostUserPathOf(request) is { } path ? SocketPath.EndPointOf(path) : null;
         if (TlsOf(request) is { } files)
         {
             ExportTls.Check(files);
@@ -78,6 +90,14 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
             await StartDeviceAsync(loop, _nbd?.ShareTarget() ?? target, pool);
         }
 
+        if (VhostUserPathOf(request) is { } path)
+        {
+            var export = new VhostUserExport(
+                target, pool, request.Volume, warning => VolumeLog.Warned(host.Log, request.Volume, warning));
+            _guest = await GuestSocket.StartAsync(
+                path, host.Run.GuestOf(request.Volume), loop, export, host.Time);
+        }
+
         _nbd?.Open();
     });
 
@@ -101,13 +121,25 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     /// <summary>Stops the frontends; requests in flight get a reply.</summary>
     /// <param name="isForced">Stop even if they are in use.</param>
     /// <exception cref="UblkException">The device is in use; nothing was stopped.</exception>
-    /// <exception cref="CommandException">NBD clients are connected; nothing was stopped.</exception>
+    /// <exception cref="CommandException">Clients are connected; nothing was stopped.</exception>
     public Task StopAsync(bool isForced) => _ends.RunAsync(async () =>
     {
         if (!isForced && _nbd is not null && await _nbd.ConnectionCountAsync() is > 0 and int count)
         {
             throw new CommandException(ExitCode.Busy,
                 $"{count} NBD clients use volume {request.Volume}; disconnect them first, or use --force");
+        }
+
+        if (!isForced && _guest is { Server.IsInUse: true })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"a guest uses volume {request.Volume} through {VhostUser}; stop it first, or use --force");
+        }
+
+        if (request.VhostUser is not null)
+        {
+            await StopGuestAsync();
+            host.Run.ForgetDevice(request.Volume);
         }
 
         if (_device is not null)
@@ -150,14 +182,16 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     {
         await (_device?.BeginLeaveAsync() ?? Task.CompletedTask);
         await (_nbd?.BeginStopAsync() ?? Task.CompletedTask);
+        await (_guest?.Server.BeginLeaveAsync() ?? Task.CompletedTask);
     });
 
-    /// <summary>The device waits for the next daemon, and so do NBD clients.</summary>
+    /// <summary>The device waits for the next daemon, and so do NBD clients and a guest.</summary>
     public Task LeaveAsync() => _ends.RunAsync(async () =>
     {
         await (_device?.LeaveAsync() ?? Task.CompletedTask);
         (_device, Device) = (null, null);
         await StopNbdAsync(LeaveLimit);
+        await StopGuestAsync();
     });
 
     /// <summary>Removes the device that an earlier daemon left of a lost volume, if any.</summary>
@@ -171,8 +205,8 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         host.Run.ForgetDevice(request.Volume);
     }
 
-    /// <summary>The device path and NBD URI, for messages.</summary>
-    public string Describe() => (Device is { } device ? $", at {device}" : "") +
+    /// <summary>The paths and the NBD URI, for messages.</summary>
+    public string Describe() => ((Device ?? VhostUser) is { } device ? $", at {device}" : "") +
         (NbdUri is { } uri ? $", at {uri}" : "");
 
     private static ExportTlsFiles? TlsOf(PeerAttachRequest wanted) =>
@@ -183,6 +217,9 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         "" => host.Run.SocketOf(wanted.Volume),
         var text => text,
     };
+
+    private string? VhostUserPathOf(PeerAttachRequest wanted) =>
+        wanted.VhostUser is "" ? host.Run.VhostUserSocketOf(wanted.Volume) : wanted.VhostUser;
 
     private NbdAddress? Address() => NbdTextOf(request) is not { } text ? null
         : NbdAddress.TryParse(text, out NbdAddress? address, out string? problem) ? address
@@ -218,8 +255,16 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         IVolumeDevice device = left is null ? NewDevice() : DeviceOf(left.Value.IsNbd)!;
         DeviceNumber number = await device.StartAsync(left?.Number, loop, target, pool);
         (_device, Device) = (device, number.Path);
+        if (left is null && !target.Limits.HasVolatileCache)
+        {
+            host.Run.KeepWriteThrough(request.Volume);
+        }
+
         host.Run.KeepDevice(request.Volume, number);
     }
+
+    private Task StopGuestAsync() =>
+        Interlocked.Exchange(ref _guest, null)?.StopAsync() ?? Task.CompletedTask;
 
     private async Task StopNbdAsync(TimeSpan limit)
     {

@@ -27,11 +27,12 @@ internal sealed class VolumeHook(
     /// <summary>Runs the start hook for a usable volume. The hook must tolerate repeated starts.</summary>
     /// <param name="device">Path of its device; null for none.</param>
     /// <param name="nbd">URI of its NBD export; null for none.</param>
-    public Task StartAsync(string volume, string? device, string? nbd) =>
-        program is null || (device is null && nbd is null) ? Task.CompletedTask : _turns.RunAsync(async () =>
+    /// <param name="guest">Path of its vhost-user socket; null for none.</param>
+    public Task StartAsync(string volume, string? device, string? nbd, string? guest = null) =>
+        program is null || (device ?? nbd ?? guest) is null ? Task.CompletedTask : _turns.RunAsync(async () =>
         {
             run.KeepStarted(volume);
-            _ = await CallAsync("start", volume, device, nbd, Limit);
+            _ = await CallAsync("start", volume, device, nbd, Limit, guest);
         });
 
     /// <summary>Runs the stop hook for a volume that is lost or about to be detached.</summary>
@@ -48,7 +49,7 @@ internal sealed class VolumeHook(
     /// <summary>Runs the hook now, also beside a start or a stop.</summary>
     /// <returns>What went wrong; null for nothing.</returns>
     public async Task<string?> CallAsync(
-        string step, string volume, string? device, string? nbd, TimeSpan limit)
+        string step, string volume, string? device, string? nbd, TimeSpan limit, string? guest = null)
     {
         if (program is null)
         {
@@ -60,7 +61,9 @@ internal sealed class VolumeHook(
         try
         {
             ChildResult result = await ChildProcess.Piped(program, step, volume)
-                .WithEnvironment(("QUBLK_DEVICE", device ?? ""), ("QUBLK_NBD", nbd ?? ""))
+                .WithEnvironment(
+                    ("QUBLK_DEVICE", device ?? ""), ("QUBLK_NBD", nbd ?? ""),
+                    ("QUBLK_VHOST_USER", guest ?? ""))
                 .RunAsync(default, MaxSaid, limit, time, CancellationToken.None);
             int? code = result.ExitCode;
             string said = string.Join("; ", result.LastLines(3)) is { Length: > 0 } lines

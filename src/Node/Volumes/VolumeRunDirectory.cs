@@ -17,7 +17,7 @@ internal sealed record ServedLife(ulong Nonce, ulong Epoch);
 internal sealed class VolumeRunDirectory(string root)
 {
     private static readonly string[] s_left =
-        ["*.server", "*.device", "*.started", "*.standby", "*.exclusion"];
+        ["*.server", "*.device", "*.started", "*.standby", "*.exclusion", "*.guest"];
 
     private readonly string _path = Path.Combine(root, "volumes");
 
@@ -26,6 +26,13 @@ internal sealed class VolumeRunDirectory(string root)
 
     /// <summary>Where NBD clients find a volume that is exported without an address.</summary>
     public string SocketOf(string volume) => Path.Combine(_path, $"{volume}.nbd");
+
+    /// <summary>Where a hypervisor finds a volume that is served by vhost-user without a path.</summary>
+    public string VhostUserSocketOf(string volume) =>
+        Path.GetFullPath(Path.Combine(_path, $"{volume}.vhost"));
+
+    /// <summary>The record of a volume's <see cref="GuestSocket"/>.</summary>
+    public string GuestOf(string volume) => Path.Combine(_path, $"{volume}.guest");
 
     /// <summary>The NBD socket of a volume that is attached only for a benchmark.</summary>
     public string BenchSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.bench"));
@@ -54,7 +61,15 @@ internal sealed class VolumeRunDirectory(string root)
         DeviceLink.Make(LinkOf(volume), device.Path);
     }
 
-    /// <summary>Removes the record, link and counters of a volume's device.</summary>
+    /// <summary>
+    /// Records that a volume's device sends no flushes, so that writes must be durable as long as it exists.
+    /// </summary>
+    public void KeepWriteThrough(string volume) => WholeFile.Write(WriteThroughPath(volume), "");
+
+    /// <inheritdoc cref="KeepWriteThrough"/>
+    public bool IsWriteThrough(string volume) => File.Exists(WriteThroughPath(volume));
+
+    /// <summary>Removes the records, link and counters of a volume's device or guest.</summary>
     public void ForgetDevice(string volume)
     {
         // After a boot, the directory does not exist until a volume is served.
@@ -67,6 +82,8 @@ internal sealed class VolumeRunDirectory(string root)
 
             File.Delete(DevicePath(volume));
             File.Delete(CountersOf(volume));
+            File.Delete(WriteThroughPath(volume));
+            File.Delete(GuestOf(volume));
         }
     }
 
@@ -169,7 +186,7 @@ internal sealed class VolumeRunDirectory(string root)
                    lines.ElementAtOrDefault(1)),
         ];
 
-    /// <summary>Volumes with a record of a server, device, start hook, standby or exclusion.</summary>
+    /// <summary>Volumes with a record of a server, device, guest, start hook, standby or exclusion.</summary>
     public IReadOnlyList<string> Volumes() => Directory.Exists(_path)
         ? [.. s_left.SelectMany(kind => Directory.EnumerateFiles(_path, kind))
             .Select(Path.GetFileNameWithoutExtension).OfType<string>().Distinct(StringComparer.Ordinal)]
@@ -185,6 +202,8 @@ internal sealed class VolumeRunDirectory(string root)
     private string ExclusionPath(string volume) => Path.Combine(_path, $"{volume}.exclusion");
 
     private string DevicePath(string volume) => Path.Combine(_path, $"{volume}.device");
+
+    private string WriteThroughPath(string volume) => Path.Combine(_path, $"{volume}.write-through");
 
     private string FrozenPath(string volume) => Path.Combine(_path, $"{volume}.frozen");
 

@@ -16,6 +16,7 @@ internal sealed class VolumeFlushes
     private readonly VolumeAlarm _alarm;
     private readonly IVolumeEffects _effects;
     private readonly Queue<WaitingFlush> _waiting;
+    private readonly ulong _lastVolatile;
     private ulong _wanted;
     private ulong _askedToRecord;
 
@@ -33,10 +34,19 @@ internal sealed class VolumeFlushes
         _effects = effects;
         _syncs = new VolumeSyncs(replicas, firstSequence, options.IdleFlushInterval, clock, effects);
         _waiting = new Queue<WaitingFlush>(options.MaxRequests);
+        _lastVolatile = options.AcknowledgesDurable ? firstSequence - 1 : ulong.MaxValue;
     }
 
     /// <summary>Everything up to this sequence is durable.</summary>
     public ulong Safe => Math.Max(_replicas.Committed, _syncs.OnAll);
+
+    /// <summary>
+    /// A flush of the host. If every write waits until it is durable, only earlier epochs can have answered
+    /// one that is not.
+    /// </summary>
+    /// <param name="acknowledged">Highest acknowledged sequence.</param>
+    public void StartFlush(ulong id, ulong acknowledged) =>
+        Start(id, Safe >= _lastVolatile ? Safe : acknowledged);
 
     /// <summary>Lets a request wait until everything up to a sequence is durable.</summary>
     /// <param name="acknowledged">Highest acknowledged sequence.</param>

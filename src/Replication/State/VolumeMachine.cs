@@ -107,7 +107,7 @@ public sealed partial class VolumeMachine
         else if (request.Operation == BlockOperation.Flush)
         {
             _writes.Batching.EndRun();
-            _flushes.Start(id, Acknowledged);
+            _flushes.StartFlush(id, Acknowledged);
             _writes.CopyWhatIsTouched();
         }
         else

@@ -4,8 +4,8 @@ using Xunit;
 namespace Ublk.Tests.Cluster.Hypervisors;
 
 /// <summary>
-/// QEMU, libvirt and the Proxmox VE plugin on NBD exports. The scripts beside this file do the work, so that
-/// the VM scenario "hypervisors" can do the same on ublk devices.
+/// QEMU, libvirt and the Proxmox VE plugin on NBD and vhost-user. The scripts beside this file do the work,
+/// so that the VM scenario "hypervisors" can do the same on ublk devices.
 /// </summary>
 [Trait("Kind", "Long")]
 public sealed class HypervisorTests : IDisposable
@@ -25,16 +25,21 @@ public sealed class HypervisorTests : IDisposable
         File.SetUnixFileMode(program, Open);
     }
 
-    [Fact]
-    public async Task QemuMigratesAGuestThereAndBack()
+    [Theory]
+    [InlineData("nbd")]
+    [InlineData("vhost-user")]
+    public async Task QemuMigratesAGuestThereAndBack(string frontend)
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
-        await cluster.GuardAsync(() => PythonAsync("qemu_migration.py", cluster.Nodes.Select(DirectoryOf)));
+        await cluster.GuardAsync(
+            () => PythonAsync("qemu_migration.py", frontend, cluster.Nodes.Select(DirectoryOf)));
     }
 
-    [Fact]
+    [Theory]
+    [InlineData("nbd")]
+    [InlineData("vhost-user")]
     [Trait("Kind", "Delivery")]
-    public async Task VirshStartsMigratesAndDestroysAGuest()
+    public async Task VirshStartsMigratesAndDestroysAGuest(string frontend)
     {
         Assert.SkipUnless(Signals.IsRoot, "namespaces and libvirtd need root");
         await using TestCluster cluster = await TestCluster.StartAsync(isApart: true, set: node =>
@@ -47,7 +52,7 @@ public sealed class HypervisorTests : IDisposable
                 "sh", "-c", "mount --bind \"$0\" /var/lib && exec \"$@\"", own, .. Qublk.Command,
             ];
         });
-        await cluster.GuardAsync(() => PythonAsync("libvirt_migration.py", cluster.Nodes.Select(
+        await cluster.GuardAsync(() => PythonAsync("libvirt_migration.py", frontend, cluster.Nodes.Select(
             (node, i) => $"{DirectoryOf(node)},{cluster.Network.SpaceOf(i).Name}")));
     }
 
@@ -173,8 +178,8 @@ public sealed class HypervisorTests : IDisposable
         ]));
     }
 
-    private Task<string> PythonAsync(string script, IEnumerable<string> nodes) =>
-        RunAsync(["/usr/bin/python3", "-B", Path.Combine(s_scripts, script), "nbd", _work, .. nodes]);
+    private Task<string> PythonAsync(string script, string frontend, IEnumerable<string> nodes) =>
+        RunAsync(["/usr/bin/python3", "-B", Path.Combine(s_scripts, script), frontend, _work, .. nodes]);
 
     private async Task<string> RunAsync(string[] command)
     {

@@ -11,21 +11,28 @@ guest = Guest(work / 'serial')
 numbers = itertools.count()
 
 
+def disk_options(node):
+    if frontend == 'vhost-user':
+        return ['-object', 'memory-backend-memfd,id=memory,size=16M,share=on', '-machine', 'memory-backend=memory',
+                '-chardev', f'socket,id=disk,path={node.run}/volumes/{VOLUME}.vhost,reconnect=1',
+                '-device', 'vhost-user-blk-pci,chardev=disk,bootindex=0']
+    if frontend == 'ublk':
+        disk = f'driver=host_device,filename={node.run}/devices/{VOLUME},cache.direct=on'
+    else:
+        disk = (f'driver=nbd,server.type=unix,server.path={node.run}/volumes/{VOLUME}.nbd,'
+                f'export={VOLUME},reconnect-delay=600')
+    return ['-blockdev', f'node-name=disk,{disk},discard=unmap', '-device', 'virtio-blk-pci,drive=disk,bootindex=0']
+
+
 class Qemu:
     def __init__(self, node, *options):
         self.node = node
         self.stream = f'unix:{work}/stream{next(numbers)}'
-        if frontend == 'ublk':
-            disk = f'driver=host_device,filename={node.run}/devices/{VOLUME},cache.direct=on'
-        else:
-            disk = (f'driver=nbd,server.type=unix,server.path={node.run}/volumes/{VOLUME}.nbd,'
-                    f'export={VOLUME},reconnect-delay=600')
         mine, theirs = socket.socketpair()
         self.process = subprocess.Popen(
             ['setpriv', '--pdeathsig', 'KILL',
              'qemu-system-x86_64', '-accel', 'tcg,tb-size=8', '-m', '16M', '-nodefaults', '-display', 'none',
-             '-blockdev', f'node-name=disk,{disk},discard=unmap',
-             '-device', 'virtio-blk-pci,drive=disk,bootindex=0',
+             *disk_options(node),
              '-chardev', f'file,id=log,path={guest.log},append=on', '-serial', 'chardev:log',
              '-chardev', f'socket,id=qmp,fd={theirs.fileno()}', '-mon', 'qmp,mode=control', *options],
             pass_fds=[theirs.fileno()])

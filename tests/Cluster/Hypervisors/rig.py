@@ -1,7 +1,7 @@
 """What the tests of plain QEMU and of libvirt share: running nodes, the volume, and the guest of guest.s.
 
-Both take the arguments: ublk|nbd WORK_DIRECTORY NODE NODE NODE. A node is DIRECTORY or DIRECTORY,NETNS; its
-daemon keeps its files in DIRECTORY/run and DIRECTORY/data. The program qublk must be on the PATH.
+Both take the arguments: ublk|nbd|vhost-user WORK_DIRECTORY NODE NODE NODE. A node is DIRECTORY or
+DIRECTORY,NETNS; its daemon keeps its files in DIRECTORY/run and DIRECTORY/data. The program qublk must be on the PATH.
 """
 import json
 import os
@@ -93,8 +93,12 @@ class Guest:
         run('ld', '-m', 'elf_i386', '-Ttext', '0x7c00', '-e', '0x7c00', '--oformat', 'binary',
             '-o', image, code)
         node.qublk('volume', 'create', VOLUME, '--size', '64M', '--block-size', '512')
-        node.qublk('volume', 'attach', VOLUME, f'--{frontend}')
-        run('qemu-img', 'convert', '-n', '-O', 'raw', image, node.disk(frontend))
+        filled = 'nbd' if frontend == 'vhost-user' else frontend
+        node.qublk('volume', 'attach', VOLUME, f'--{filled}')
+        run('qemu-img', 'convert', '-n', '-O', 'raw', image, node.disk(filled))
+        if filled != frontend:
+            node.qublk('volume', 'detach', VOLUME)
+            node.qublk('volume', 'attach', VOLUME, f'--{frontend}')
 
     def written(self):
         """The last sector that the guest has reported, with no error, gap or repetition before it."""

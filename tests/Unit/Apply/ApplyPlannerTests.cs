@@ -45,6 +45,8 @@ public sealed class ApplyPlannerTests
         "move its replica on c to d | remove its replica on b; writes then wait for 2 of 2")]
     [InlineData("name: web, attachment: absent", "detach it from a")]
     [InlineData("name: web, attachment: {node: b, ublk: true}", "move it from a to b")]
+    [InlineData("name: web, attachment: {node: a, vhost-user: /s}",
+        "detach it, and attach it to a again for vhost-user at /s")]
     [InlineData("name: web, attachment: {node: a, nbd: true}", "detach it, and attach it to a again for NBD")]
     [InlineData(
         "name: web, attachment: {node: b, nbd: /s}", "detach it from a, and attach it to b for NBD at /s")]

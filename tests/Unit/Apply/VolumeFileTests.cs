@@ -89,6 +89,10 @@ public sealed class VolumeFileTests
     [InlineData("volumes:\n- {name: a, nodes: [a], replicas: 2}", "f:2: nodes: 1 are named for 2 replicas")]
     [InlineData("volumes:\n- {name: a, replicas: 2, quorum: 3}", "f:2: quorum: a write quorum of 3")]
     [InlineData("volumes:\n- {name: a, attachment: alpha}", "f:2: attachment: write 'absent' to detach")]
+    [InlineData("volumes:\n- {name: a, attachment: {node: a, nbd: true, vhost-user: true}}",
+        "f:2: vhost-user: a guest has its volume to itself")]
+    [InlineData("volumes:\n- {name: a, attachment: {node: a, vhost-user: here}}",
+        "f:2: vhost-user: 'here' is not the absolute path")]
     [InlineData("volumes:\n- {name: a, attachment: {nbd: true}}", "f:2: node: it is missing")]
     [InlineData("volumes:\n- {name: a, attachment: {node: a, ublk: no}}", "f:2: ublk: no frontend is left")]
     [InlineData("volumes:\n- {name: a, attachment: {node: a, nbd: 10809}}", "f:2: nbd: '10809' is not valid")]

@@ -35,6 +35,15 @@ public sealed class BenchVerdictTests
             [Result(WorkloadKind.Read, 32, 9000, 10), Result(WorkloadKind.Read, 1, 1500, 800)],
             new ReplicaLayout(2, isLocal, [new("beta", 900)])).Text);
 
+    [Theory]
+    [InlineData(30, 1, true)]
+    [InlineData(200, 1, false)]
+    [InlineData(30, 32, false)]
+    [InlineData(null, 1, false)]
+    public void FlushesAreCheapIfACommitTakesAboutAsLongAsAWrite(int? commitUs, int depth, bool isCheap) =>
+        Assert.Equal(isCheap, BenchVerdict.HasCheapFlushes(
+            [Result(WorkloadKind.Commit, 1, 500, commitUs), Result(WorkloadKind.Write, depth, 200, 25)]));
+
     private static WorkloadResult Result(WorkloadKind kind, int depth, double volumeUs, double? diskUs) =>
         new(kind, 4096, depth, new Figures { P50Us = volumeUs },
             diskUs is { } us ? new Figures { P50Us = us } : null);

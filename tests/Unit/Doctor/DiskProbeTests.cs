@@ -44,13 +44,15 @@ public sealed class DiskProbeTests
     [InlineData("ext4 /dev/x rw", "sda", 300, "warning", "too fast for sda, if it is a spinning disk")]
     [InlineData("ext4 /dev/x rw", "vda", 300, "ok", "only a power cut proves it")]
     [InlineData("ext4 /dev/x rw", "mmcblk0", 50, "warning", "too fast for mmcblk0, if it is a card")]
+    [InlineData("ext4 /dev/x rw", "nvme0n1", 30, "ok", "commit faster with --ack durable", "write through")]
     public void FlushesAreFollowedToTheDevice(
-        string filesystem, string device, int medianUs, string result, string detail)
+        string filesystem, string device, int medianUs, string result, string detail,
+        string cache = "write back")
     {
         using var sys = new TempDirectory(AppContext.BaseDirectory);
         string queue = Directory.CreateDirectory($"{sys.Root}/{device}/queue").FullName;
         string partition = Directory.CreateDirectory($"{sys.Root}/{device}/part").FullName;
-        File.WriteAllText($"{queue}/write_cache", "write back\n");
+        File.WriteAllText($"{queue}/write_cache", $"{cache}\n");
         File.WriteAllText($"{queue}/rotational", "1\n");
         File.WriteAllText($"{partition}/partition", "1\n");
         _ = Directory.CreateSymbolicLink($"{sys.Root}/8:1", $"{device}/part");

@@ -128,7 +128,7 @@ function place(volume, replica, isHost, isSilent) {
 function details(volume, findings) {
   const { attachment, replicas, snapshots, lastBackup } = volume;
   const facts = [
-    ['Device', attachment?.device], ['NBD', attachment?.nbd],
+    ['Device', attachment?.device], ['NBD', attachment?.nbd], ['vhost-user', attachment?.vhostUser],
     ['Access', attachment?.requested?.isReadOnly && 'read-only'],
     ['Write quorum', `${volume.writeQuorum} of ${replicas.filter(replica => replica.decides).length}`],
     ['Failover', volume.failover], ['Degrade', volume.degrade],
