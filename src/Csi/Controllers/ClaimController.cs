@@ -100,9 +100,12 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
         {
             KubeState state = context.State;
             Claim? original = state.Claims.GetValueOrDefault(key);
-            return original is { Status.Phase: "Bound" } && state.VolumeOf(key)?.Handle is { } handle &&
-                original.Spec.VolumeMode == claim.Spec.VolumeMode
-                ? new() { Volume = new() { VolumeId = handle } }
+
+            // A copy that has begun goes on although its source's claim is deleted.
+            string? handle = await volumes.SourceOfAsync(ClaimTranslation.VolumeNameOf(claim), ended) ??
+                (original is { Status.Phase: "Bound" } && original.Spec.VolumeMode == claim.Spec.VolumeMode
+                    ? state.VolumeOf(key)?.Handle : null);
+            return handle is not null ? new() { Volume = new() { VolumeId = handle } }
                 : throw CsiErrors.Invalid(
                     $"the source {key} must be a bound claim of this driver, with the same volumeMode");
         }

@@ -15,8 +15,11 @@ internal sealed class FailoverLoop(ControllerContext context)
     private static readonly TimeSpan s_alertPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_gather = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan s_deadAfter = TimeSpan.FromSeconds(10);
 
     private readonly KubeClient _api = context.Api;
+    private Dictionary<string, long> _silentSince = [];
+    private HashSet<string> _dead = [];
 
     public async Task RunAsync(CancellationToken ending)
     {
@@ -26,11 +29,12 @@ internal sealed class FailoverLoop(ControllerContext context)
             try
             {
                 ClusterView cluster = await context.Daemon.CallAsync(ClusterApi.Status, ending);
-                var plan = new FailoverPlan(context.State, cluster);
+                NoteSilence(cluster);
+                var plan = new FailoverPlan(context.State, cluster, _dead);
                 await CarryOutAsync(plan, ending);
                 await WaitAsync(
                     cluster,
-                    isAlert: !plan.IsEmpty || cluster.Leader is null ||
+                    isAlert: !plan.IsEmpty || cluster.Leader is null || _silentSince.Count > 0 ||
                         context.State.Nodes.Values.Any(node => node.HasTaint(FailoverPlan.Taint)),
                     ending);
                 failures.Clear();
@@ -47,6 +51,18 @@ internal sealed class FailoverLoop(ControllerContext context)
         }
     }
 
+    // Without a leader, this node may be the one that is cut off.
+    private void NoteSilence(ClusterView cluster)
+    {
+        long now = context.Time.GetTimestamp();
+        _silentSince = cluster.Nodes.Where(node => !node.IsReachable && cluster.Leader is not null)
+            .ToDictionary(
+                node => node.Name, node => _silentSince.GetValueOrDefault(node.Name, now),
+                StringComparer.Ordinal);
+        _dead = [.. _silentSince.Keys.Where(
+            node => context.Time.GetElapsedTime(_silentSince[node], now) >= s_deadAfter)];
+    }
+
     // The status asks every node, so a change in Kubernetes is first tried against the last one.
     private async Task WaitAsync(ClusterView cluster, bool isAlert, CancellationToken ending)
     {
@@ -55,7 +71,7 @@ internal sealed class FailoverLoop(ControllerContext context)
             RevisedAsync(cluster.Revision, over.Token),
             Task.Delay(isAlert ? s_alertPause : s_restPause, context.Time, over.Token));
         Task changed = context.Changed;
-        while (!due.IsCompleted && (isAlert || new FailoverPlan(context.State, cluster).IsEmpty))
+        while (!due.IsCompleted && (isAlert || new FailoverPlan(context.State, cluster, _dead).IsEmpty))
         {
             _ = await Task.WhenAny(due, changed);
             await Task.WhenAny(due, Task.Delay(s_gather, context.Time, over.Token));
@@ -129,9 +145,13 @@ internal sealed class FailoverLoop(ControllerContext context)
 
         try
         {
-            _ = await context.Daemon.CallAsync(
-                VolumeApi.DetachVolume.For(detachment.Volume),
-                new(detachment.IsForced) { Holder = detachment.Node }, ended);
+            _ = await (detachment.IsShared
+                ? context.Daemon.CallAsync(
+                    VolumeApi.UnshareVolume.For(detachment.Volume),
+                    new(detachment.Node, IsForced: true), ended)
+                : context.Daemon.CallAsync(
+                    VolumeApi.DetachVolume.For(detachment.Volume),
+                    new(detachment.IsForced) { Holder = detachment.Node }, ended));
             context.Log.Said(
                 $"volume {detachment.Volume} is detached from node {detachment.Node}, where no pod uses it");
         }

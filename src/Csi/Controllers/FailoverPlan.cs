@@ -11,7 +11,9 @@ internal sealed record Eviction(Pod Pod, string Cause, bool IsForced, string? Ob
 /// <summary>A volume that is attached to a node on which no pod will use it again.</summary>
 /// <param name="Host">That node in Kubernetes; null if it is deleted there.</param>
 /// <param name="IsForced">False if the daemon is to refuse it while the device is in use.</param>
-internal sealed record Detachment(string Volume, string Node, KubeNode? Host, bool IsForced);
+/// <param name="IsShared">Whether another node has the volume too, and keeps it.</param>
+internal sealed record Detachment(
+    string Volume, string Node, KubeNode? Host, bool IsForced, bool IsShared = false);
 
 /// <summary>
 /// Decides which pods to replace and which nodes to taint. Whether a node is dead is the storage cluster's
@@ -28,10 +30,12 @@ internal sealed class FailoverPlan
     private readonly KubeState _state;
     private readonly Dictionary<string, VolumeView> _volumes;
     private readonly HashSet<string> _silent;
+    private readonly IReadOnlySet<string> _dead;
 
-    public FailoverPlan(KubeState state, ClusterView cluster)
+    /// <param name="dead">The nodes that have been silent for long. One late answer proves nothing.</param>
+    public FailoverPlan(KubeState state, ClusterView cluster, IReadOnlySet<string> dead)
     {
-        _state = state;
+        (_state, _dead) = (state, dead);
         _volumes = cluster.Volumes.ToDictionary(volume => volume.Name, StringComparer.Ordinal);
         _silent = [.. cluster.Nodes.Where(node => !node.IsReachable).Select(node => node.Name)];
 
@@ -63,6 +67,9 @@ internal sealed class FailoverPlan
 
     private bool IsSilent(KubeNode node) => _silent.Contains(node.StorageName ?? "");
 
+    private KubeNode? HostOf(string node) =>
+        _state.Nodes.Values.FirstOrDefault(one => one.StorageName == node);
+
     private Eviction? EvictionOf(Pod pod)
     {
         if (pod.HasEnded ||
@@ -81,9 +88,14 @@ internal sealed class FailoverPlan
             (isSilent || pod.Metadata.CreationTimestamp?.AddSeconds(1) < one.Released.At));
         VolumeView? failed =
             Array.Find(volumes, one => one.Label(DriverNames.FailedPodLabel) == pod.Metadata.Uid);
+
+        // The scheduler chooses a dead node until its kubelet is missed. No release names that node.
+        bool isStranded = _dead.Contains(node) && pod.Status?.Phase == "Pending" && volumes.Length > 0 &&
+            !volumes.Any(one => IsOn(one, node));
         string? cause = released is not null ? $"node {node} was silent, and has lost volume {released.Name}"
+            : isStranded ? $"node {node} is silent, and cannot attach volume {volumes[0].Name}"
             : failed is not null ? $"the mount of volume {failed.Name} has failed" : null;
-        bool isForced = isSilent && released is not null;
+        bool isForced = isStranded || (isSilent && released is not null);
         return cause is null || (pod.IsDeleted && !isForced) ? null
             : new Eviction(pod, cause, isForced,
                 ObstacleOf(pod, isForced, isForced ? Array.Find(volumes, one => IsOn(one, node)) : null));
@@ -105,24 +117,26 @@ internal sealed class FailoverPlan
     private Detachment? DetachmentOf(PersistentVolume volume)
     {
         if (_volumes.GetValueOrDefault(volume.Handle ?? "") is not
-            { Sharing: null, Attachment: { Requested.Ublk: true, Node: var node } })
+            { Attachment: { Requested.Ublk: true, Node: var node }, Sharing: var both })
         {
             return null;
         }
 
-        KubeNode? host = _state.Nodes.Values.FirstOrDefault(one => one.StorageName == node);
-        if (host?.HasTaint(OutOfService) ?? _silent.Contains(node))
-        {
-            return new Detachment(volume.Handle!, node, host, IsForced: true);
-        }
-
-        // A kubelet forgets to unstage if its pod went while the host was down. An operator's attachment
-        // stays for as long as nobody else wants the volume.
+        // An operator's attachment stays for as long as nobody else wants the volume.
         string claim = KubeObject.KeyOf(volume.Spec.ClaimRef?.Namespace, volume.Spec.ClaimRef?.Name ?? "");
         Pod[] users = [.. _state.Users[claim].Where(pod => pod.Spec.NodeName is not null)];
         bool isWanted = users.Length > 0 ||
             volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
-        return host is not null && !IsSilent(host) && isWanted &&
+        foreach (string holder in both is null ? [node] : (string[])[both.Source.Node, both.Destination.Node])
+        {
+            if (HostOf(holder)?.HasTaint(OutOfService) ?? (isWanted && _dead.Contains(holder)))
+            {
+                return new(volume.Handle!, holder, HostOf(holder), IsForced: true, both is not null);
+            }
+        }
+
+        // A kubelet forgets to unstage if its pod went while the host was down.
+        return both is null && HostOf(node) is { } host && !IsSilent(host) && isWanted &&
             users.All(pod => pod.Spec.NodeName != host.Name)
             ? new Detachment(volume.Handle!, node, host, IsForced: false) : null;
     }

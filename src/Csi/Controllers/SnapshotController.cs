@@ -73,9 +73,14 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
     }
 
     // A snapshot may exist although its content does not name it yet.
-    private async Task DeleteAsync(SnapshotContent content, CancellationToken ended)
+    private async Task DeleteAsync(SnapshotContent known, CancellationToken ended)
     {
-        content = await _api.GetAsync(KubeKind.Contents, content.Key, ended) ?? content;
+        if (await _api.GetAsync(KubeKind.Contents, known.Key, ended) is not { } content ||
+            content.Metadata.Uid != known.Metadata.Uid || !IsToDelete(content))
+        {
+            return;
+        }
+
         if (content.Spec.DeletionPolicy == "Delete" && content.HasFinalizer(Finalizer))
         {
             string id = content.Handle ?? $"{content.Spec.Source.VolumeHandle}@{NameOf(content)}";

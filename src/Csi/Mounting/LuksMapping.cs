@@ -34,9 +34,11 @@ internal sealed class LuksMapping(string volume, SystemPrograms programs)
     public Task CloseAsync() =>
         Path.Exists(Device) ? programs.RunAsync(["cryptsetup", "close", _name]) : Task.CompletedTask;
 
-    private Task UseKeyAsync(IReadOnlyDictionary<string, string> secrets, params string[] arguments) =>
-        secrets.GetValueOrDefault(KeyName) is { Length: > 0 } key
-            ? programs.RunAsync(["cryptsetup", "--type=luks2", "--key-file=-", .. arguments], key)
+    public string KeyIn(IReadOnlyDictionary<string, string> secrets) =>
+        secrets.GetValueOrDefault(KeyName) is { Length: > 0 } key ? key
             : throw CsiErrors.Invalid(
                 $"volume {volume} is encrypted; its class must name a Secret with the key '{KeyName}'");
+
+    private Task UseKeyAsync(IReadOnlyDictionary<string, string> secrets, params string[] arguments) =>
+        programs.RunAsync(["cryptsetup", "--type=luks2", "--key-file=-", .. arguments], KeyIn(secrets));
 }

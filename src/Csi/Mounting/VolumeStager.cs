@@ -80,6 +80,9 @@ internal sealed class VolumeStager(
         }
 
         await Mount.RemoveAsync(path, programs);
+
+        // A permit that is claimed and not used would later format what an operator has written meanwhile.
+        _ = volume.Label(DriverNames.UnformattedLabel) is null ? null : luks?.KeyIn(secrets);
         if (await FormatPermit.ClaimAsync(daemon, volume, ended) is { } permit)
         {
             await FormatAsync(raw, luks, use, secrets);

@@ -44,18 +44,24 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
         });
     }
 
+    /// <summary>The volume of which this one is a clone; null if there is no such clone.</summary>
+    public async Task<string?> SourceOfAsync(string name, CancellationToken ended) =>
+        (await CsiErrors.FindAsync(ReadAsync(name, ended)))?.Label(DriverNames.SourceLabel);
+
     public Task<DeleteVolumeResponse> DeleteAsync(DeleteVolumeRequest request, CancellationToken ended) =>
         _gate.RunAsync(CsiErrors.Required(request.VolumeId, "a volume"), async () =>
         {
             string name = request.VolumeId;
-            SnapshotsView all = await daemon.CallAsync(SnapshotApi.Snapshots, ended);
             await CsiErrors.IfExistsAsync(async () =>
             {
-                GuardDeletion(await ReadAsync(CsiErrors.VolumeOf(name), ended), all.Snapshots);
+                // The first read goes through the leader, so the list after it is as new.
+                VolumeView volume = await ReadAsync(CsiErrors.VolumeOf(name), ended);
+                GuardDeletion(volume, (await daemon.CallAsync(SnapshotApi.Snapshots, ended)).Snapshots);
                 await daemon.CallAsync(VolumeApi.DeleteVolume.For(name), ended);
             });
 
             // It is left if the clone was given up half way.
+            SnapshotsView all = await daemon.CallAsync(SnapshotApi.Snapshots, ended);
             await DeleteCloneSnapshotAsync(
                 all.Snapshots.FirstOrDefault(one => one.Name == CloneSnapshotOf(name))?.Volume, name, ended);
             return new DeleteVolumeResponse();

@@ -17,6 +17,7 @@ public sealed class FailoverPlanTests
     private readonly List<Pod> _pods = [PodOn("a")];
     private readonly List<KubeNode> _hosts = [Host("a"), Host("b")];
     private readonly List<VolumeView> _volumes = [VolumeOf("v") with { Released = new("a", s_released) }];
+    private readonly HashSet<string> _dead = [];
     private bool _isReachable;
     private string? _leader = "b";
 
@@ -88,8 +89,6 @@ public sealed class FailoverPlanTests
 
     [Theory]
     [InlineData("out-of-service", true, "force v")]
-    [InlineData("deleted", false, "force v")]
-    [InlineData("deleted", true, null)]
     [InlineData("wanted elsewhere", true, "detach v")]
     [InlineData("wanted elsewhere", false, null)]
     [InlineData("wanted by nobody", true, null)]
@@ -98,9 +97,42 @@ public sealed class FailoverPlanTests
         (_volumes[0], _isReachable) = (On("a", VolumeOf("v")), isReachable);
         _pods.Clear();
         _pods.AddRange(change == "wanted elsewhere" ? [PodOn("b")] : []);
-        _hosts[0] = change == "out-of-service" ? Host("a", FailoverPlan.OutOfService)
-            : Host(change == "deleted" ? "c" : "a");
+        _hosts[0] = change == "out-of-service" ? Host("a", FailoverPlan.OutOfService) : Host("a");
         Assert.Equal(expected, Plan().SingleOrDefault());
+    }
+
+    [Theory]
+    [InlineData(true, true, "force v")]
+    [InlineData(false, true, null)]
+    [InlineData(true, false, null)]
+    public void AHostThatIsNoNodeLosesAVolumeOnlyIfItIsDeadAndAPodWaits(
+        bool isDead, bool isWanted, string? expected)
+    {
+        (_volumes[0], _hosts[0]) = (On("a", VolumeOf("v")), Host("c"));
+        _pods.Clear();
+        _pods.AddRange(isWanted ? [PodOn("b")] : []);
+        _dead.UnionWith(isDead ? ["a"] : []);
+        Assert.Equal(expected, Plan().SingleOrDefault());
+    }
+
+    [Fact]
+    public void ASharerThatIsOutOfServiceLeavesTheVolumeToTheOther()
+    {
+        _volumes[0] = On("b", VolumeOf("v")) with
+        {
+            Sharing = new(s_released, new("b", IsWriter: true), new("a", IsWriter: false)),
+        };
+        (_pods[0], _hosts[0]) = (PodOn("b"), Host("a", FailoverPlan.OutOfService));
+        Assert.Equal(["unshare v a"], Plan());
+    }
+
+    [Fact]
+    public void APodThatWasScheduledToADeadNodeIsReplaced()
+    {
+        (_volumes[0], _pods[0]) = (VolumeOf("v"), _pods[0] with { Status = new("Pending", null) });
+        Assert.Empty(Plan());
+        _ = _dead.Add("a");
+        Assert.Equal(["taint a", "force db"], Plan());
     }
 
     internal static NodeView NodeOf(string name, bool isReachable) => new()
@@ -149,14 +181,16 @@ public sealed class FailoverPlanTests
             ClusterOf([NodeOf("a", _isReachable), NodeOf("b", true)]) with
             {
                 Leader = _leader, Volumes = _volumes,
-            });
+            },
+            _dead);
         return
         [
             .. plan.ToTaint.Select(node => $"taint {node.Name}"),
             .. plan.ToUntaint.Select(node => $"untaint {node.Name}"),
             .. plan.Evictions.Select(
                 one => one.Obstacle ?? $"{(one.IsForced ? "force" : "delete")} {one.Pod.Name}"),
-            .. plan.Detachments.Select(one => $"{(one.IsForced ? "force" : "detach")} {one.Volume}"),
+            .. plan.Detachments.Select(one => one.IsShared ? $"unshare {one.Volume} {one.Node}"
+                : $"{(one.IsForced ? "force" : "detach")} {one.Volume}"),
         ];
     }
 }

@@ -5,6 +5,7 @@
 # modules: nbd
 # packages: curl:curl protoc:protobuf-compiler /usr/include/google/protobuf/wrappers.proto:libprotobuf-dev cryptsetup:cryptsetup-bin mkfs.ext4:e2fsprogs
 # timeout: 1200
+# full-timeout: 3000
 # kernels: newest 6.12 6.1
 # shellcheck source=tests/Vm/scenarios/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,6 +18,7 @@ make_store ext4
 modprobe dm_crypt
 allow_hung_tasks
 nodes=3
+trap '(($? == 0)) || tail -n 15 "$cluster"/?/log' EXIT
 
 # csi NODE SERVICE METHOD REQUEST: a gRPC call by other programs than ours. Prints the reply, or the error.
 csi() {
