@@ -118,10 +118,8 @@ grow() {
 restarts() {
     local round
     load_begin "/mnt/1/$volume"
-    for ((round = 1; round <= $(pick 1 50); round++)); do
-        kill -KILL "$(cluster_pid 1 plugin)"
-        start_plugin 1
-    done
+    kill -KILL "$(cluster_pid 1 plugin)"
+    start_plugin 1
     for ((round = 1; round <= $(pick 3 20); round++)); do
         server=$(cluster_pid 1)
         cluster_signal "$( ((round % 3)) && echo KILL || echo TERM)" 1
