@@ -18,14 +18,6 @@ fio_numbers() {
         }' "$1"
 }
 
-# fio_sync FILE: the mean of a flush, in microseconds. Not the median: most find nothing in the filesystem's
-# journal, and the others take long.
-fio_sync() {
-    awk '
-        /^ *"sync" : \{/ { inside = 1 }
-        inside && /"mean" :/ { gsub(/,/, ""); printf "%.1f\n", $3 / 1000; exit }' "$1"
-}
-
 # ticks PID...: CPU time of processes, including threads that have exited, in clock ticks.
 ticks() {
     local pid

@@ -29,20 +29,17 @@ qemu_command() {
     esac
 }
 
-# What eng/bench cluster measures against: QEMU's programs that serve images over NBD. With qemu-nbd 7.2
-# of Debian 12 requests by TCP at depth 32 took 90 ms, with 11.1 three. qsd_resolve prints their directory.
+# qsd_resolve: prints the directory of the newest qemu-storage-daemon.
 qsd_resolve() { debian_resolve qsd trixie-backports qemu-utils; }
 
-qsd_keep() { echo bin/qemu-storage-daemon bin/qemu-nbd lib/x86_64-linux-gnu lib64; }
+qsd_keep() { echo bin/qemu-storage-daemon lib/x86_64-linux-gnu lib64; }
 
 qsd_runs() {
-    local command tool
-    for tool in qemu-storage-daemon qemu-nbd; do
-        qsd_command "$1" "$tool" && "${command[@]}" --version >/dev/null || return 1
-    done
+    local command
+    qsd_command "$1" qemu-storage-daemon && "${command[@]}" --version >/dev/null
 }
 
-# qsd_command DIRECTORY qemu-storage-daemon|qemu-nbd: as above.
+# qsd_command DIRECTORY qemu-storage-daemon: as above.
 qsd_command() {
     debian_loader "$1"
     command+=("$1/usr/bin/$2")
