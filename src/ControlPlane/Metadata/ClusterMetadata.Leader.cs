@@ -23,8 +23,7 @@ internal sealed partial class ClusterMetadata
             _ = await FindLeaderAsync(cancellationToken);
         }
 
-        (CommandAnswer answer, Way leader) = await AskLeaderAsync(
-            way => ProposeAsync(way, bytes, cancellationToken), mayRepeat: false, cancellationToken);
+        (CommandAnswer answer, Way leader) = await SendAsync(command, bytes, cancellationToken);
         ulong revision = answer.Revision >= seen ? answer.Revision
             : await RaiseAsync(seen, answer.Revision, cancellationToken);
         if (!await ShownAsync(revision, leader, cancellationToken))
@@ -210,5 +209,31 @@ internal sealed partial class ClusterMetadata
         (CommandAnswer answer, _) = await AskLeaderAsync(
             way => ProposeAsync(way, skip, cancellationToken), mayRepeat: true, cancellationToken);
         return answer.Revision;
+    }
+
+    // An unknown outcome could leave a volume recorded on a node that does not serve it. These commands may
+    // be applied twice, so the next leader is asked too; a failover may not, because it is counted.
+    private async Task<(CommandAnswer, Way)> SendAsync(
+        ClusterCommand command, byte[] bytes, CancellationToken cancellationToken)
+    {
+        Task<(CommandAnswer, Way)> AskAsync() => AskLeaderAsync(
+            way => ProposeAsync(way, bytes, cancellationToken), mayRepeat: false, cancellationToken);
+        try
+        {
+            return await AskAsync();
+        }
+        catch (MetadataException unknown) when (unknown.Error == MetadataError.OutcomeUnknown &&
+            command is AttachVolume { Reason: null } or DetachVolume)
+        {
+            try
+            {
+                _ = await FindLeaderAsync(cancellationToken);
+                return await AskAsync();
+            }
+            catch (MetadataException later)
+            {
+                throw new MetadataException(unknown.Error, unknown.Message, later);
+            }
+        }
     }
 }

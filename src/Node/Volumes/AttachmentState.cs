@@ -68,14 +68,15 @@ internal sealed class AttachmentState(
 
     Task IVolumeLog.ReachAsync() => IsRecorded ? host.Metadata.ReadAsync() : RecordAsync(above: 0);
 
-    // Records the attachment in the metadata, which grants it a block of epochs.
-    public async Task TakeAsync(VolumeRecord volume, bool takesOver, CancellationToken cancellationToken)
+    // Records the attachment in the metadata, which grants it a block of epochs. It cannot be cancelled,
+    // because the caller would not know whether there is a record to undo.
+    public async Task TakeAsync(VolumeRecord volume, bool takesOver)
     {
         Known = volume.Epoch;
         Former = volume.Attachment is { } before && before.Node == host.Node.Value
             ? AttachmentRules.FormerOf(before, host.Run.ServerOf(Name), host.Lives.IsDead).Nonce : 0;
-        CommandAnswer answer = await host.Metadata.ExecuteAsync(
-            CommandOf(above: 0) with { TakesOver = takesOver }, cancellationToken);
+        CommandAnswer answer =
+            await host.Metadata.ExecuteAsync(CommandOf(above: 0) with { TakesOver = takesOver });
         AcceptEpochs(
             answer.Status == CommandStatus.Done ? answer.Epoch : throw AttachmentRules.Refusal(answer));
     }

@@ -91,7 +91,7 @@ internal sealed partial class ServedVolume : IDisposable
         var served = new ServedVolume(host, peerRequest, volume.Id);
         served._frontends.Check();
         onBegun(served);
-        await served._attachment.TakeAsync(volume, peerRequest.TakesOver, cancellationToken);
+        await served._attachment.TakeAsync(volume, peerRequest.TakesOver);
         try
         {
             await served.ServeAsync(cancellationToken);

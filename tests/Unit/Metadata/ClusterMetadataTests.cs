@@ -114,6 +114,24 @@ public sealed class ClusterMetadataTests
     }
 
     [Fact]
+    public async Task AnAttachAndADetachOutliveALostReply()
+    {
+        await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(2);
+        TestNode node = cluster.Nodes[1];
+        _ = await node.DoneAsync(Volume("v", 1));
+        ulong version = node.Metadata.State.Volume("v")!.Version;
+        _ = await node.DoneAsync(new ChangeVolume("v", version) { Standing = VolumeStanding.Ready });
+
+        cluster.First.AnswersToLose = 1;
+        CommandAnswer attached = await node.DoneAsync(new AttachVolume("v", 2, Nonce: 7, After: 0, Above: 0));
+        Assert.Equal(attached.Epoch, node.Metadata.State.Volume("v")!.Attachment!.Epoch);
+
+        cluster.First.AnswersToLose = 1;
+        _ = await node.DoneAsync(new DetachVolume("v", attached.Epoch));
+        Assert.Null(node.Metadata.State.Volume("v")!.Attachment);
+    }
+
+    [Fact]
     public async Task ANonLeaderRefusesAndNamesTheLeader()
     {
         await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(5);
