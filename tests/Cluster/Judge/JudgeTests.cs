@@ -60,7 +60,8 @@ public sealed class JudgeTests
         {
             cluster.Note($"FAILED: {failure.InnerException?.Message}");
             string program = Qublk.Command is [string binary] ? $"QUBLK_BINARY={binary} " : "";
-            return $"Seed {seed} has failed. Repeat it with: {program}QUBLK_SEEDS={seed} dotnet " +
+            return $"Seed {seed} has failed. {failure.InnerException?.Message}\n" +
+                $"Repeat it with: {program}QUBLK_SEEDS={seed} dotnet " +
                 $"{typeof(JudgeTests).Assembly.Location} -trait Kind=Judge\n{cluster.Steps}\n{failure}";
         }
     }

@@ -19,6 +19,7 @@ internal sealed class Repair(JudgedCluster cluster)
 
     private readonly HashSet<JudgedVolume> _expendable = [];
     private long _since = Stopwatch.GetTimestamp();
+    private string? _ailment;
 
     private TestNode Asked => cluster.Up[^1];
 
@@ -32,7 +33,7 @@ internal sealed class Repair(JudgedCluster cluster)
         }
 
         _since = Stopwatch.GetTimestamp();
-        await Wait.UntilAsync(IsWellAsync, () => "The cluster does not recover.");
+        await Wait.UntilAsync(IsWellAsync, () => $"The cluster does not recover: {_ailment}.");
         foreach (string snapshot in await Asked.NamesAsync())
         {
             if (cluster.Sources.Find(one => one.Source == snapshot).Model is { } model)
@@ -185,11 +186,27 @@ internal sealed class Repair(JudgedCluster cluster)
             _since = Stopwatch.GetTimestamp();
         }
 
-        return remedies is [] && unwell.Count == 0 && !IsBusy(view) &&
-            view.Nodes.Count(node => node.IsVoter) == 3 &&
-            view.Volumes.Count == cluster.Volumes.Count && view.Nodes.All(node => node.IsReachable) &&
-            (await Task.WhenAll(cluster.Volumes.ToList().Select(AuditAsync))).All(isDone => isDone);
+        _ailment = remedies is [var first, ..] ? $"'{string.Join(' ', first)}' is still needed"
+            : AilmentOf(view, unwell);
+        if (_ailment is null &&
+            (await Task.WhenAll(cluster.Volumes.ToList().Select(AuditAsync))).Contains(false))
+        {
+            _ailment = "a volume that is called healthy cannot be read";
+        }
+
+        return _ailment is null;
     }
+
+    private string? AilmentOf(ClusterView view, List<JudgedVolume> unwell) =>
+        view.Jobs.FirstOrDefault(job => job.Stage == JobStage.Running) is { } job ? $"{job.Title}: {job.Step}"
+        : view.Nodes.FirstOrDefault(node => !node.IsReachable) is { } away ? $"{away.Name} does not answer"
+        : view.Nodes.Count(node => node.IsVoter) is not 3 and int voters ? $"{voters} nodes vote"
+        : view.Volumes.Count != cluster.Volumes.Count ? $"it has {view.Volumes.Count} volumes"
+        : unwell is [var first, ..] ? Describe(view.Volumes.FirstOrDefault(one => one.Id == first.Id)) : null;
+
+    private static string Describe(VolumeView? view) => view is null ? "a volume is gone" :
+        $"volume {view.Name} is {view.Health}, {view.Attachment?.Stage} on {view.Attachment?.Node}, with " +
+        string.Join(", ", view.Replicas.Select(one => $"{one.Node} {one.Stage} {one.Problem}".TrimEnd()));
 
     private string[]? RemedyOf(VolumeView view, bool isBusy)
     {
