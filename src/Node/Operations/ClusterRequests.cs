@@ -10,11 +10,16 @@ namespace Ublk.Node.Operations;
 /// <summary>The steps that several services share.</summary>
 internal static class ClusterRequests
 {
+    /// <summary>Asks only that node, by default so long that a busy one is not called silent.</summary>
     public static async Task<NodeView> NodeAsync(
-        this ClusterAccess cluster, string node, CancellationToken cancellationToken)
+        this ClusterAccess cluster, string node, CancellationToken cancellationToken,
+        QueryTimeout timeout = QueryTimeout.Long)
     {
-        ObservedCluster observed = await cluster.LookAsync(cancellationToken);
-        return observed.ViewOf(NodeIn(observed.State, node));
+        ClusterState state = cluster.Metadata.State;
+        NodeRecord record = NodeIn(state, node);
+        ObservedCluster observed = await cluster.ObserveAsync(
+            state, cluster.Metadata.Leader, one => one.Id == record.Id, timeout, cancellationToken);
+        return observed.ViewOf(record);
     }
 
     public static async Task<Explanation> ExplainAsync(

@@ -18,7 +18,7 @@ internal sealed class NodeService(
     {
         routes.Map(NodeApi.BeginNode, (call, request) => BeginNodeAsync(request, call.Ended));
         routes.Map(NodeApi.Nodes, call => NodesAsync(call.Ended));
-        routes.Map(NodeApi.Node, call => cluster.NodeAsync(call.Node, call.Ended));
+        routes.Map(NodeApi.Node, call => cluster.NodeAsync(call.Node, call.Ended, QueryTimeout.Short));
         routes.Map(NodeApi.ChangeNode, (call, request) => ChangeNodeAsync(call.Node, request, call.Ended));
         routes.Map(NodeApi.CordonNode, call => CordonAsync(call.Node, isCordoned: true, call.Ended));
         routes.Map(NodeApi.UncordonNode, call => CordonAsync(call.Node, isCordoned: false, call.Ended));
