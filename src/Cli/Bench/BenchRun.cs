@@ -1,8 +1,9 @@
+using Ublk.Cli.Apply;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Explain;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -227,7 +228,7 @@ internal sealed class BenchRun(
         // An operator may have attached it anew meanwhile.
         AttachmentView? now =
             (await cluster.CallAsync(VolumeApi.Volume.For(Name), CancellationToken.None)).Attachment;
-        if (IsOwn(now) || (now is { Device: null, Nbd: null, VhostUser: null } && now.Node == survey.Node))
+        if (IsOwn(now) || (now?.HasFrontends() == false && now.Node == survey.Node))
         {
             CommandException? busy = await Polling.AskAsync<CommandException?>(
                 TryDetachAsync, refusal => refusal is not null, s_detachLimit, time);

@@ -10,10 +10,11 @@ namespace Ublk.Frontend.VhostUser;
 /// </summary>
 internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBlockCompletion, IPayloadWaiter
 {
-    public const uint In = 0, Out = 1, Flush = 4, GetId = 8, Discard = 11, WriteZeroes = 13;
-    public const byte Ok = 0, IoError = 1, Unsupported = 2;
-    public const int HeaderBytes = 16, RangeBytes = 16, IdBytes = 20;
+    public const int IdBytes = 20;
 
+    private const uint In = 0, Out = 1, Flush = 4, GetId = 8, Discard = 11, WriteZeroes = 13;
+    private const byte Ok = 0, IoError = 1, Unsupported = 2;
+    private const int HeaderBytes = 16, RangeBytes = 16;
     private const uint MayUnmap = 1;
 
     private readonly DescriptorChain _chain = new(device.Memory);
@@ -191,20 +192,20 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
         BlockOperation operation, ReadOnlySpan<byte> sector, long length, long mostBytes,
         BlockRequestFlags flags = BlockRequestFlags.None)
     {
-        IBlockTarget target = device.Target;
+        BlockLimits limits = device.Limits;
         ulong first = BinaryPrimitives.ReadUInt64LittleEndian(sector);
         long offset = first <= long.MaxValue >> 9 ? (long)first * VirtioBlkConfig.SectorBytes : -1;
         bool isChange = operation != BlockOperation.Read;
 
         // A guest without the flush takes every answered write for durable.
-        if (isChange && target.Limits.HasVolatileCache && !device.Has(VirtioFeatures.Flush))
+        if (isChange && limits.HasVolatileCache && !device.Has(VirtioFeatures.Flush))
         {
             flags |= BlockRequestFlags.ForceUnitAccess;
         }
 
         _left = new BlockRequest(operation, flags, offset, length, default, 0);
-        return isChange && target.Limits.IsReadOnly ? BlockStatus.ReadOnly
-            : length <= mostBytes && target.Limits.Contains(offset, length, target.SizeBytes)
+        return isChange && limits.IsReadOnly ? BlockStatus.ReadOnly
+            : length <= mostBytes && limits.Contains(offset, length, device.Target.SizeBytes)
             ? BlockStatus.Ok : BlockStatus.InvalidRange;
     }
 

@@ -28,6 +28,9 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
     private int _size, _wantedKickAt;
     private bool _hasEventIndex;
 
+    // The guest has broken a rule. Nothing is taken until the next mapping.
+    private bool _isBroken;
+
     public RingAddresses Addresses { get; set; }
 
     public FileHandle? Call { get; set; }
@@ -39,12 +42,9 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
 
     public bool IsStarted { get; private set; }
 
-    /// <summary>Whether the guest has broken a rule. Nothing is taken until the next mapping.</summary>
-    public bool IsBroken { get; private set; }
-
     public ushort NextAvailable { get; private set; }
 
-    private bool IsUsable => IsStarted && !IsBroken && _used.LengthBytes > 0;
+    private bool IsUsable => IsStarted && !_isBroken && _used.LengthBytes > 0;
 
     public void SetSize(uint size) => _size = IsStarted
         ? throw new VhostUserException($"it changes the size of queue {index} while that runs")
@@ -56,7 +56,7 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
     /// </summary>
     public void Map()
     {
-        IsBroken = false;
+        _isBroken = false;
         _descriptors = memory.RingAt(Addresses.Descriptors, _size * DescriptorChain.DescriptorBytes, 16);
         _available = memory.RingAt(Addresses.Available, EntriesOffset + 2 * _size + 2, 2);
         _used = _descriptors.LengthBytes == 0 || _available.LengthBytes == 0 ? default
@@ -98,8 +98,8 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
 
     public void Break()
     {
-        Signal(IsBroken ? null : Error);
-        IsBroken = true;
+        Signal(_isBroken ? null : Error);
+        _isBroken = true;
     }
 
     /// <summary>Takes the next request; false if there is none, and then the guest will kick.</summary>
