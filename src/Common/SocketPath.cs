@@ -17,7 +17,8 @@ internal static class SocketPath
         catch (ArgumentException)
         {
             throw new CommandException(ExitCode.Usage,
-                $"'{path}' is too long for the name of a socket, or empty; choose a shorter QUBLK_RUN_DIR");
+                $"'{path}' is too long for the name of a socket, or empty; choose a shorter path, or " +
+                "a shorter QUBLK_RUN_DIR if it lies there");
         }
     }
 

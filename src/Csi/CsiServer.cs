@@ -9,7 +9,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.Csi.Mounting;
 using Ublk.Csi.Provisioning;
-using Ublk.Uring;
 
 namespace Ublk.Csi;
 
@@ -52,14 +51,8 @@ internal static class CsiServer
     private static UnixDomainSocketEndPoint Claim(string socket)
     {
         UnixDomainSocketEndPoint place = SocketPath.EndPointOf(socket);
-        if (Path.Exists(socket) && !PathStatus.IsSocket(socket))
-        {
-            throw new CommandException(
-                ExitCode.Busy, $"{socket} exists and is not a socket; give another path");
-        }
-
         _ = Directory.CreateDirectory(Path.GetDirectoryName(socket)!);
-        File.Delete(socket);
+        SocketPath.Clear(socket, "give another path");
         return place;
     }
 
