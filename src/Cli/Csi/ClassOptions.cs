@@ -22,21 +22,32 @@ internal sealed class ClassOptions
     {
         lock (_lock)
         {
-            string[] known =
-                [.. _command.Options.Where(one => one.Name != Size).Select(one => one.Name[2..])];
-            ParseResult parse = _command.Parse(
-            [
-                $"{Size}=1M",
-                .. from one in parameters
-                   from value in one.Key == Node ? one.Value.Split(',') : [one.Value]
-                   select known.Contains(one.Key) && value.Trim() != "" ? $"--{one.Key}={value.Trim()}"
-                       : throw RequestRules.Wrong(
-                           $"the class has the unknown or empty parameter '{one.Key}'; " +
-                           $"use shared, encryption, {string.Join(", ", known)}"),
-            ], new ParserConfiguration { ResponseFileTokenReplacer = null });
-            return parse.Errors is [var wrong, ..]
-                ? throw RequestRules.Wrong($"a parameter of the class is wrong: {wrong.Message}")
-                : RequestRules.Checked(_options.Read(parse, "volume").ToRequest());
+            ParseResult parse = Parse(parameters);
+            if (parse.Errors is not [var error, ..])
+            {
+                return RequestRules.Checked(_options.Read(parse, "volume").ToRequest());
+            }
+
+            // The parser's own message speaks of options and of .NET types.
+            throw RequestRules.Wrong(
+                parameters.FirstOrDefault(one => Parse([one]).Errors.Count > 0) is (string key, string value)
+                    ? $"the parameter {key} of the class cannot be '{value}'; " +
+                        "see 'qublk volume create --help'"
+                    : $"the parameters of the class are wrong: {error.Message}");
         }
+    }
+
+    private ParseResult Parse(IEnumerable<KeyValuePair<string, string>> parameters) => _command.Parse(
+        [$"{Size}=1M", .. parameters.SelectMany(one => WordsOf(one.Key, one.Value))],
+        new ParserConfiguration { ResponseFileTokenReplacer = null });
+
+    private IEnumerable<string> WordsOf(string key, string value)
+    {
+        string[] known = [.. _command.Options.Where(one => one.Name != Size).Select(one => one.Name[2..])];
+        string[] values = key == Node ? value.Split(',') : [value];
+        return known.Contains(key) && !values.Any(string.IsNullOrWhiteSpace)
+            ? values.Select(one => $"--{key}={one.Trim()}")
+            : throw RequestRules.Wrong($"the class has the unknown or empty parameter '{key}'; use " +
+                $"csi.storage.k8s.io/fstype, shared, encryption, {string.Join(", ", known)}");
     }
 }

@@ -31,10 +31,10 @@ public sealed class VolumeClassTests
     [InlineData("replica=2", "parameter 'replica'")]
     [InlineData("size=1G", "parameter 'size'")]
     [InlineData("class=", "parameter 'class'")]
-    [InlineData("replicas=many", "many")]
+    [InlineData("replicas=many", "replicas of the class cannot be 'many'")]
     [InlineData("replicas=99", "replicas")]
     [InlineData("replicas=@/etc/passwd", "@/etc/passwd")]
-    [InlineData("checksums=perhaps", "perhaps")]
+    [InlineData("checksums=perhaps", "checksums of the class cannot be 'perhaps'")]
     [InlineData("failover=auto", "without its pod")]
     [InlineData("shared=1", "true or false")]
     public void AWrongParameterIsNamed(string parameters, string expected)
