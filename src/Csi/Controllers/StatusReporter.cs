@@ -31,18 +31,19 @@ internal sealed class StatusReporter(ControllerContext context, VolumeProvisione
 
     private async Task PublishAsync(StorageClass kind, CancellationToken ended)
     {
-        GetCapacityResponse room;
+        GetCapacityResponse? room;
         try
         {
             room = await volumes.CapacityAsync(new() { Parameters = { kind.Parameters ?? [] } }, ended);
         }
         catch (Exception wrong) when (CsiErrors.StatusOf(wrong)?.StatusCode == StatusCode.InvalidArgument)
         {
-            // The scheduler would blame a lack of room. This way, the claim gets the event that names the
-            // mistake.
-            room = await volumes.CapacityAsync(new(), ended);
+            room = null;
         }
 
+        // For a wrong class, or one that no disks fit, the scheduler would blame a lack of room. This way,
+        // the claim gets the event that names the cause.
+        room = room?.MaximumVolumeSize > 0 ? room : await volumes.CapacityAsync(new(), ended);
         string name = $"qublk-{kind.Metadata.Uid}";
         string key = KubeObject.KeyOf(context.Api.Namespace, name);
         await context.Api.ApplyAsync(KubeKind.Capacities, key, new JsonObject
