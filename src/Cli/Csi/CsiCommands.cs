@@ -63,10 +63,11 @@ internal static class CsiCommands
 
     private static Command Daemon()
     {
-        Option<string> secret = Required("--secret", "The Secret through which the daemons form a cluster");
-        Option<string> node = Required("--node", "The name of this node in Kubernetes");
-        Option<string> address = Required("--address", "Where the other nodes reach this one");
-        Option<string> domain = Required("--domain-label", "The label of a Node with its failure domain");
+        Option<string>
+            secret = Required("--secret", "NAME", "The Secret through which the daemons form a cluster"),
+            node = Required("--node", "NAME", "The name of this node in Kubernetes"),
+            address = Required("--address", "HOST", "Where the other nodes reach this one"),
+            domain = Required("--domain-label", "LABEL", "The label of a Node with its failure domain");
         var command = new Command("daemon", "Run 'qublk serve' in a pod, restart it, and join the cluster")
         {
             secret, node, address, domain,
@@ -79,8 +80,8 @@ internal static class CsiCommands
             return DaemonSupervisor.RunAsync(formation, daemon, logs, TimeProvider.System, ending);
         });
 
-        static Option<string> Required(string name, string help) =>
-            new(name) { Description = help, Required = true };
+        static Option<string> Required(string name, string value, string help) =>
+            new(name) { HelpName = value, Description = help, Required = true };
     }
 
     // Other commands would advise 'node init', and so a second cluster, in the pod's events.

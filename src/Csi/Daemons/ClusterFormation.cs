@@ -24,11 +24,14 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_rest = TimeSpan.FromMinutes(1);
 
+    // Until then it is usual that the daemon does not answer yet, or that the founder has offered no token.
+    private static readonly TimeSpan s_start = TimeSpan.FromSeconds(10);
+
     public async Task RunAsync(
         AdminClient daemon, KubeClient api, ILogger log, TimeProvider time, CancellationToken ending)
     {
         var failures = new FailureLog(log, "the forming of the cluster waits");
-        while (true)
+        for (long began = time.GetTimestamp(); ;)
         {
             TimeSpan pause = s_pause;
             try
@@ -48,7 +51,10 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
-                failures.Tell(failure.Message);
+                if (time.GetElapsedTime(began) > s_start)
+                {
+                    failures.Tell(failure.Message);
+                }
             }
 
             await Task.Delay(pause, time, ending);
