@@ -12,8 +12,8 @@
 # shellcheck source=eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
 
-# An emulated daemon takes seconds to restart.
-export QUBLK_NO_NETNS=1 QUBLK_SILENCE=15s
+# An emulated daemon restarts in 3 s, but has taken 18. The volume must not be released meanwhile.
+export QUBLK_NO_NETNS=1 QUBLK_SILENCE=40s
 make_store ext4
 modprobe dm_crypt
 allow_hung_tasks
