@@ -142,9 +142,13 @@ public sealed class ClusterVolumeTests
         world.Settle();
         world.Nodes[1].Stop();
         world.Nodes[2].Stop();
+
+        // Not a flush, which needs no replica if the writer has already flushed everything by itself.
         var answer = new Answer();
         world.Volume.Submit(
-            new BlockRequest(BlockOperation.Flush, BlockRequestFlags.None, 0, 0, default, 0), answer);
+            new BlockRequest(
+                BlockOperation.WriteZeroes, BlockRequestFlags.None, 0, PeerVolume.BlockBytes, default, 0),
+            answer);
         world.Run(world.Volume.StopAsync(isLeft: true));
         Assert.Equal(BlockStatus.Gone, answer.Status);
     }
