@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
+using Grpc.AspNetCore.Server;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -32,6 +33,7 @@ internal static class CsiServer
         });
         _ = builder.Services.AddRoutingCore().AddSingleton(new IdentityService(daemon))
             .AddSingleton(_ => controller!).AddSingleton(_ => node!).AddSingleton(_ => registration!)
+            .PostConfigure<GrpcServiceOptions>(options => options.CompressionProviders.Clear())
             .AddGrpc(options => options.Interceptors.Add<CsiErrors>());
         WebApplication server = builder.Build();
         _ = server.MapGrpcService<IdentityService>();
