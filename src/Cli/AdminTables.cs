@@ -1,5 +1,6 @@
 using Ublk.Cli.Disk;
 using Ublk.Cli.Snapshot;
+using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -73,11 +74,17 @@ internal static class AdminTables
             output.Say("NEXT LOSS is what I/O does if one more replica fails; a write waits for W replicas");
         }
 
+        StandbyTables.Status(cluster.Volumes, output);
         SnapshotTables.Backups(cluster.Volumes, cluster.Nodes, output);
-        if (cluster.Jobs.Count > 0)
+        Jobs(cluster.Jobs, output);
+    }
+
+    public static void Jobs(IReadOnlyList<JobView> jobs, Output output)
+    {
+        if (jobs.Count > 0)
         {
             output.Say("");
-            output.Table(["JOB", "WORK", "STATE", "STEP"], cluster.Jobs.Select(job => new[]
+            output.Table(["JOB", "WORK", "STATE", "STEP"], jobs.Select(job => new[]
             {
                 job.Id.ToString(), job.Title, ValueWords.Of(job.Stage), Step(job),
             }));
@@ -336,7 +343,7 @@ internal static class AdminTables
     private static string? Filling(VolumeView volume) => volume.Restore is { } restore
         ? restore.Problem is null ? $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}"
             : $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'"
-        : volume.Filling is null ? null
+        : volume.Filling is null ? StandbyTables.RoleOf(volume)
         : $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, " +
             $"repeat it, or give up: qublk volume delete {volume.Name}";
 

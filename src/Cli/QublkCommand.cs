@@ -16,6 +16,7 @@ using Ublk.Cli.Local;
 using Ublk.Cli.Node;
 using Ublk.Cli.Replica;
 using Ublk.Cli.Snapshot;
+using Ublk.Cli.Standby;
 using Ublk.Cli.Support;
 using Ublk.Cli.Top;
 using Ublk.Cli.Volume;
@@ -50,6 +51,7 @@ internal sealed class QublkCommand
             new VolumeCommands(_names).Build(),
             new SnapshotCommands(_names).Build(),
             BackupCommands.Build(_names),
+            new StandbyCommands(_names).Build(),
             new ApplyCommand().Build(),
             new EventsCommand(_names).Build(),
             new TopCommand().Build(),

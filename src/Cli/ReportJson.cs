@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Cli.Access;
 using Ublk.Cli.Doctor;
 using Ublk.Cli.Node;
 using Ublk.Cli.Replica;
@@ -16,4 +17,5 @@ namespace Ublk.Cli;
 [JsonSerializable(typeof(ReplicaVerdict))]
 [JsonSerializable(typeof(MetadataReport))]
 [JsonSerializable(typeof(NameReport))]
+[JsonSerializable(typeof(ImportedAccess))]
 internal sealed partial class ReportJson : JsonSerializerContext;

@@ -12,6 +12,7 @@ using Ublk.Node.Monitoring;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Node.Standbys;
 
 namespace Ublk.Node;
 
@@ -56,6 +57,9 @@ internal sealed class DaemonParts(
             BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, time, ended));
         new ScheduleService(operations.Cluster, time).Map(services.Routes);
         new FillService(operations, time).Map(services.Routes);
+        new StandbyService(operations, snapshots, time).Map(services.Routes);
+        new SourceService(operations.Cluster, snapshots).Map(services.Routes);
+        new PullWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);
         new AccessService(operations.Cluster, settings.Remote, context).Map(services.Routes);
         new TokenService(operations.Cluster, time).Map(services.Routes);
@@ -70,7 +74,8 @@ internal sealed class DaemonParts(
         var control = new ControlLoop(host, operations, context, log);
         Task upkeep = Task.WhenAll(
             operations.RunAsync(settings.OrphanLife, context, ending.Token), load.RunAsync(ending.Token),
-            ScheduleLoop.RunAsync(host, snapshots, settings.AdminSocket, time, ending.Token));
+            ScheduleLoop.RunAsync(host, snapshots, settings.AdminSocket, time, ending.Token),
+            new StandbyLoop(operations, snapshots, time).RunAsync(host.Started, ending.Token));
         _ = drills.ResumeAsync(host.Started);
         return new DaemonParts(host, audit, admin, remote, monitoring, control, upkeep, ending);
     }

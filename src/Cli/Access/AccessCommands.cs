@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
@@ -21,8 +22,12 @@ internal static class AccessCommands
         Argument<string> name = Name();
         Option<AccessRole?> role = AdminVerb.WordOption<AccessRole>("--role",
             "read: look only; operate: also attach, detach, move, share, scrub, drill and maintain; " +
-            "administer: everything");
+            "administer: everything; standby: only follow the volumes of --volumes from another cluster");
         role.Required = true;
+        var volumes = new Option<string?>("--volumes")
+        {
+            Description = "For the role standby: the volumes that it may read", HelpName = "NAME,...",
+        };
         var expires = new Option<long>("--expires")
         {
             Description = "End the access after this time, such as 90d (default: never)",
@@ -35,19 +40,22 @@ internal static class AccessCommands
         };
         return new Command("create", "Create an access, and print its file with the key, only this once")
         {
-            name, role, expires, to, Idempotency.IfNotExists,
+            name, role, volumes, expires, to, Idempotency.IfNotExists,
         }.Changes(async session =>
         {
             string? path = session.Value(to) is { } given ? Path.GetFullPath(given) : null;
             var key = AccessKey.Create(AccessRequest.NameOf(session.Value(name)));
             AccessRequest request = AccessRequest.Checked(new AccessRequest(
                 session.Value(name), session.Value(role)!.Value, key.Hash,
-                session.Value(expires) is > 0 and long seconds ? seconds : null));
+                session.Value(expires) is > 0 and long seconds ? seconds : null)
+            {
+                Volumes = session.Value(volumes)?.Split(',', StringSplitOptions.TrimEntries),
+            });
             try
             {
                 return session.Value(Idempotency.IfNotExists) &&
                     await FindAsync(session, request.Name) is { } known
-                    ? Keep(session, known, request.Role)
+                    ? Keep(session, known, request)
                     : await CreateAsync(session, request, key, path);
             }
             catch (CommandException refused) when (
@@ -56,7 +64,7 @@ internal static class AccessCommands
                 // A concurrent run may have created it meanwhile.
                 if (await FindAsync(session, request.Name) is { } known)
                 {
-                    return Keep(session, known, request.Role);
+                    return Keep(session, known, request);
                 }
 
                 throw;
@@ -64,9 +72,11 @@ internal static class AccessCommands
         });
     }
 
-    private static int Keep(AdminSession session, AccessView known, AccessRole role)
+    private static int Keep(AdminSession session, AccessView known, AccessRequest wanted)
     {
-        string? problem = known.Role != role ? $"has the role {ValueWords.Of(known.Role)}"
+        string? problem = known.Role != wanted.Role ? $"has the role {ValueWords.Of(known.Role)}"
+            : known.Volumes?.ToHashSet(StringComparer.Ordinal).SetEquals(wanted.Volumes!) == false
+                ? $"may read {Phrase.And(known.Volumes)}"
             : known.ExpiresAt <= session.Context.Time.GetUtcNow() ? "has expired" : null;
         return problem is not null
             ? throw new CommandException(ExitCode.Busy, $"access {known.Name} exists, but {problem}; " +
@@ -110,8 +120,11 @@ internal static class AccessCommands
 
         if (!session.Output.IsJson)
         {
-            session.Output.Remark($"access {access.Name} may {file.Role}; the file holds its key, so hand " +
-                "it over in private; then, on the other host: qublk access import FILE --as NAME");
+            session.Output.Remark(
+                $"access {access.Name} may {(access.Volumes is null ? file.Role : "follow its volumes")}; " +
+                "the file holds its key, so hand it over in private; then, " + (access.Volumes is { } names
+                    ? $"in the other cluster: qublk standby create {string.Join(',', names)} --from FILE"
+                    : "on the other host: qublk access import FILE --as NAME"));
         }
 
         AccessFileCommands.RemarkOn(cluster, session.Output);
@@ -172,7 +185,9 @@ internal static class AccessCommands
 
         output.Table(["ACCESS", "ROLE", "CREATED", "EXPIRES"], accesses.Select(access => new[]
         {
-            access.Name, ValueWords.Of(access.Role), $"{access.CreatedAt:u}",
+            access.Name,
+            ValueWords.Of(access.Role) + (access.Volumes is { } names ? $" of {Phrase.And(names)}" : ""),
+            $"{access.CreatedAt:u}",
             access.ExpiresAt is { } end ? $"{end:u}{(end <= now ? " (expired)" : "")}" : "never",
         }));
     }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Access;
@@ -42,7 +43,7 @@ internal static class AccessFileCommands
             }
 
             return Task.FromResult(output.Answer(
-                Store(path, file, before), AccessJson.Default.ImportedAccess, (_, shown) => shown.Say(
+                Store(path, file, before), ReportJson.Default.ImportedAccess, (_, shown) => shown.Say(
                     $"access {file.Name} ({file.Role}) is in {path}; try it: " +
                     $"qublk --cluster {cluster} status")));
         });
@@ -67,7 +68,7 @@ internal static class AccessFileCommands
             };
             RemarkOn(cluster, session.Output);
             return session.Output.Answer(
-                Store(path, file, before), AccessJson.Default.ImportedAccess, (stored, output) => output.Say(
+                Store(path, file, before), ReportJson.Default.ImportedAccess, (stored, output) => output.Say(
                     $"{path} {(stored.Changed ? "is updated" : "is current")}: " +
                     string.Join(", ", file.Addresses)));
         });
@@ -111,3 +112,10 @@ internal static class AccessFileCommands
         return new ImportedAccess(path, file.Name, file.Role, file.Addresses, isChanged);
     }
 }
+
+/// <summary>What is reported of an access file that was stored; never its key.</summary>
+/// <param name="Path">Where it is.</param>
+/// <param name="Addresses">The nodes.</param>
+/// <param name="Changed">False if the file was like that already.</param>
+internal sealed record ImportedAccess(
+    string Path, string Name, string Role, IReadOnlyList<string> Addresses, bool Changed);

@@ -1,5 +1,6 @@
 using System.Text;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Access;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Net;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.Node.Hosting;
 
 namespace Ublk.Cli.Access;

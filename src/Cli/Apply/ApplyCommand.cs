@@ -118,7 +118,8 @@ internal sealed class ApplyCommand
         {
             output.Say(step.Kind switch
             {
-                StepKind.Create or StepKind.AddReplica or StepKind.Attach => $"+ {step}",
+                StepKind.Create or StepKind.CreateStandby or StepKind.AddReplica or StepKind.Attach =>
+                    $"+ {step}",
                 StepKind.Delete or StepKind.RemoveReplica or StepKind.Detach => $"- {step}",
                 _ => $"~ {step}",
             });

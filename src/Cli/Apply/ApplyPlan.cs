@@ -13,6 +13,8 @@ internal enum StepKind
     /// </summary>
     Wait,
     Create,
+    CreateStandby,
+    SetStandby,
     Set,
     Label,
     /// <summary>Changes the wanted number of replicas, of a volume that has one.</summary>

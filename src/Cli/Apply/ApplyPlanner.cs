@@ -51,6 +51,10 @@ internal sealed partial class ApplyPlanner
         {
             PlanDeletion();
         }
+        else if (_wanted.Standby is { } standby)
+        {
+            PlanStandby(standby);
+        }
         else if (_found is null)
         {
             PlanCreation();
@@ -77,6 +81,11 @@ internal sealed partial class ApplyPlanner
 
         Refuse(Key.State, _found.IsProtected == true
             ? $"it is protected from deletion; to lift that: qublk volume unprotect {_found.Name}" : null);
+        if (_found.Standby is { } standby)
+        {
+            PlanDeletion(standby);
+            return;
+        }
 
         // No volume is deleted on the guess that its attachment is a job's.
         AttachmentView? users = _found.Attachment is { Requested: null } unsure ? unsure : UsersAttachment;

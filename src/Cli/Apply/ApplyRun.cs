@@ -1,3 +1,4 @@
+using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
@@ -136,6 +137,11 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         return step.Kind switch
         {
             StepKind.Create => cluster.CallAsync(VolumeApi.CreateVolume, wanted.ToRequest(), ended),
+            StepKind.CreateStandby => cluster.CallAsync(
+                StandbyApi.CreateStandby,
+                wanted.Standby! with { Access = StandbyOptions.AccessOf(wanted.Standby.Access!) }, ended),
+            StepKind.SetStandby => cluster.CallAsync(
+                StandbyApi.SetStandby.For(name), wanted.Standby! with { Access = null }, ended),
             StepKind.Set => cluster.CallAsync(
                 VolumeApi.SetVolume.For(name),
                 VolumeSetting.All.Aggregate(wanted.Settings, (left, one) => one.UnlessIn(step.Found!, left)),
@@ -167,7 +173,9 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 ServeAsync(() => ReattachAsync(name, step.Found!.Attachment!, step.Attachment)),
             StepKind.Attach =>
                 ServeAsync(() => cluster.CallAsync(VolumeApi.AttachVolume.For(name), step.Attachment, ended)),
-            StepKind.Delete => cluster.CallAsync(VolumeApi.DeleteVolume.For(name), ended),
+            StepKind.Delete => cluster.CallAsync(
+                (step.Found!.Standby is null ? VolumeApi.DeleteVolume : StandbyApi.DeleteStandby).For(name),
+                ended),
             _ => throw new InvalidOperationException($"{step.Kind} is no request"),
         };
     }

@@ -93,7 +93,7 @@ internal sealed class FileFields
         string? problem = names.Length == 0 || names.Any(name => name is null)
             ? "write a list of names, such as [alpha, beta]"
             : names.Select(ClusterRules.ProblemOfName).FirstOrDefault(wrong => wrong is not null) ??
-            (names.Distinct(StringComparer.Ordinal).Count() < names.Length ? "name each node once" : null);
+            (names.Distinct(StringComparer.Ordinal).Count() < names.Length ? "write each name once" : null);
         Refuse(key, problem);
         return problem is null ? [.. names.OfType<string>()] : null;
     }

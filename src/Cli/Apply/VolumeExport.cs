@@ -18,7 +18,7 @@ internal static class VolumeExport
         JsonObject[] all =
         [
             .. volumes.Where(one => one is { Standing: VolumeStanding.Ready, Name: not DrillVolume.Name })
-                .Select(Of),
+                .Where(one => (one.Standby?.Volumes[0] ?? one.Name) == one.Name).Select(Of),
         ];
         if (isJson)
         {
@@ -46,6 +46,15 @@ internal static class VolumeExport
     // It gives the number of replicas, not their nodes, which a rebuild or a balance may change.
     private static JsonObject Of(VolumeView volume)
     {
+        if (volume.Standby is { } standby)
+        {
+            return new JsonObject
+            {
+                [Key.Name] = volume.Name, [Key.Replicas] = volume.GoalReplicas(),
+                [Key.Standby] = StandbyFields.Of(standby),
+            };
+        }
+
         var json = new JsonObject
         {
             [Key.Name] = volume.Name,
@@ -110,14 +119,15 @@ internal static class VolumeExport
             }
             else
             {
-                _ = text.Append(' ').Append(Scalar(value!.AsValue()));
+                _ = text.Append(' ').Append(Scalar(value!));
             }
         }
     }
 
     // Every value of JSON is one of YAML too; a simple word needs no quotes.
-    private static string Scalar(JsonValue value) =>
-        value.TryGetValue(out string? word) && word != "null" && FileFields.TruthOf(word) is null &&
+    private static string Scalar(JsonNode value) =>
+        value is JsonValue one && one.TryGetValue(out string? word) && word != "null" &&
+        FileFields.TruthOf(word) is null &&
         word.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '/')
             ? word : value.ToJsonString(AdminJson.Line.Options);
 }

@@ -19,7 +19,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     [
         Key.Name, Key.State, Key.Size, Key.Replicas, Key.Nodes, Key.Quorum, Key.Checksums, Key.BlockSize,
         .. VolumeSetting.All.Select(setting => setting.Key), Key.FailureDomain, Key.AllowDegraded, Key.Labels,
-        Key.Attachment,
+        Key.Attachment, Key.Standby,
     ];
 
     private static readonly string[] s_attachmentKeys =
@@ -122,7 +122,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         fields.Refuse(Key.Attachment, attachment is null or FileValue.Mapping || volume.IsDetached ? null
             : $"write '{Key.Absent}' to detach the volume, or keys such as '{Key.Node}: alpha' below it");
         Check(volume, fields);
-        return volume.Name.Length == 0 ? null : volume;
+        return volume.Name.Length == 0 ? null
+            : volume with { Standby = StandbyFields.Read(volume, fields, problems) };
     }
 
     // A label without a value is to be absent.

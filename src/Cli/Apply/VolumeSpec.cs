@@ -22,6 +22,9 @@ internal static class VolumeKeys
     public const string AllowDegraded = "allow-degraded";
     public const string Labels = "labels";
     public const string Attachment = "attachment";
+    public const string Standby = "standby";
+    public const string With = "with";
+    public const string Source = "source";
     public const string Node = "node";
     public const string Ublk = "ublk";
     public const string Nbd = "nbd";
@@ -77,6 +80,9 @@ internal sealed record VolumeSpec
 
     /// <summary>Whether it is to be attached nowhere.</summary>
     public bool IsDetached { get; init; }
+
+    /// <summary>The standby that it is the first volume of; its access is a name or a path.</summary>
+    public StandbyRequest? Standby { get; init; }
 
     /// <summary>The line of each key in its file.</summary>
     public IReadOnlyDictionary<string, int> Lines { get; init; } =

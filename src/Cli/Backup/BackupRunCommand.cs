@@ -1,6 +1,5 @@
 using System.CommandLine;
 using Ublk.Backups;
-using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;

@@ -11,12 +11,15 @@ namespace Ublk.Cli.Drill;
 /// </summary>
 internal sealed class DrillRunCommand(CompletionNames names)
 {
+    private const int UsualCheckSeconds = 600;
+
     private static readonly DrillRequest s_usual = new() { Scenario = "" };
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
 
     private readonly Argument<string> _scenario = ScenarioCommands.Name();
     private readonly Option<string?> _node = names.NodeOption("The node that the fault hits");
-    private readonly Option<string?> _volume = Text("--volume", "NAME", "Drill on this volume too (level 2)");
+    private readonly Option<string?> _volume =
+        Text("--volume", "NAME", "Drill on this volume too (level 2), or for site on this standby");
     private readonly Option<string?> _confirm =
         Text("--confirm", "NAME", "That volume or node again, as consent");
     private readonly Option<string?> _reason = Text("--reason", "TEXT", "Why the drill runs, for the report");
@@ -24,7 +27,10 @@ internal sealed class DrillRunCommand(CompletionNames names)
         "Your health check, run here every 2 s; the drill is aborted if it fails or takes 5 s");
     private readonly Option<string?> _probe = Text("--probe", "COMMAND",
         "Like --abort-if, but its failures are only counted in the report");
-    private readonly Option<long> _for = Time("--for", s_usual.Seconds, "How long the fault lasts");
+    private readonly Option<string?> _check = Text("--check", "COMMAND",
+        "For site: your check, run here once; $1, $2 and so on are the clones' devices, or their NBD URIs");
+    private readonly Option<long> _for = Time(
+        "--for", s_usual.Seconds, "How long the fault lasts; for site, how long the check may take, or 10m");
     private readonly Option<long> _steady = Time(
         "--steady", s_usual.SteadySeconds, "How long the load must be steady before the fault, and after it");
     private readonly Option<long> _maxStall = Time(
@@ -60,8 +66,8 @@ internal sealed class DrillRunCommand(CompletionNames names)
         return new Command("run",
             "Run a drill and show its verdict. Exit codes: 0 PASS, 10 FAIL, 11 INCONCLUSIVE, 6 refused")
         {
-            _scenario, _volume, _node, _for, _dryRun, _confirm, _accept, _reason, _abortIf, _probe, _reset,
-            _steady, _rate, _maxStall, _maxRecovery, _maxResync,
+            _scenario, _volume, _node, _for, _dryRun, _confirm, _accept, _reason, _abortIf, _probe, _check,
+            _reset, _steady, _rate, _maxStall, _maxRecovery, _maxResync,
         }.Runs(RunAsync);
     }
 
@@ -83,7 +89,9 @@ internal sealed class DrillRunCommand(CompletionNames names)
             Scenario = session.Value(_scenario), Volume = session.Value(_volume), Node = session.Value(_node),
             Confirm = session.Value(_confirm), Reason = session.Value(_reason), Rate = session.Value(_rate),
             AcceptIoErrors = [.. (session.Value(_accept) ?? []).SelectMany(list => list.Split(','))],
-            Seconds = Seconds(_for, s_usual.Seconds), SteadySeconds = Seconds(_steady, s_usual.SteadySeconds),
+            Check = session.Value(_check),
+            Seconds = Seconds(_for, session.Value(_check) is null ? s_usual.Seconds : UsualCheckSeconds),
+            SteadySeconds = Seconds(_steady, s_usual.SteadySeconds),
             MaxStallSeconds = Seconds(_maxStall, s_usual.MaxStallSeconds),
             MaxRecoverySeconds = Seconds(_maxRecovery, s_usual.MaxRecoverySeconds),
             MaxResyncSeconds = Seconds(_maxResync, s_usual.MaxResyncSeconds),
@@ -122,11 +130,11 @@ internal sealed class DrillRunCommand(CompletionNames names)
         Task probing = Task.WhenAll(probes.Select(probe => probe.RepeatAsync(view.Id, over.Token)));
         try
         {
-            return await WatchAsync(session, view);
+            return await WatchAsync(session, view, request);
         }
         catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
         {
-            return await LeaveAsync(session, view.Id, request.HasHealthCheck);
+            return await LeaveAsync(session, view.Id, request.HasHealthCheck || request.Check is not null);
         }
         finally
         {
@@ -154,9 +162,9 @@ internal sealed class DrillRunCommand(CompletionNames names)
         return view;
     }
 
-    private static async Task<int> WatchAsync(AdminSession session, DrillView view)
+    private static async Task<int> WatchAsync(AdminSession session, DrillView view, DrillRequest request)
     {
-        int shown = 0;
+        (int shown, bool isChecked) = (0, false);
         do
         {
             await Task.Delay(s_look, session.Context.Time, session.Ended);
@@ -174,6 +182,13 @@ internal sealed class DrillRunCommand(CompletionNames names)
             {
                 session.Output.Say(view.Steps[shown]);
             }
+
+            if (view.Clones is { } clones && !isChecked)
+            {
+                isChecked = true;
+                await new OperatorProbe(session, request.Check!, isHealthCheck: false)
+                    .CheckAsync(view.Id, clones, TimeSpan.FromSeconds(request.Seconds));
+            }
         }
         while (view.Stage != DrillStage.Done);
         if (view.Verdict is null)
@@ -190,7 +205,7 @@ internal sealed class DrillRunCommand(CompletionNames names)
             : view.Verdict == Verdict.Fail ? ExitCode.DrillFailed : ExitCode.DrillInconclusive);
     }
 
-    // Without this command nobody would run the health check.
+    // Without this command nobody would run the operator's check.
     private static async Task<int> LeaveAsync(AdminSession session, string drill, bool mustStop)
     {
         if (!mustStop && CanAsk(session))

@@ -6,8 +6,8 @@ using Ublk.Node.Drills;
 namespace Ublk.Cli.Drill;
 
 /// <summary>
-/// An operator's shell command that runs every 2 s during a drill. The command line runs it, as the
-/// operator's user, so no request can make a daemon run a program.
+/// An operator's shell command that runs during a drill. The command line runs it, as the operator's user,
+/// so no request can make a daemon run a program.
 /// </summary>
 internal sealed class OperatorProbe(AdminSession session, string command, bool isHealthCheck)
 {
@@ -29,22 +29,32 @@ internal sealed class OperatorProbe(AdminSession session, string command, bool i
         using var timer = new PeriodicTimer(s_period, session.Context.Time);
         do
         {
-            var result = new ProbeResult(isHealthCheck, await RunAsync() is { } how ? $"it {how}" : null);
-            _ = await session.Cluster.CallAsync(DrillApi.ProbeDrill.For(drill), result, ending);
+            _ = await session.Cluster.CallAsync(
+                DrillApi.ProbeDrill.For(drill), ResultOf(await RunAsync()), ending);
         }
         while (await timer.WaitForNextTickAsync(ending));
     }
 
-    private async Task<string?> RunAsync()
+    /// <summary>Runs the command once on some clones, shows its output, and reports the result.</summary>
+    public async Task CheckAsync(string drill, IReadOnlyList<string> clones, TimeSpan limit)
     {
-        ProcessStartInfo start = ChildProcess.Piped("/bin/sh", "-c", $"exec >/dev/null\n{command}");
+        string? how = await RunAsync(["exec >&2\n" + command, "check", .. clones], limit, session.Ended);
+        _ = await session.Cluster.CallAsync(DrillApi.ProbeDrill.For(drill), ResultOf(how), session.Ended);
+    }
+
+    private ProbeResult ResultOf(string? how) => new(isHealthCheck, how is null ? null : $"it {how}");
+
+    private Task<string?> RunAsync() =>
+        RunAsync([$"exec >/dev/null\n{command}"], s_limit, CancellationToken.None);
+
+    private async Task<string?> RunAsync(string[] words, TimeSpan limit, CancellationToken ended)
+    {
+        ProcessStartInfo start = ChildProcess.Piped("/bin/sh", ["-c", .. words]);
         start.RedirectStandardError = false;
-        ChildResult result =
-            await start.RunAsync(default, keep: 0, s_limit, session.Context.Time, CancellationToken.None);
-        return result.ExitCode switch
+        return (await start.RunAsync(default, keep: 0, limit, session.Context.Time, ended)).ExitCode switch
         {
             0 => null,
-            null => $"took more than {s_limit.TotalSeconds} s",
+            null => $"took more than {limit.TotalSeconds} s",
             var code => $"ended with exit code {code}",
         };
     }

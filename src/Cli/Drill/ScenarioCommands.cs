@@ -64,7 +64,8 @@ internal static class ScenarioCommands
         bool lasts = !scenario.IsOneAct && level > 0;
         string?[] needs =
         [
-            level == 0 ? "the setting drills on this node, a voter"
+            scenario.Harm == Harm.Site ? "the setting drills on this node; --volume and --check"
+                : level == 0 ? "the setting drills on this node, a voter"
                 : "the setting drills and the agent on every node",
             scenario.LosesReplica ? "three nodes" : null,
             scenario.HitsNode ? "drills set to node on the target" : null,
@@ -73,8 +74,8 @@ internal static class ScenarioCommands
             scenario.Harm == Harm.NodeDiskFull ? "a filesystem of its own for the data directory" : null,
         ];
         return new ScenarioView(
-            scenario.Name, scenario.TakesNamedVolume ? [1, 2] : [level], scenario.Summary, scenario.Means,
-            string.Join("; ", needs.OfType<string>()), scenario.Proves, scenario.NotShown,
+            scenario.Name, scenario.TakesNamedVolume && level > 0 ? [1, 2] : [level], scenario.Summary,
+            scenario.Means, string.Join("; ", needs.OfType<string>()), scenario.Proves, scenario.NotShown,
             lasts ? scenario.MinSeconds : null, lasts ? scenario.MaxSeconds : null);
     }
 }

@@ -93,7 +93,7 @@ internal abstract partial class VolumeSetting
     private static long? CountOf(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
 
-    private static long? BandwidthOf(string text) =>
+    public static long? BandwidthOf(string text) =>
         Sizes.TryParse(text.EndsWith("/s", StringComparison.Ordinal) ? text[..^2] : text, out long bytes)
             ? bytes : null;
 

@@ -25,20 +25,17 @@ internal sealed class AdminClient(IAdminLink link) : IDisposable
     public void Dispose() => _connection.Dispose();
 
     public Task<TReply> CallAsync<TRequest, TReply>(
-        Endpoint<TRequest, TReply> endpoint, TRequest request, CancellationToken cancellationToken)
-    {
-        ByteArrayContent? body = null;
-        if (request is not Nothing && !Equals(endpoint.Checked(request), endpoint.EmptyBody))
-        {
-            body = new ByteArrayContent(
-                JsonSerializer.SerializeToUtf8Bytes(request, endpoint.RequestIn(AdminJson.Line)));
-            body.Headers.ContentType = new MediaTypeHeaderValue(AdminMedia.JsonType);
-        }
+        Endpoint<TRequest, TReply> endpoint, TRequest request, CancellationToken cancellationToken) =>
+        _connection.SendAsync(
+            HttpMethod.Parse(endpoint.Method), endpoint.Target, BodyOf(endpoint, request),
+            endpoint.ReplyIn(AdminJson.Line), cancellationToken);
 
-        return _connection.SendAsync(
-            HttpMethod.Parse(endpoint.Method), endpoint.Target, body, endpoint.ReplyIn(AdminJson.Line),
-            cancellationToken);
-    }
+    /// <summary>Puts a reply of plain bytes into a buffer, and returns their number.</summary>
+    public Task<int> CallAsync<TRequest>(
+        Endpoint<TRequest, byte[]> endpoint, TRequest request, Memory<byte> buffer,
+        CancellationToken cancellationToken) => _connection.GetBytesAsync(
+        HttpMethod.Parse(endpoint.Method), endpoint.Target, BodyOf(endpoint, request), buffer,
+        leastBytes: 1, cancellationToken);
 
     public Task<TReply> CallAsync<TReply>(
         Endpoint<Nothing, TReply> endpoint, CancellationToken cancellationToken) =>
@@ -63,7 +60,8 @@ internal sealed class AdminClient(IAdminLink link) : IDisposable
     {
         SnapshotRules.Range(offsetBytes, buffer.Length, IFrozenImage.MaxReadBytes);
         return _connection.GetBytesAsync(
-            DataApi.ReadBytes.For(reading, offsetBytes, buffer.Length).Target, buffer, cancellationToken);
+            HttpMethod.Get, DataApi.ReadBytes.For(reading, offsetBytes, buffer.Length).Target, body: null,
+            buffer, buffer.Length, cancellationToken);
     }
 
     /// <summary>Writes whole blocks, up to 1 MiB, to a volume that is being filled.</summary>
@@ -75,4 +73,12 @@ internal sealed class AdminClient(IAdminLink link) : IDisposable
         return _connection.PutBytesAsync(
             DataApi.FillBytes.For(volume, fill, offsetBytes).Target, bytes, cancellationToken);
     }
+
+    private static ByteArrayContent? BodyOf<TRequest, TReply>(
+        Endpoint<TRequest, TReply> endpoint, TRequest request) =>
+        request is Nothing || Equals(endpoint.Checked(request), endpoint.EmptyBody) ? null
+        : new(JsonSerializer.SerializeToUtf8Bytes(request, endpoint.RequestIn(AdminJson.Line)))
+        {
+            Headers = { ContentType = new MediaTypeHeaderValue(AdminMedia.JsonType) },
+        };
 }

@@ -57,21 +57,24 @@ internal sealed class AdminConnection : IDisposable
         using HttpResponseMessage response = await AskAsync(_http, method, path, null, cancellationToken);
     }
 
-    /// <summary>Fills a buffer with a reply of plain bytes, over a connection that is kept.</summary>
-    /// <param name="buffer">As long as the reply must be.</param>
-    public async Task GetBytesAsync(string path, Memory<byte> buffer, CancellationToken cancellationToken)
+    /// <summary>Reads a reply of plain bytes over a kept connection, and returns its length.</summary>
+    /// <param name="buffer">As long as the reply may be.</param>
+    public async Task<int> GetBytesAsync(
+        HttpMethod method, string path, HttpContent? body, Memory<byte> buffer, int leastBytes,
+        CancellationToken cancellationToken)
     {
-        using HttpResponseMessage response =
-            await AskAsync(_bulk, HttpMethod.Get, path, null, cancellationToken);
-        if (response.Content.Headers.ContentLength != buffer.Length)
+        using HttpResponseMessage response = await AskAsync(_bulk, method, path, body, cancellationToken);
+        long length = response.Content.Headers.ContentLength ?? 0;
+        if (length < leastBytes || length > buffer.Length)
         {
             throw Stranger($"it did not reply with {buffer.Length} bytes");
         }
 
         try
         {
-            Stream body = await response.Content.ReadAsStreamAsync(cancellationToken);
-            await body.ReadExactlyAsync(buffer, cancellationToken);
+            Stream reply = await response.Content.ReadAsStreamAsync(cancellationToken);
+            await reply.ReadExactlyAsync(buffer[..(int)length], cancellationToken);
+            return (int)length;
         }
         catch (Exception failure) when (failure is HttpRequestException or IOException)
         {

@@ -9,7 +9,8 @@ internal static class AccessApi
 {
     /// <summary>What a remote client needs to reach and verify the nodes</summary>
     /// <value>Addresses and authorities</value>
-    public static Endpoint<Nothing, RemoteView> Remote { get; } = new($"GET /v1/remote");
+    public static Endpoint<Nothing, RemoteView> Remote { get; } =
+        new($"GET /v1/remote") { IsForStandby = true };
 
     /// <summary>All clients that may use this API over HTTPS</summary>
     /// <value>The accesses</value>

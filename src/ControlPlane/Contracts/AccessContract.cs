@@ -14,6 +14,9 @@ internal sealed record AccessRequest(string Name, AccessRole Role, string KeySha
 {
     private const long MaxTtlDays = 100 * 365;
 
+    /// <summary>The volumes that the role standby may read; null for the other roles.</summary>
+    public IReadOnlyList<string>? Volumes { get; init; }
+
     /// <summary>The name of an access.</summary>
     /// <exception cref="CommandException">It is not valid.</exception>
     public static string NameOf(string? name) =>
@@ -23,7 +26,10 @@ internal sealed record AccessRequest(string Name, AccessRole Role, string KeySha
     public static AccessRequest Checked(AccessRequest request)
     {
         _ = NameOf(request.Name);
-        return !Enum.IsDefined(request.Role) ? throw Wrong("role: use read, operate or administer")
+        int? volumes = request.Volumes?.Select(RequestRules.Volume).ToArray().Length;
+        return !Enum.IsDefined(request.Role) ? throw Wrong($"role: use {ValueWords.Of(typeof(AccessRole))}")
+            : (request.Role == AccessRole.Standby ? volumes is null or 0 : volumes is not null)
+            ? throw Wrong("volumes: the role standby needs those that it may follow; other roles take none")
             : !ClusterRules.IsHash(request.KeySha256)
             ? throw Wrong("keySha256: use the 64 lowercase hexadecimal digits of a SHA-256")
             : request.TtlSeconds is < 1 or > MaxTtlDays * 86_400
@@ -44,7 +50,11 @@ internal sealed record AccessRequest(string Name, AccessRole Role, string KeySha
 /// <param name="ExpiresAt">When it expires; absent for never.</param>
 internal sealed record AccessView(
     string Name, AccessRole Role, string KeySha256, DateTimeOffset CreatedAt,
-    DateTimeOffset? ExpiresAt = null);
+    DateTimeOffset? ExpiresAt = null)
+{
+    /// <summary>The volumes that the role standby may read; absent for the other roles.</summary>
+    public IReadOnlyList<string>? Volumes { get; init; }
+}
 
 /// <summary>What a remote client needs to reach and verify the nodes.</summary>
 /// <param name="Cluster">The cluster's identifier.</param>

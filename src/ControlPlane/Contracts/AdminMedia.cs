@@ -16,6 +16,12 @@ internal static class AdminMedia
     /// <summary>Marks a remote reply from a node that could not confirm its copy of the metadata.</summary>
     public const string StaleHeader = "Qublk-Stale";
 
+    /// <summary>
+    /// Where anybody gets the cluster's authorities. Each has signed its successor, so a client that knows a
+    /// former one needs no trust in the connection.
+    /// </summary>
+    public const string AuthoritiesPath = "/authorities.pem";
+
     /// <summary>The most that one write of a filling may carry.</summary>
     public const int MaxWriteBytes = 1 << 20;
 }

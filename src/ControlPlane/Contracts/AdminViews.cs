@@ -190,6 +190,12 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>
     public RestoreView? Restore { get; init; }
 
+    /// <summary>The standby that it belongs to; null for an ordinary volume.</summary>
+    public StandbyView? Standby { get; init; }
+
+    /// <summary>True if it is read-only, because its standby was to take its place; else absent.</summary>
+    public bool? IsDemoted { get; init; }
+
     /// <summary>The snapshots that the cluster has recorded; null for none.</summary>
     public SnapshotSummary? Snapshots { get; init; }
 

@@ -17,20 +17,23 @@ internal static class DataApi
     /// <summary>End a reading</summary>
     /// <value>The reading has ended</value>
     public static Endpoint<Nothing, Nothing> CloseReading { get; } =
-        new($"DELETE /v1/readings/{ReadingId}") { IsData = true };
+        new($"DELETE /v1/readings/{ReadingId}") { IsData = true, IsForStandby = true };
 
     /// <summary>Start a reading's lease anew</summary>
     /// <remarks>A reading that has ended is not found.</remarks>
     /// <value>The lease is renewed</value>
     public static Endpoint<Nothing, Nothing> RenewReading { get; } =
-        new($"POST /v1/readings/{ReadingId}/renew") { IsData = true, IsTraced = false, EndsAtStop = true };
+        new($"POST /v1/readings/{ReadingId}/renew")
+        {
+            IsData = true, IsTraced = false, EndsAtStop = true, IsForStandby = true,
+        };
 
     /// <summary>One page of the ranges that may hold data, or that have changed since a mark</summary>
     /// <value>The page</value>
     public static Endpoint<RangeRequest, RangePage> ReadingRanges { get; } =
         new($"POST /v1/readings/{ReadingId}/ranges", SnapshotRules.Checked)
         {
-            IsData = true, EndsAtStop = true,
+            IsData = true, EndsAtStop = true, IsForStandby = true,
         };
 
     /// <summary>Read a range of a reading</summary>

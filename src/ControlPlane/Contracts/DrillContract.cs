@@ -21,7 +21,7 @@ internal sealed record DrillRequest
     /// <summary>Why the drill runs, for the report.</summary>
     public string? Reason { get; init; }
 
-    /// <summary>How long the fault lasts.</summary>
+    /// <summary>How long the fault lasts, or the check of the scenario site may take.</summary>
     public int Seconds { get; set; } = 10;
 
     /// <summary>How long the load must be steady before the fault, and after it.</summary>
@@ -44,6 +44,9 @@ internal sealed record DrillRequest
 
     /// <summary>Whether the client reports a health check; the drill is aborted if reports stop.</summary>
     public bool HasHealthCheck { get; init; }
+
+    /// <summary>For the scenario site: the command that the client runs on the clones.</summary>
+    public string? Check { get; init; }
 
     /// <summary>Whether to run the prechecks only.</summary>
     public bool IsDryRun { get; init; }

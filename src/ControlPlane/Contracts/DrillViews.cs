@@ -46,6 +46,11 @@ internal sealed record DrillView
     /// <summary>What has happened so far, human-readable.</summary>
     public IReadOnlyList<string> Steps { get; set; } = [];
 
+    /// <summary>
+    /// While the scenario site waits for its check: the device of each clone, or else its NBD URI.
+    /// </summary>
+    public IReadOnlyList<string>? Clones { get; init; }
+
     /// <summary>Null until it is done.</summary>
     public Verdict? Verdict { get; init; }
 

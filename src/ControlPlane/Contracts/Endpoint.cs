@@ -46,6 +46,9 @@ internal abstract record Endpoint
         init => _role = value;
     }
 
+    /// <summary>Whether the role standby may use it too; its handler keeps to their volumes.</summary>
+    public bool IsForStandby { get; init; }
+
     /// <summary>What a remote client must do instead; null if it may use the operation.</summary>
     public string? RemoteRefusal { get; init; }
 

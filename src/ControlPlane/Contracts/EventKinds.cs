@@ -23,7 +23,7 @@ internal static class EventKinds
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
         "snapshot-missed", "backup-failed", "backup-overdue", "backup-stranded", "trial-failed", "excluded",
         "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
-        "released",
+        "released", "standby-failed", "standby-diverged", "standby-promoted", "volume-demoted",
     ];
 
     private static readonly string[] s_notes =
@@ -36,7 +36,7 @@ internal static class EventKinds
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
         "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
         "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed", "snapshot-copied",
-        "snapshot-adopted",
+        "snapshot-adopted", "standby-created",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.
@@ -60,6 +60,7 @@ internal static class EventKinds
         ["backup-current"] = "backup-overdue",
         ["backup-rescheduled"] = "backup-stranded",
         ["trial-recovered"] = "trial-failed",
+        ["standby-resumed"] = "standby-failed",
         ["regrouped"] = "excluded",
     };
 

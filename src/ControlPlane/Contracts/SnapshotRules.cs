@@ -171,7 +171,8 @@ internal static class SnapshotRules
         },
     };
 
-    private static void Group(IReadOnlyList<string> volumes)
+    /// <summary>Checks the names of volumes that are cut at one moment.</summary>
+    public static void Group(IReadOnlyList<string> volumes)
     {
         if (volumes.Count is 0 or > SnapshotRequest.MaxVolumes)
         {

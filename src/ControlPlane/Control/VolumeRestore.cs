@@ -3,7 +3,7 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.ControlPlane.Control;
 
-/// <summary>A volume that only a restore uses. A request that fails throws.</summary>
+/// <summary>A volume that only a restore or a standby's round uses. A request that fails throws.</summary>
 internal interface IRestoredVolume
 {
     int BlockBytes { get; }
@@ -16,6 +16,17 @@ internal interface IRestoredVolume
     Task ZeroAsync(long offsetBytes, int lengthBytes);
 
     Task FlushAsync();
+
+    /// <summary>Makes up to 1 MiB hold some bytes, by writing only the blocks that differ.</summary>
+    async Task PutAsync(long offsetBytes, Memory<byte> wanted)
+    {
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(wanted.Length);
+        Memory<byte> found = lent.Memory[..wanted.Length];
+        bool isKnown = await TryReadAsync(offsetBytes, found);
+        await Task.WhenAll(DataRanges.Differences(wanted.Span, isKnown ? found.Span : []).Select(
+            run => run.IsZeros ? ZeroAsync(offsetBytes + run.Start, run.Length)
+                : WriteAsync(offsetBytes + run.Start, wanted.Slice(run.Start, run.Length))));
+    }
 }
 
 /// <summary>
@@ -24,7 +35,7 @@ internal interface IRestoredVolume
 /// </summary>
 internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volume)
 {
-    private const int Workers = 4;
+    private const int PiecesAtOnce = 4;
 
     private long _doneBytes;
     private long _totalBytes;
@@ -44,52 +55,26 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
     public async Task RunAsync(IReadOnlyList<ByteRange> ranges, CancellationToken ended)
     {
         Volatile.Write(ref _totalBytes, ranges.Sum(range => range.LengthBytes));
-        using var failed = CancellationTokenSource.CreateLinkedTokenSource(ended);
-        using IEnumerator<ByteRange> pieces =
-            DataRanges.Pieces(ranges, IFrozenImage.MaxReadBytes).GetEnumerator();
-        var gate = new Lock();
-        await Task.WhenAll(Enumerable.Range(0, Workers).Select(_ => WorkAsync()));
+        await Workers.RunAsync(
+            DataRanges.Pieces(ranges, IFrozenImage.MaxReadBytes), PiecesAtOnce,
+            async (piece, failed) =>
+            {
+                await RestoreAsync(piece.OffsetBytes, (int)piece.LengthBytes, failed);
+                _ = Interlocked.Add(ref _doneBytes, piece.LengthBytes);
+            },
+            ended);
         await volume.FlushAsync();
-
-        ByteRange? Next()
-        {
-            lock (gate)
-            {
-                return pieces.MoveNext() ? pieces.Current : null;
-            }
-        }
-
-        async Task WorkAsync()
-        {
-            try
-            {
-                while (Next() is { } piece)
-                {
-                    failed.Token.ThrowIfCancellationRequested();
-                    await RestoreAsync(piece.OffsetBytes, (int)piece.LengthBytes, failed.Token);
-                    _ = Interlocked.Add(ref _doneBytes, piece.LengthBytes);
-                }
-            }
-            catch
-            {
-                await failed.CancelAsync();
-                throw;
-            }
-        }
     }
 
     private async Task RestoreAsync(long offsetBytes, int length, CancellationToken ended)
     {
         // A snapshot with smaller blocks may end within one of the volume's.
         length += (volume.BlockBytes - (length % volume.BlockBytes)) % volume.BlockBytes;
-        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(2 * length);
-        Memory<byte> wanted = lent.Memory[..length], found = lent.Memory.Slice(length, length);
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(length);
+        Memory<byte> wanted = lent.Memory[..length];
         int inside = (int)Math.Clamp(snapshot.SizeBytes - offsetBytes, 0, length);
         wanted.Span[inside..].Clear();
         await (inside > 0 ? snapshot.ReadAsync(offsetBytes, wanted[..inside], ended) : default);
-        bool isKnown = await volume.TryReadAsync(offsetBytes, found);
-        await Task.WhenAll(DataRanges.Differences(wanted.Span, isKnown ? found.Span : []).Select(
-            run => run.IsZeros ? volume.ZeroAsync(offsetBytes + run.Start, run.Length)
-                : volume.WriteAsync(offsetBytes + run.Start, wanted.Slice(run.Start, run.Length))));
+        await volume.PutAsync(offsetBytes, wanted);
     }
 }

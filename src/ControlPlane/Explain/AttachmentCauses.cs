@@ -58,6 +58,7 @@ internal static class AttachmentCauses
     private static IEnumerable<Finding> Detached(VolumeSituation s)
     {
         if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.IsComplete: true } &&
+            s.Facts.Record.Role == SiteRole.Primary &&
             s.Deciding.All(replica => replica is { CanAnswer: true, IsBehind: false }) && !s.Excluded.Any())
         {
             yield return Findings.Of(FindingCode.Detached, Severity.Ok,
@@ -191,7 +192,7 @@ internal static class AttachmentCauses
         bool isAsked = s.Facts.Record.Attachment is { IsTemporary: false };
         bool isThere = s.Facts.View.Attachment is { Device: not null } or { Nbd: not null };
         if (s.Phase == VolumePhase.Serving && !isAsked && !isThere && s.Facts.Record.IsComplete &&
-            s.AttachedNode is { } node)
+            s.Facts.Record.Role == SiteRole.Primary && s.AttachedNode is { } node)
         {
             yield return Findings.Of(FindingCode.NoFrontend, Severity.Note,
                 $"volume {s.Volume} is served on node {node} with neither a device nor an NBD address: no " +
@@ -223,5 +224,6 @@ internal static class AttachmentCauses
         : $"according to the metadata on node {s.Facts.AskedNode}, volume {s.Volume} is not attached";
 
     private static Advice Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.Status
+        : s.Facts.Record.Role != SiteRole.Primary ? OperatorCommand.Show(s.Volume)
         : s.NodeToAttach is { } node ? OperatorCommand.Attach(s, node) : OperatorCommand.ListNodes;
 }

@@ -12,6 +12,8 @@ internal static class OperatorCommand
 
     public static Advice ListDisks { get; } = new("qublk disk list");
 
+    public static Advice ListStandbys { get; } = new("qublk standby list");
+
     public static Advice CreateToken { get; } = new("qublk token create");
 
     public static Advice JoinAsWitness { get; } = new("qublk node join TOKEN --address HOST --witness");

@@ -23,6 +23,7 @@ internal static class VolumeExplainer
         .. MaintenanceCauses.All,
         .. PlacementCauses.All,
         .. PolicyCauses.All,
+        .. StandbyCauses.All,
         .. SnapshotCauses.All,
         .. BackupCauses.All,
     ];

@@ -7,7 +7,10 @@ internal static class VolumeHealth
 {
     public const string Healthy = "healthy";
 
-    /// <summary>Served, but a replica is missing, excluded or not in sync, or data may be corrupt.</summary>
+    /// <summary>
+    /// Served, but a replica is missing, excluded or not in sync, or data may be corrupt; or a standby that
+    /// is behind.
+    /// </summary>
     public const string Degraded = "degraded";
 
     /// <summary>Attached, and writes are held or fail now.</summary>
@@ -24,7 +27,11 @@ internal static class VolumeHealth
     public static string Of(VolumeFacts facts) => Of(new VolumeSituation(facts));
 
     /// <summary>As above.</summary>
-    public static string Of(VolumeSituation situation) => situation.Phase switch
+    public static string Of(VolumeSituation situation) =>
+        OfReplicas(situation) is var health && health is Healthy or Detached &&
+        situation.Facts.View.Standby is { IsBehind: true } ? Degraded : health;
+
+    private static string OfReplicas(VolumeSituation situation) => situation.Phase switch
     {
         VolumePhase.Creating => Creating,
         VolumePhase.Deleting => Deleting,

@@ -37,5 +37,6 @@ internal sealed record Ability(int Level, string Name, string Description)
             "schedules with --name, --selector, --every, --monthly or --yearly"),
         new(ClusterRules.ReleaseLevel, "release", "volume create and set --failover release"),
         new(ClusterRules.VhostUserLevel, "vhost-user", "volume attach --vhost-user"),
+        new(ClusterRules.StandbyLevel, "standby", "standby create, access create --role standby"),
     ];
 }

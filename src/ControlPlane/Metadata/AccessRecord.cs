@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>What a remote client may do. Each role includes those before it.</summary>
+/// <summary>What a remote client may do. Administer includes operate, which includes read.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<AccessRole>))]
 internal enum AccessRole
 {
@@ -12,6 +12,8 @@ internal enum AccessRole
     Operate,
     /// <summary>Everything.</summary>
     Administer,
+    /// <summary>Only what a standby in another cluster needs, and only for the access's volumes.</summary>
+    Standby = -1,
 }
 
 /// <summary>A client that may use the admin API over HTTPS. Only the client has its key.</summary>
@@ -25,6 +27,9 @@ internal sealed record AccessRecord(
 {
     /// <summary>Maximum number of accesses at once.</summary>
     public const int MaxCount = 1000;
+
+    /// <summary>The IDs of the volumes that the role standby may read; null for the other roles.</summary>
+    public IReadOnlyList<string>? Volumes { get; init; }
 }
 
 /// <summary>Adds an access. Requires <see cref="ClusterRules.SteeringLevel"/>.</summary>

@@ -56,6 +56,13 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(EndRestore), "end-restore")]
 [JsonDerivedType(typeof(SetSchedule), "set-schedule")]
 [JsonDerivedType(typeof(MoveBackups), "move-backups")]
+[JsonDerivedType(typeof(BeginStandby), "begin-standby")]
+[JsonDerivedType(typeof(ChangeStandby), "change-standby")]
+[JsonDerivedType(typeof(BeginRound), "begin-round")]
+[JsonDerivedType(typeof(EndRound), "end-round")]
+[JsonDerivedType(typeof(PromoteStandby), "promote-standby")]
+[JsonDerivedType(typeof(AbandonStandby), "abandon-standby")]
+[JsonDerivedType(typeof(DemoteVolumes), "demote-volumes")]
 internal abstract record ClusterCommand
 {
     /// <summary>

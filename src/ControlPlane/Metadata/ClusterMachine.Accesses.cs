@@ -6,7 +6,8 @@ internal static partial class ClusterMachine
     private static Change Apply(ClusterState state, AddAccess add)
     {
         if (add.Access is not { } access || ClusterRules.ProblemOfName(access.Name) is not null ||
-            !ClusterRules.IsHash(access.KeyHash) || !Enum.IsDefined(access.Role))
+            !ClusterRules.IsHash(access.KeyHash) || !Enum.IsDefined(access.Role) ||
+            access.Role == AccessRole.Standby != access.Volumes is not null)
         {
             return Change.Not(CommandStatus.Invalid, "invalid access");
         }
@@ -14,7 +15,9 @@ internal static partial class ClusterMachine
         if (state.Access(access.Name) is { } known)
         {
             // The same key shows a retry after a lost reply.
-            return known.KeyHash == access.KeyHash && known.Role == access.Role ? Change.Nothing
+            return known.KeyHash == access.KeyHash && known.Role == access.Role &&
+                (known.Volumes ?? []).SequenceEqual(access.Volumes ?? [], StringComparer.Ordinal)
+                ? Change.Nothing
                 : Change.Not(CommandStatus.Exists,
                     $"access {access.Name} already exists; for a new key or role, revoke it first: " +
                     $"qublk access revoke {access.Name}");

@@ -29,6 +29,9 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, $"volume {volume.Name} is attached, or not ready");
         }
 
+        // A kept replica of a standby may have dropped out in the middle of a round.
+        state = state.StandbyOf(volume.Id) is { } standby
+            ? WithStandby(state, standby, standby with { IsReceiving = true }) : state;
         return To(state, volume with
         {
             Replicas = [.. volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id))],

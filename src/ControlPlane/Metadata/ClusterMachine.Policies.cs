@@ -32,7 +32,7 @@ internal static partial class ClusterMachine
                 ? Change.Not(CommandStatus.Exists, $"volume {rename.Name} already exists")
             : volume.Standing != VolumeStanding.Ready
                 ? Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume))
-            : volume.Incompleteness is { } why ? Change.Not(CommandStatus.Refused, why)
+            : volume.Unavailability is { } why ? Change.Not(CommandStatus.Refused, why)
             : busy is not null
                 ? Change.Not(CommandStatus.Refused,
                     $"job {busy.Id} ({busy.Title}) works on volume {volume.Name}; wait for its end: " +

@@ -53,6 +53,7 @@ internal static partial class ClusterMachine
     private static Change Apply(ClusterState state, DeleteSnapshot delete) =>
         FindById(state, delete.Snapshot.Volume, out VolumeRecord volume) ??
         RefusalToLose(state, source => source == delete.Snapshot) ??
+        RefusalToLosePoint(state, volume, delete.Snapshot) ??
         WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
             one.Id != delete.Snapshot.Snapshot || one.IsDeleted ? one : one with
             {
@@ -72,6 +73,8 @@ internal static partial class ClusterMachine
         VolumeRecord volume = state.VolumeWithId(rollback.Restore.Source.Volume)!;
         return volume.Restore?.Id == rollback.Restore.Id ? Change.Nothing
             : volume.Filling is not null ? Change.Not(CommandStatus.Refused, volume.Incompleteness!)
+            : volume.Role != SiteRole.Primary
+            ? Change.Not(CommandStatus.Refused, volume.Unavailability ?? StandbyRules.Demoted(volume.Name))
             : volume.Attachment is { IsTemporary: false } ? StillAttached(volume)
             : volume.Epoch >= rollback.UndoEpoch + ClusterRules.EpochsAtOnce
             ? Change.Not(CommandStatus.Refused,

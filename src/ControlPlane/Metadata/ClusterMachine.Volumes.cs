@@ -3,7 +3,7 @@ using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <content>Commands for volumes: replicas, configurations and attachments.</content>
+/// <content>Commands for volumes: their replicas and configurations.</content>
 internal static partial class ClusterMachine
 {
     private static Change Apply(ClusterState state, CreateVolume create)
@@ -94,6 +94,12 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, PolicyRules.Protected(volume.Name), Reasons.Protected);
         }
 
+        if (standing == VolumeStanding.Deleting && volume.Role == SiteRole.Standby)
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"volume {volume.Name} is a standby; to delete it: qublk standby delete {volume.Name}");
+        }
+
         if (standing == VolumeStanding.Deleting && volume.Attachment is not null)
         {
             return StillAttached(volume);
@@ -132,101 +138,6 @@ internal static partial class ClusterMachine
         return volume.Standing == VolumeStanding.Deleting
             ? Change.To(state with { Volumes = [.. state.Volumes.Where(other => other != volume)] })
             : Change.Not(CommandStatus.Refused, $"volume {volume.Name} is not being deleted");
-    }
-
-    private static Change Apply(ClusterState state, AttachVolume attach)
-    {
-        if (Find(state, attach.Volume, out VolumeRecord volume) is { } missing)
-        {
-            return missing;
-        }
-
-        if (RefusalOf(state, attach.Node, out _) is { } unfit)
-        {
-            return unfit;
-        }
-
-        if (attach.Nonce == 0 || attach.Nonce > long.MaxValue ||
-            attach.Above >= long.MaxValue - ClusterRules.EpochsAtOnce ||
-            ClusterRules.ProblemOfNbd(attach.SecureNbd?.Address ?? attach.Nbd) is not null ||
-            (attach.VhostUser is { Length: > 0 } socket && !ClusterRules.IsPath(socket)))
-        {
-            return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
-        }
-
-        if (volume.Standing != VolumeStanding.Ready)
-        {
-            return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
-        }
-
-        bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null };
-        return hasFrontend && volume.Incompleteness is { } why ? Change.Not(CommandStatus.Refused, why)
-            : Attach(state, volume, attach);
-    }
-
-    // Gives out epochs, unless the proposer's knowledge of the volume is outdated.
-    private static Change Attach(ClusterState state, VolumeRecord volume, AttachVolume attach)
-    {
-        AttachmentRecord? now = volume.Attachment;
-        bool isAnother = now is null || now.Node != attach.Node || now.Nonce != attach.Nonce;
-        if (isAnother && volume.Epoch != attach.After)
-        {
-            return Change.Not(CommandStatus.Conflict,
-                $"volume {volume.Name} was attached by another writer meanwhile, in epoch {volume.Epoch}");
-        }
-
-        if (attach.Configuration is { } expected && expected != volume.Configuration.Number)
-        {
-            return Change.Not(CommandStatus.Conflict, $"the replicas of volume {volume.Name} have changed");
-        }
-
-        if (isAnother && now is not null && !attach.TakesOver)
-        {
-            return Change.Not(CommandStatus.Refused,
-                $"volume {volume.Name} is attached to node {state.Node(now.Node)?.Name}", Reasons.Attached);
-        }
-
-        if (attach.Reason is not null &&
-            FailoverRules.ProblemOf(volume, attach.Node, attach.NowMs) is { } held)
-        {
-            return Change.Not(CommandStatus.Refused, held);
-        }
-
-        // Another node ends a sharing. If that is the standby, its clients go on.
-        bool isSameNode = now?.Node == attach.Node;
-        ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
-        return To(state, volume with
-        {
-            Epoch = epoch + ClusterRules.EpochsAtOnce - 1,
-            Failovers = attach.Reason is null
-                ? volume.Failovers : FailoverRules.After(volume.Failovers, attach.NowMs),
-            Attachment = new AttachmentRecord
-            {
-                Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
-                Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
-                VhostUser = attach.VhostUser,
-                Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
-                SharedUpTo = isSameNode ? now!.SharedUpTo
-                    : volume.IsStandby(attach.Node) ? volume.Epoch : null,
-            },
-            Sharing = isSameNode ? volume.Sharing : null,
-            Released = volume.Released?.Node == attach.Node && attach.IsDevice ? null : volume.Released,
-        }) with { Epoch = epoch };
-    }
-
-    private static Change Apply(ClusterState state, DetachVolume detach)
-    {
-        if (Find(state, detach.Volume, out VolumeRecord volume) is { } missing)
-        {
-            return missing;
-        }
-
-        // A writer that was replaced meanwhile must not detach its successor.
-        return volume.Attachment?.Epoch == detach.Epoch
-            ? To(state, volume with { Attachment = null, Sharing = null })
-            : volume.Attachment is null ? Change.Nothing
-            : Change.Not(CommandStatus.Conflict,
-                $"volume {volume.Name} is attached in epoch {volume.Attachment.Epoch}, not {detach.Epoch}");
     }
 
     private static Change Apply(ClusterState state, AddReplica add)

@@ -66,7 +66,7 @@ internal static partial class ClusterMachine
                 EndRestore end => Apply(state, end),
                 SetSchedule set => Apply(state, set),
                 MoveBackups move => Apply(state, move),
-                _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
+                _ => ApplyToStandby(state, command),
             };
         ClusterState after = change.State is not { } changed ? state : changed with
         {

@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = VhostUserLevel;
+    public const int Level = StandbyLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -66,6 +66,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="AttachVolume.VhostUser"/>.</summary>
     public const int VhostUserLevel = 12;
+
+    /// <summary>Level of standbys, their accesses, and demoted volumes.</summary>
+    public const int StandbyLevel = 13;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -229,11 +229,20 @@ internal sealed record ClusterState
     [JsonPropertyName("schedules")]
     public IReadOnlyList<ScheduleRecord>? RecordedSchedules { get; init; }
 
+    /// <summary>The volumes that follow those of other clusters, in no order.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<StandbyRecord> Standbys => RecordedStandbys ?? [];
+
+    /// <summary>The standbys as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("standbys")]
+    public IReadOnlyList<StandbyRecord>? RecordedStandbys { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
         Authority = Authority is { } authority ? authority with { KeyPem = "" } : null,
         Tokens = [.. Tokens.Select(token => token with { SecretHash = "" })],
+        RecordedStandbys = RecordedStandbys?.Select(standby => standby with { Access = "" }).ToArray(),
     };
 
     /// <summary>A node that was not removed; null if there is none.</summary>

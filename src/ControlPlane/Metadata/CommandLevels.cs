@@ -33,6 +33,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        BeginStandby or ChangeStandby or BeginRound or EndRound or PromoteStandby or AbandonStandby or
+            DemoteVolumes or AddAccess { Access.Role: AccessRole.Standby } => ClusterRules.StandbyLevel,
         AttachVolume { VhostUser: not null } or ShareVolume { Standby.VhostUser: not null } =>
             ClusterRules.VhostUserLevel,
         ReleaseVolume or CreateVolume { Failover: FailoverPolicy.Release } or

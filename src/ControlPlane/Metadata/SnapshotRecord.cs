@@ -55,6 +55,14 @@ internal sealed record SnapshotRecord
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsDeleted { get; init; }
+
+    /// <summary>A name that is made from a time.</summary>
+    public static string FreeName(string prefix, DateTimeOffset time, Func<string, bool> isTaken)
+    {
+        string stem = $"{prefix}-{time:yyyyMMdd-HHmmss}";
+        return Enumerable.Range(1, int.MaxValue).Select(count => count == 1 ? stem : $"{stem}-{count}")
+            .First(name => !isTaken(name));
+    }
 }
 
 /// <summary>A snapshot, by its ID and that of its volume.</summary>

@@ -178,6 +178,16 @@ internal sealed record VolumeRecord
     [JsonIgnore]
     public bool IsComplete => Restore is null && Filling is null;
 
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public SiteRole Role { get; init; }
+
+    /// <summary>The last point that it has received as a standby; null if it never was one.</summary>
+    public CommonPoint? Common { get; init; }
+
+    /// <summary>Says why nobody may see its contents; null if they can be used.</summary>
+    [JsonIgnore]
+    public string? Unavailability => Role == SiteRole.Standby ? StandbyRules.Following(Name) : Incompleteness;
+
     /// <summary>Its snapshots, oldest first.</summary>
     [JsonIgnore]
     public IEnumerable<SnapshotRecord> Snapshots => AllSnapshots.Where(one => !one.IsDeleted);

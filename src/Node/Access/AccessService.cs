@@ -63,10 +63,16 @@ internal sealed class AccessService
         AccessRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await _cluster.Metadata.ReadAsync(cancellationToken);
-        await _cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken);
+        await _cluster.NeedLevelAsync(
+            state, request.Volumes is null ? ClusterRules.SteeringLevel : ClusterRules.StandbyLevel,
+            cancellationToken);
         long nowMs = _time.GetUtcNow().ToUnixTimeMilliseconds();
         var access = new AccessRecord(
-            request.Name, request.Role, request.KeySha256, nowMs, nowMs + request.TtlSeconds * 1000);
+            request.Name, request.Role, request.KeySha256, nowMs, nowMs + request.TtlSeconds * 1000)
+        {
+            Volumes = request.Volumes?.Select(name => ClusterAccess.VolumeIn(state, name).Id)
+                .Distinct(StringComparer.Ordinal).ToArray(),
+        };
         _ = await _cluster.ExecuteAsync(new AddAccess(access), cancellationToken);
 
         // A repeated request keeps the times of the first.
@@ -86,9 +92,13 @@ internal sealed class AccessService
                 ExitCode.NotFound, $"there is no access {access}; see 'qublk access list'"),
         cancellationToken);
 
-    private static AccessView ViewOf(AccessRecord access) => new(
+    private AccessView ViewOf(AccessRecord access) => new(
         access.Name, access.Role, access.KeyHash, DateTimeOffset.FromUnixTimeMilliseconds(access.CreatedAtMs),
-        access.ExpiresAtMs is { } end ? DateTimeOffset.FromUnixTimeMilliseconds(end) : null);
+        access.ExpiresAtMs is { } end ? DateTimeOffset.FromUnixTimeMilliseconds(end) : null)
+    {
+        Volumes = access.Volumes?.Select(id => _cluster.Metadata.State.VolumeWithId(id)?.Name)
+            .OfType<string>().ToArray(),
+    };
 }
 
 /// <summary>Where a node listens for remote clients.</summary>

@@ -21,6 +21,9 @@ internal sealed class AdminCall(
     /// </summary>
     public CancellationToken Ended { get; } = ended;
 
+    /// <summary>The IDs of the only volumes that the caller may read; null for all.</summary>
+    public IReadOnlyList<string>? Scope => RemoteCall.Of(context)?.Volumes;
+
     /// <summary>The volume that the path names.</summary>
     public string Volume => this[PathParameter.VolumeName];
 
@@ -42,14 +45,14 @@ internal sealed class AdminCall(
     public long Bytes(PathParameter parameter) => long.Parse(this[parameter]);
 
     /// <summary>Answers with plain bytes. Nothing is sent before all of them are there.</summary>
-    /// <param name="lengthBytes">How many.</param>
-    /// <param name="fill">Fills a buffer, which is lent to it until its task ends.</param>
-    public async Task AnswerBytesAsync(int lengthBytes, Func<Memory<byte>, Task> fill)
+    /// <param name="mostBytes">The length of the buffer.</param>
+    /// <param name="fill">Fills a buffer, which is lent to it until it returns how much it has used.</param>
+    public async Task AnswerBytesAsync(int mostBytes, Func<Memory<byte>, Task<int>> fill)
     {
         HttpResponse response = context.Response;
-        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(lengthBytes);
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(mostBytes);
+        int lengthBytes = await fill(lent.Memory[..mostBytes]);
         Memory<byte> bytes = lent.Memory[..lengthBytes];
-        await fill(bytes);
         (response.ContentType, response.ContentLength) = (AdminMedia.BytesType, lengthBytes);
         await response.StartAsync(Ended);
 
@@ -121,7 +124,7 @@ internal sealed class AdminCall(
         endpoint.EmptyBody is { } usual && !RequestReader.HasBody(context.Request) ? Task.FromResult(usual)
             : RequestReader.ReadAsync(context.Request, endpoint.RequestIn(AdminJson.Default), Ended);
 
-    /// <summary>Checks that the caller may send a body, and records it, without a join token.</summary>
+    /// <summary>Checks that the caller may send a body, and records it, without its secrets.</summary>
     /// <param name="body">The request's valid body.</param>
     public Task RecordAsync<T>(T body)
     {
@@ -132,9 +135,15 @@ internal sealed class AdminCall(
             SnapshotRequest { Volumes: [var one] } => one,
             _ => null,
         };
-        return audit?.BeginAsync(JsonSerializer.Serialize(
-            body is NodeRequest { Token: not null } join ? join with { Token = "TOKEN" } : body,
-            AdminJson.Line.GetTypeInfo(typeof(T))!), volume) ?? Task.CompletedTask;
+        object? shown = body switch
+        {
+            NodeRequest { Token: not null } join => join with { Token = "TOKEN" },
+            StandbySettings { Access: not null } standby => standby with { Access = "ACCESS" },
+            _ => body,
+        };
+        return audit?.BeginAsync(
+            JsonSerializer.Serialize(shown, AdminJson.Line.GetTypeInfo(typeof(T))!), volume) ??
+            Task.CompletedTask;
     }
 
     private static Task AnswerAsync(HttpResponse response, string type, byte[] json)

@@ -35,7 +35,21 @@ internal sealed class AdminRoutes
         {
             (long offset, long length) = (call.Bytes(PathParameter.Offset), call.Bytes(PathParameter.Length));
             SnapshotRules.Range(offset, length, IFrozenImage.MaxReadBytes);
-            return call.AnswerBytesAsync((int)length, buffer => read(call, offset, buffer));
+            return call.AnswerBytesAsync((int)length, async buffer =>
+            {
+                await read(call, offset, buffer);
+                return buffer.Length;
+            });
+        }));
+
+    /// <summary>Maps a request whose handler answers with plain bytes.</summary>
+    public void MapBytes<TRequest>(
+        Endpoint<TRequest, byte[]> endpoint, Func<AdminCall, TRequest, Task> answer) =>
+        _all.Add((endpoint, async call =>
+        {
+            TRequest request = endpoint.Checked(await call.ReadAsync(endpoint));
+            await call.RecordAsync(request);
+            await answer(call, request);
         }));
 
     /// <summary>Maps a write of bytes, which are lent to the handler until it ends.</summary>

@@ -25,6 +25,9 @@ internal sealed class RemoteCall : IAsyncDisposable
 
     public Caller Caller { get; }
 
+    /// <inheritdoc cref="AccessRecord.Volumes"/>
+    public IReadOnlyList<string>? Volumes => _access.Volumes;
+
     /// <summary>Cancelled when the access is revoked, or expires.</summary>
     public CancellationToken Revoked => _revoked.Token;
 

@@ -15,12 +15,6 @@ namespace Ublk.Node.Admin;
 /// </summary>
 internal sealed class RemoteGate : IAsyncDisposable
 {
-    /// <summary>
-    /// Where anybody gets the cluster's authorities. Each has signed its successor, so a client that knows a
-    /// former one needs no trust in the connection.
-    /// </summary>
-    public const string AuthoritiesPath = "/authorities.pem";
-
     private const string NoRoute = "an unknown route";
 
     private readonly IRemoteNode _node;
@@ -39,9 +33,9 @@ internal sealed class RemoteGate : IAsyncDisposable
     public async Task AnswerAsync(HttpContext context, RequestDelegate next)
     {
         HttpRequest request = context.Request;
-        if (HttpMethods.IsGet(request.Method) && request.Path == AuthoritiesPath)
+        if (HttpMethods.IsGet(request.Method) && request.Path == AdminMedia.AuthoritiesPath)
         {
-            string asked = $"GET {AuthoritiesPath}";
+            string asked = $"GET {AdminMedia.AuthoritiesPath}";
             Note(new TalliedCall(CallerOf(context, null), IsRefused: false, asked), asked);
             context.Response.ContentType = "application/x-pem-file";
             context.Response.Headers.Connection = "close";

@@ -28,6 +28,7 @@ internal static class RemoteRules
     public static CommandException? RefusalOf(AccessRecord access, Endpoint route) =>
         route.RemoteRefusal is { } instead
             ? new CommandException(ExitCode.Usage, $"{route.Name} is for the daemon's own host; {instead}")
+            : access.Role == AccessRole.Standby && route.IsForStandby ? null
             : RefusalOf(access, route.Role, route.Name);
 
     /// <summary>Why an access may not send a body to a route that it may use; null if it may.</summary>

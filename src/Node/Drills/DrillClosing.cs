@@ -55,17 +55,14 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
         return await SaveAsync(report, review.History.ToJsonLines(), nodes);
     }
 
-    /// <summary>Runs the one drill that has neither fault nor load.</summary>
-    public async Task<DrillReport> RehearseAsync()
+    /// <summary>Closes a drill that has neither fault nor load.</summary>
+    public async Task<DrillReport> CloseAsync(RehearsalResult result)
     {
-        RehearsalResult result = await MetadataRehearsal.RunAsync(
-            services.Cluster.Metadata, services.Cluster.Node.Directory.MetadataPath,
-            Path.Combine(services.Files.Root, "rehearsal"), services.Time);
         NodeEvidence own = await WithRecordsAsync(new NodeEvidence(drill.Nodes[0], default, [], null));
         return await SaveAsync(
             drill.Report with
             {
-                Verdict = result.Verdict,
+                Verdict = result.Verdict, Point = result.Point,
                 Reasons = result.Verdict == Verdict.Pass ? [] : [result.Text],
                 Shown = result.Verdict == Verdict.Pass ? [_request.Scenario.Proves, result.Text] : [],
                 NotShown = [_request.Scenario.NotShown],

@@ -95,7 +95,7 @@ internal sealed class DrillParticipant(DrillContext services)
     {
         bool looksOn = LooksOn(request);
         string? problem = looksOn ? AuditProblem : RefusalOf(request, request.Roles.Target == services.Self);
-        if (problem is null && !looksOn && request.Scenario.Harm != Harm.MetadataRestore)
+        if (problem is null && !looksOn && !request.Scenario.IsRehearsal)
         {
             problem = (await _agent.AskAsync(DrillRpcs.Ready, WithLocal(request))).Problem;
         }

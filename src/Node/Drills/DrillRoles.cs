@@ -49,8 +49,7 @@ internal sealed record DrillRoles
             .. state.Nodes.Where(node => node.TakesReplicas).Select(node => node.Id)
                 .OrderBy(node => node < coordinator).ThenBy(node => node),
         ];
-        bool hitsWitness = state.Node(named ?? 0) is { IsWitness: true } &&
-            scenario.Harm != Harm.MetadataRestore;
+        bool hitsWitness = state.Node(named ?? 0) is { IsWitness: true } && !scenario.IsRehearsal;
         if (hitsWitness && !scenario.HitsNode)
         {
             throw new CommandException(ExitCode.Usage,
@@ -59,13 +58,14 @@ internal sealed record DrillRoles
         }
 
         bool hitsHost = (scenario.Moves || scenario.HitsNode) && !hitsWitness;
-        VolumeRecord? volume = request.Volume is { } name ? state.Volume(name) : null;
+        VolumeRecord? volume =
+            request.Volume is { } name && !scenario.IsRehearsal ? state.Volume(name) : null;
         uint[] replicas = volume is null
             ? [.. active.OrderBy(node => node != named).Take(ClusterRules.UsualReplicas)]
             : [.. volume.Replicas.Select(replica => replica.Node)];
         uint host = volume?.Attachment?.Node ??
             (hitsHost ? named : null) ?? replicas.FirstOrDefault(node => node != named, coordinator);
-        uint target = scenario.Harm == Harm.MetadataRestore ? coordinator
+        uint target = scenario.IsRehearsal ? coordinator
             : hitsHost ? host : named ?? replicas.LastOrDefault(node => node != host, host);
         if (named is not null &&
             (named != target || (volume is not null && !hitsHost && !replicas.Contains(target))))

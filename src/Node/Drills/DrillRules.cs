@@ -33,6 +33,9 @@ internal static class DrillRules
         Need(named is null || scenario.TakesNamedVolume, $"{scenario.Name} takes no --volume; these do: " +
             string.Join(", ", Scenarios.All.Where(one => one.TakesNamedVolume).Select(one => one.Name)));
         Need(node is not null || !scenario.HitsNode, $"{scenario.Name} hits a whole node: give --node NAME");
+        Need(scenario.Harm == Harm.Site ? (named, request.Check) is ({ }, { }) : request.Check is null,
+            "the drill site needs --volume STANDBY and --check COMMAND, and no other takes --check");
+        Line("--check", request.Check);
         Need(!request.Resets || scenario.HitsLink, $"--reset is for faults of a link, not {scenario.Name}");
         Range("--for", request.Seconds, scenario.MinSeconds, scenario.MaxSeconds, $" s for {scenario.Name}");
         Range("--rate", request.Rate, 50, 2000, " requests a second");
@@ -57,7 +60,12 @@ internal static class DrillRules
 
     /// <summary>The name that the operator must type; null if the drill needs no consent.</summary>
     public static string? ConsentFor(DrillRequest request) =>
-        Scenarios.Named(request.Scenario).HitsNode ? request.Node : request.Volume;
+        Scenarios.Named(request.Scenario) switch
+        {
+            { IsRehearsal: true } => null,
+            { HitsNode: true } => request.Node,
+            _ => request.Volume,
+        };
 
     public static string Id(string? id)
     {

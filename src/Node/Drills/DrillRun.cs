@@ -13,6 +13,8 @@ namespace Ublk.Node.Drills;
 /// </summary>
 internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 {
+    private const string Restarted = "the coordinator's daemon restarted";
+
     private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(100);
 
     private readonly PeerDrillRequest _request = drill.Order;
@@ -20,6 +22,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         (services.Time.GetUtcNow() - drill.Report.BeganAt).TotalNanoseconds, 0);
 
     private readonly HashSet<string> _recorded = new(StringComparer.Ordinal);
+    private readonly TaskCompletionSource<ProbeResult> _checked = new();
     private volatile DrillView _view = DrillService.ViewOf(drill, DrillStage.Preparing);
     private volatile DrillWatch? _watch;
     private string? _abort;
@@ -30,6 +33,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 
     public void Hear(ProbeResult result)
     {
+        _ = _view.Clones is not null && _checked.TrySetResult(result);
         if (result is { IsHealthCheck: true, Problem: { } problem })
         {
             Abort($"the operator's health check failed: {problem}");
@@ -50,8 +54,9 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         try
         {
             var closing = new DrillClosing(services, drill);
-            DrillReport report = await (_request.Scenario.Harm == Harm.MetadataRestore
-                ? closing.RehearseAsync() : LoadAsync(closing, isResumed, ending));
+            DrillReport report = await (_request.Scenario.IsRehearsal
+                ? closing.CloseAsync(await RehearseAsync(isResumed, ending))
+                : LoadAsync(closing, isResumed, ending));
             string directory = services.Files.Reports.PathOf(report.Id);
             end = _view with { Verdict = report.Verdict, Directory = directory };
         }
@@ -71,13 +76,31 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         _ = await DrillContext.ProblemOfAsync(Task.Run(services.Files.Open.Forget, CancellationToken.None));
 
         // The service keeps this run for its view, but not its history.
-        (_watch, _view) = (null, end with { Stage = DrillStage.Done });
+        (_watch, _view) = (null, end with { Stage = DrillStage.Done, Clones = null });
+    }
+
+    private Task<RehearsalResult> RehearseAsync(bool isResumed, CancellationToken ending)
+    {
+        if (_request.Scenario.Harm == Harm.MetadataRestore)
+        {
+            return MetadataRehearsal.RunAsync(
+                services.Cluster.Metadata, services.Cluster.Node.Directory.MetadataPath,
+                Path.Combine(services.Files.Root, "rehearsal"), services.Time);
+        }
+
+        _abort ??= isResumed ? Restarted : null;
+        return new SiteRehearsal(services, _request, () => Volatile.Read(ref _abort), ending).RunAsync(
+            async clones =>
+            {
+                await RecordAsync("begun", $"the clones are served at {Phrase.And(clones)}");
+                _view = _view with { Stage = DrillStage.Active, Clones = clones };
+            },
+            _checked.Task);
     }
 
     private async Task<DrillReport> LoadAsync(DrillClosing closing, bool isResumed, CancellationToken ending)
     {
-        if ((isResumed ? "the coordinator's daemon restarted"
-            : await DrillContext.ProblemOfAsync(PrepareAsync())) is { } problem)
+        if ((isResumed ? Restarted : await DrillContext.ProblemOfAsync(PrepareAsync())) is { } problem)
         {
             Abort(problem);
         }

@@ -217,7 +217,7 @@ internal sealed class DrillService
                 string.Join(", ",
                     drill.Report.Affected.Select(one => one.Volume).DefaultIfEmpty("no volume")),
                 drill.Report.StartedBy);
-            if (asked.Scenario.Harm != Harm.MetadataRestore)
+            if (!asked.Scenario.IsRehearsal)
             {
                 _ = await _services.Operations.Volumes.PlaceVolumeAsync(
                     VolumeFor(drill), asked.VolumeId, CancellationToken.None);

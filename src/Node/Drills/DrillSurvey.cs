@@ -17,8 +17,7 @@ internal sealed record DrillSurvey(
         ObservedCluster observed = await services.Cluster.ReadAsync(CancellationToken.None);
         ClusterView view = services.Operations.Status.ViewOf(observed);
         var answers = await Task.WhenAll(view.Nodes
-            .Where(node => request.Scenario.Harm == Harm.MetadataRestore ? node.Id == services.Self
-                : node.IsReachable)
+            .Where(node => request.Scenario.IsRehearsal ? node.Id == services.Self : node.IsReachable)
             .Select(async node => (Node: node, Ready: await ReadyAsync(services, request, node),
                 Clock: await services.ClockOfAsync(node.Id))));
         var checks = new Prechecks(request, new PrecheckFacts(

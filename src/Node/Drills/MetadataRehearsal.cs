@@ -1,13 +1,14 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Drills.Reports;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills;
 
 /// <summary>The result of a rehearsal.</summary>
 /// <param name="Text">What was seen.</param>
-internal sealed record RehearsalResult(Verdict Verdict, string Text);
+internal sealed record RehearsalResult(Verdict Verdict, string Text, ServedPoint? Point = null);
 
 /// <summary>Runs 'metadata recover' on a copy of a running voter's files, and compares the result.</summary>
 internal static class MetadataRehearsal

@@ -29,12 +29,12 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             Check("voter", "this node keeps the metadata", Unless(Target.IsVoter,
                 $"node {Target.Name} keeps no metadata; run the drill on a voter, see 'qublk node list'")),
         ]
-        : [.. OfNodes(), .. OfVolumes()];
+        : _scenario.Harm == Harm.Site ? [.. OfStandby()] : [.. OfNodes(), .. OfVolumes()];
 
     private NodeView Target => facts.View.Nodes.First(node => node.Id == _roles.Target);
 
     private IEnumerable<VolumeRecord> Reached =>
-        facts.State.Volumes.Where(volume => !DrillVolume.Is(volume) &&
+        facts.State.Volumes.Where(volume => !DrillVolume.Is(volume) && !_scenario.IsRehearsal &&
         (volume.Name == request.Request.Volume || (_scenario.HitsNode &&
             (IsServedByTarget(volume) || volume.Replicas.Any(replica => replica.Node == _roles.Target)))));
 
@@ -43,6 +43,20 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             : new Precheck(name, true, condition);
 
     private static string[] Unless(bool holds, string problem) => holds ? [] : [problem];
+
+    private IEnumerable<Precheck> OfStandby()
+    {
+        string name = request.Request.Volume!;
+        StandbyRecord? standby = facts.State.StandbyOf(facts.State.Volume(name)?.Id);
+        yield return Check("allowed", "this node allows drills", facts.Refusals);
+        yield return Check("host", "this node can serve a volume", Unless(
+            facts.State.Node(_roles.Target) is { TakesData: true },
+            $"node {Target.Name} is a witness, or is not active; run the drill on another node"));
+        yield return Check("point", $"standby {name} has a whole point in time", standby is null
+            ? [$"volume {name} is no standby; see 'qublk standby list'"]
+            : Unless(standby.WholePointIn(facts.State) is not null,
+                $"standby {name} has no whole point in time; see 'qublk volume explain {name}'"));
+    }
 
     private IEnumerable<Precheck> OfNodes()
     {

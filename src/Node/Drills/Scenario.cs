@@ -26,6 +26,7 @@ internal enum Harm
     NodeDiskFull,
     Restart,
     MetadataRestore,
+    Site,
 }
 
 /// <summary>A kind of drill.</summary>
@@ -39,6 +40,9 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
 
     public string Name => ValueWords.Of(Harm);
 
+    /// <summary>Whether it works on a copy, on its coordinator, and has neither fault nor load.</summary>
+    public bool IsRehearsal => Harm is Harm.MetadataRestore or Harm.Site;
+
     /// <summary>Whether the fault reaches everything on a node.</summary>
     public bool HitsNode => Harm is >= Harm.Kill and <= Harm.Restart;
 
@@ -47,7 +51,7 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
     /// <summary>Whether it gives the volume to another node by command.</summary>
     public bool Moves => Harm is Harm.Move or Harm.Fence;
 
-    public bool TakesNamedVolume => Moves || Harm == Harm.DiskSlow;
+    public bool TakesNamedVolume => Moves || Harm is Harm.DiskSlow or Harm.Site;
 
     /// <summary>Whether the other nodes stop hearing the target, so that its volumes fail over.</summary>
     public bool Silences => Harm is >= Harm.Kill and <= Harm.Mute;
@@ -72,11 +76,16 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
     public int MinSeconds => Silences || Harm == Harm.QuorumLost ? 4 : 2;
 
     /// <summary>The longest fault. A frozen daemon must wake before systemd's watchdog kills it.</summary>
-    public int MaxSeconds => Harm switch { Harm.Freeze => 15, Harm.Kill => LongestKillSeconds, _ => 60 };
+    public int MaxSeconds => Harm switch
+    {
+        Harm.Freeze => 15,
+        Harm.Kill => LongestKillSeconds,
+        Harm.Site => 86_400,
+        _ => 60,
+    };
 
     /// <summary>The reach of a drill: 0 none, 1 the drill volume, 2 a named volume, 3 a node.</summary>
-    public int LevelOn(string? volume) =>
-        Harm == Harm.MetadataRestore ? 0 : HitsNode ? 3 : volume is null ? 1 : 2;
+    public int LevelOn(string? volume) => IsRehearsal ? 0 : HitsNode ? 3 : volume is null ? 1 : 2;
 
     /// <summary>Why a node with this setting takes no part; null if it does.</summary>
     public string? RefusalOf(DrillConsent consent, bool isTarget) =>

@@ -68,6 +68,10 @@ internal static class Scenarios
         new(Harm.MetadataRestore, "recovers the cluster's metadata from a copy of this voter's files",
             "the recovery runs on a copy, which is then removed",
             "the metadata can be recovered from this node alone", "anything about the volumes' data"),
+        new(Harm.Site, "serves a clone of a standby's newest point, and runs your check on it",
+            "the clone is attached to this node, and deleted afterwards; the standby goes on following",
+            "this cluster can serve the standby's data without its source, and your check accepts them",
+            "that your applications and their clients find the volume in this cluster"),
     ];
 
     public static Scenario Named(string name) => All.FirstOrDefault(one => one.Name == name) ??

@@ -27,6 +27,7 @@ internal sealed class ClusterOperations
         Nodes = new NodeService(host, Cluster, _orphans, events, time);
         Volumes = new VolumeService(Cluster, _jobs, events, time);
         Replicas = new ReplicaService(Cluster, _jobs);
+        Changes = new VolumeChangeService(Cluster, events, time);
     }
 
     /// <summary>Reads the cluster, and sends it commands.</summary>
@@ -42,6 +43,8 @@ internal sealed class ClusterOperations
 
     public ReplicaService Replicas { get; }
 
+    public VolumeChangeService Changes { get; }
+
     public void Map(AdminRoutes routes)
     {
         Status.Map(routes);
@@ -50,7 +53,7 @@ internal sealed class ClusterOperations
         Replicas.Map(routes);
         new DiskService(Cluster, _jobs, Replicas, _events, _time).Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
-        new VolumeChangeService(Cluster, _events, _time).Map(routes);
+        Changes.Map(routes);
         new UpgradeService(Cluster, Status, _jobs, _time).Map(routes);
     }
 

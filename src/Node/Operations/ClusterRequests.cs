@@ -129,8 +129,8 @@ internal static class ClusterRequests
             ? cluster.DetachAsync(volume.Name, attachment, isForced: true, cancellationToken)
             : Task.CompletedTask;
 
-    /// <summary>Returns a volume that is not being filled.</summary>
-    /// <exception cref="CommandException">It is.</exception>
-    public static VolumeRecord Filled(this VolumeRecord volume) => volume.IsComplete ? volume
-        : throw new CommandException(ExitCode.Busy, volume.Incompleteness!);
+    /// <summary>Returns a volume whose contents can be used.</summary>
+    /// <exception cref="CommandException">They cannot.</exception>
+    public static VolumeRecord Filled(this VolumeRecord volume) => volume.Unavailability is { } why
+        ? throw new CommandException(ExitCode.Busy, why) : volume;
 }

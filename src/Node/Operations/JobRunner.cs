@@ -125,12 +125,13 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
 
     // A resize or a new write quorum is recorded as a configuration, which the writer applies. A detached
     // volume has no writer if the daemon that was asked has died, or keeps its temporary one. A restore
-    // may likewise be recorded without its job.
+    // may likewise be recorded without its job. A standby's rounds end their writers themselves.
     private async Task AdoptAbandonedAsync(CancellationToken ending)
     {
         VolumeRecord[] volumes = !cluster.Metadata.IsLeader ? [] : [.. cluster.Metadata.State.Volumes.Where(
             volume => volume.Standing == VolumeStanding.Ready && (IsRestoring(volume) ||
-                (volume.Filling is null && (volume.Attachment?.IsTemporary ?? volume.IsChanging))))];
+                (volume.Filling is null && (volume.Attachment is { } attachment
+                    ? attachment.IsTemporary && volume.Role != SiteRole.Standby : volume.IsChanging))))];
         _unfinished = volumes.Select(KeyOf)
             .ToDictionary(key => key, key => _unfinished.GetValueOrDefault(key, time.GetTimestamp()));
         foreach (VolumeRecord volume in volumes)

@@ -209,6 +209,9 @@ internal sealed class ObservedCluster
             IsLatched = volume.IsLatched ? true : null,
             Standing = volume.Standing,
             Filling = volume.Filling,
+            Standby = volume.Role == SiteRole.Standby && State.StandbyOf(volume.Id) is { } standby
+                ? StandbyView.Of(standby, State, _known.Now) : null,
+            IsDemoted = volume.Role == SiteRole.Demoted ? true : null,
             WriteQuorum = (configuration.Next ?? configuration.Group).WriteQuorum,
             WantedQuorum = volume.Wanted?.WriteQuorum,
             Configuration = configuration.Number,

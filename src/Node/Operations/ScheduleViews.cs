@@ -34,9 +34,9 @@ internal static class ScheduleViews
         ClusterState state = observed.State;
         SnapshotRecord[] all = [.. volume.Snapshots];
         int lost = all.Count(one => !one.CopiesIn(state).Any());
-        return all.Length == 0 && volume.IsComplete ? view : view with
+        return all.Length == 0 && volume.Unavailability is null ? view : view with
         {
-            FilledBytes = volume.IsComplete ? null : observed.AttachmentOf(volume)?.FilledBytes,
+            FilledBytes = volume.Unavailability is null ? null : observed.AttachmentOf(volume)?.FilledBytes,
             Restore = volume.Restore is not { } restore ? null : new RestoreView(
                 restore.Title,
                 state.Jobs.LastOrDefault(job => job.Steps.Contains(new(JobStepKind.Restore, volume.Id)))?.Id,

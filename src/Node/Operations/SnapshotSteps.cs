@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Replication.Primary;
 
 namespace Ublk.Node.Operations;
 
@@ -108,17 +107,10 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
 
     private async Task ContinueAsync(VolumeRecord volume, RestoreRecord restore)
     {
-        ObservedCluster observed = await target.LookAsync();
-        volume = ClusterAccess.NewestOf(volume, observed.State);
-        if (observed.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving })
+        if (await target.WriterAsync() is { } writer)
         {
-            work.Say($"waiting until the volume is served; see 'qublk volume explain {volume.Name}'");
-            await work.PauseAsync(JobWork.LookPause / 10);
-            return;
+            work.Say($"writing what differs from snapshot {restore.Title}", await cluster.Node.Rpcs.AskAsync(
+                writer, SnapshotRpcs.Restore, new VolumeName(volume.Name, volume.Id), work.Ending));
         }
-
-        work.Say($"writing what differs from snapshot {restore.Title}", await cluster.Node.Rpcs.AskAsync(
-            observed.State.Node(volume.Attachment!.Node)!, SnapshotRpcs.Restore,
-            new VolumeName(volume.Name, volume.Id), work.Ending));
     }
 }

@@ -147,8 +147,9 @@ internal sealed class UpkeepWatch(
 
     private bool IsFree(VolumeRecord volume) =>
         volume is { Standing: VolumeStanding.Ready, IsComplete: true, IsChanging: false, Sharing: null } &&
-        volume.Attachment is not { IsTemporary: true } && !DrillVolume.Is(volume) &&
-        !jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) && !IsPaused(volume);
+        volume is { Role: SiteRole.Standby } or { Attachment: not { IsTemporary: true } } &&
+        !DrillVolume.Is(volume) && !jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) &&
+        !IsPaused(volume);
 
     private bool IsPaused(VolumeRecord volume)
     {

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Primary;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
@@ -72,6 +73,21 @@ internal sealed class VolumeWork(ClusterAccess cluster, VolumeRecord subject, Jo
         }
 
         return observed;
+    }
+
+    /// <summary>The node that serves the volume; null, after a pause, while none does yet.</summary>
+    public async Task<NodeRecord?> WriterAsync()
+    {
+        ObservedCluster observed = await LookAsync();
+        VolumeRecord volume = NewestOf(subject, observed.State);
+        if (observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving })
+        {
+            return observed.State.Node(volume.Attachment!.Node);
+        }
+
+        work.Say($"waiting until the volume is served; see 'qublk volume explain {_name}'");
+        await work.PauseAsync(JobWork.LookPause / 10);
+        return null;
     }
 
     /// <summary>Ends a temporary attachment.</summary>

@@ -59,7 +59,7 @@ internal sealed class RollbackService(
     private async Task<IReadOnlyList<SnapshotView>> KeepPresentAsync(
         string[] volumes, CancellationToken cancellationToken)
     {
-        string name = SnapshotPlanner.FreeName("undo", time, candidate => volumes.Any(
+        string name = SnapshotRecord.FreeName("undo", time.GetUtcNow(), candidate => volumes.Any(
             volume => _cluster.Metadata.State.Volume(volume)?.Snapshot(candidate) is not null));
         try
         {

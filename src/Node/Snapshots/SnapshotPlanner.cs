@@ -36,6 +36,9 @@ internal sealed class SnapshotPlanner(
     /// <summary>Whether the nodes allow snapshots with several copies, which the metadata records.</summary>
     public bool IsReplicated { get; private set; }
 
+    /// <summary>Whether a standby keeps its point. Nobody else cuts its volumes.</summary>
+    public bool IsOfStandby { get; init; }
+
     /// <summary>Returns confirmed cuts.</summary>
     public async Task<SnapshotCoordinator> CutAsync(CancellationToken cancellationToken)
     {
@@ -80,21 +83,15 @@ internal sealed class SnapshotPlanner(
         }
     }
 
-    /// <summary>A name that is made from the time.</summary>
-    public static string FreeName(string prefix, TimeProvider time, Func<string, bool> isTaken)
-    {
-        string stem = $"{prefix}-{time.GetUtcNow():yyyyMMdd-HHmmss}";
-        return Enumerable.Range(1, int.MaxValue).Select(count => count == 1 ? stem : $"{stem}-{count}")
-            .First(name => !isTaken(name));
-    }
-
     private static CommandException Refusal(VolumeRecord volume, string why) =>
         new(ExitCode.Busy, $"no snapshot of volume {volume.Name} can be taken: {why}");
 
-    private static VolumeRecord Checked(VolumeRecord volume) => volume switch
+    private VolumeRecord Checked(VolumeRecord volume) => volume switch
     {
         { Standing: not VolumeStanding.Ready } => throw Refusal(volume, "it is being created or deleted"),
         { Incompleteness: { } why } => throw new CommandException(ExitCode.Busy, why),
+        { Role: SiteRole.Standby } when !IsOfStandby => throw Refusal(
+            volume, $"it is a standby; use one of its points, see 'qublk snapshot list {volume.Name}'"),
         _ when DrillVolume.Is(volume) => throw Refusal(volume, "it belongs to a drill"),
         _ => volume,
     };
@@ -153,7 +150,7 @@ internal sealed class SnapshotPlanner(
                 $"qublk snapshot delete {taken.Title}");
         }
 
-        return FreeName("snap", time, name => Find(name) is not null);
+        return SnapshotRecord.FreeName("snap", time.GetUtcNow(), name => Find(name) is not null);
     }
 
     // Null while it is worth waiting.

@@ -26,12 +26,12 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         routes.Map(SnapshotApi.DeleteSnapshot,
             call => DeleteSnapshotAsync(call.Volume, call[PathParameter.SnapshotName], call.Ended));
         routes.Map(DataApi.OpenReading, (call, request) => OpenReadingAsync(request, call.Ended));
-        routes.Map(
-            DataApi.RenewReading, call => RenewReadingAsync(call[PathParameter.ReadingId], call.Ended));
-        routes.Map(
-            DataApi.CloseReading, call => CloseReadingAsync(call[PathParameter.ReadingId], call.Ended));
+        routes.Map(DataApi.RenewReading,
+            async call => await RenewReadingAsync(await ReadingOfAsync(call), call.Ended));
+        routes.Map(DataApi.CloseReading,
+            async call => await CloseReadingAsync(await ReadingOfAsync(call), call.Ended));
         routes.Map(DataApi.ReadingRanges,
-            (call, request) => RangesAsync(call[PathParameter.ReadingId], request, call.Ended));
+            async (call, request) => await RangesAsync(await ReadingOfAsync(call), request, call.Ended));
         routes.Map(DataApi.ReadBytes,
             (call, offset, buffer) => ReadAsync(call[PathParameter.ReadingId], offset, buffer, call.Ended));
     }
@@ -49,6 +49,11 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     public Task<IReadOnlyList<SnapshotView>> CreateUnusedAsync(
         SnapshotRequest request, CancellationToken cancellationToken) =>
         CreateAsync(request, isScheduled: false, cancellationToken, mustBeUnused: true);
+
+    /// <summary>Takes a snapshot of a standby's volumes, which gives way as a scheduled one does.</summary>
+    public Task<IReadOnlyList<SnapshotView>> CreatePointAsync(
+        SnapshotRequest request, CancellationToken cancellationToken) =>
+        CreateAsync(request, isScheduled: true, cancellationToken, isOfStandby: true);
 
     public async Task<SnapshotsView> SnapshotsAsync(string? volume, CancellationToken cancellationToken)
     {
@@ -81,10 +86,30 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         {
             Volumes = [request.Volume], Freeze = request.Freeze, Local = request.Local, Node = request.Node,
         };
-        SnapshotCoordinator cut = await new SnapshotPlanner(cluster, temporary, isKept: false, time)
+        return (await CutAsync(temporary, cancellationToken))[0];
+    }
+
+    /// <summary>Opens readings of volumes as they are at one moment.</summary>
+    public async Task<IReadOnlyList<ReadingView>> CutAsync(
+        SnapshotRequest request, CancellationToken cancellationToken)
+    {
+        SnapshotCoordinator cut = await new SnapshotPlanner(cluster, request, isKept: false, time)
             .CutAsync(cancellationToken);
-        (NodeRecord node, HoldFacts hold) = cut.Cuts[0][0];
-        return ViewOf(request, node, hold, cut.TakenAt, cut.Members[0].Consistency);
+        return [.. cut.Members.Zip(cut.Cuts, (member, cuts) => ViewOf(
+            new ReadingRequest { Volume = member.Volume.Name }, cuts[0].Node, cuts[0].Facts, cut.TakenAt,
+            member.Consistency))];
+    }
+
+    /// <summary>The reading that a request's path names, if the caller may read its volume.</summary>
+    public async Task<string> ReadingOfAsync(AdminCall call)
+    {
+        string reading = call[PathParameter.ReadingId];
+        (NodeRecord node, string hold) = Parse(reading);
+        return call.Scope is not { } scope || scope.Contains(
+            await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.VolumeOf, hold, call.Ended),
+            StringComparer.Ordinal)
+            ? reading : throw new CommandException(
+                ExitCode.NoPermission, $"this access may not read the volume of reading {reading}");
     }
 
     public Task RenewReadingAsync(string reading, CancellationToken cancellationToken)
@@ -155,9 +180,9 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
-        bool mustBeUnused = false)
+        bool mustBeUnused = false, bool isOfStandby = false)
     {
-        var planner = new SnapshotPlanner(cluster, request, isKept: true, time);
+        var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
         if (mustBeUnused && cut.Members.FirstOrDefault(member => !member.IsUnused) is { } used)
         {

@@ -69,6 +69,9 @@ internal sealed partial class ServedVolume : IDisposable
     /// <summary>What the daemon itself has written, or begun to.</summary>
     public long FilledBytes => Volatile.Read(ref _filledBytes);
 
+    /// <summary>Keeps a rollback and the rounds of a standby from writing at the same time.</summary>
+    public SerialQueue OwnWrites { get; } = new();
+
     /// <summary>Its counters; null before its writer exists.</summary>
     public VolumeCounters? Counters =>
         _local.Target is { } volume ? MeterReadings.Of(Name, volume, _local.Limiter!) : null;

@@ -1,5 +1,4 @@
 using Ublk.Backups;
-using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Tests.Cluster.Snapshots;

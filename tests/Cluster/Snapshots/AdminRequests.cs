@@ -1,4 +1,3 @@
-using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;

@@ -19,6 +19,7 @@ internal sealed class ChainLoad : IAsyncDisposable
     private readonly long[] _acknowledged = new long[Chains];
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
+    private volatile TestNode? _host;
 
     /// <summary>Begins to write to empty volumes. It waits for a host that restarts.</summary>
     public ChainLoad(params (TestNode Host, string Name)[] volumes)
@@ -27,8 +28,14 @@ internal sealed class ChainLoad : IAsyncDisposable
         _running = Task.WhenAll(Enumerable.Range(0, Chains).Select(chain => Task.Run(() => RunAsync(chain))));
     }
 
+    /// <summary>The wait before each write.</summary>
+    public TimeSpan Pause { get; init; }
+
     /// <summary>How many writes of each chain are acknowledged.</summary>
     public long[] Counts => [.. Enumerable.Range(0, Chains).Select(i => Volatile.Read(ref _acknowledged[i]))];
+
+    /// <summary>Sends the writes to the node that serves the volumes now.</summary>
+    public void MoveTo(TestNode host) => _host = host;
 
     public static VolumeRequest Volume(string name) => new() { Name = name, SizeBytes = VolumeBytes };
 
@@ -81,7 +88,7 @@ internal sealed class ChainLoad : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _ending.CancelAsync();
+        await (_ending.IsCancellationRequested ? Task.CompletedTask : _ending.CancelAsync());
         await _running.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         _ending.Dispose();
@@ -105,7 +112,8 @@ internal sealed class ChainLoad : IAsyncDisposable
                 try
                 {
                     clients[volume] ??=
-                        await NbdClient.ConnectAsync(host.SocketOf(name), name, _ending.Token);
+                        await NbdClient.ConnectAsync((_host ?? host).SocketOf(name), name, _ending.Token);
+                    await Task.Delay(Pause, _ending.Token);
                     Assert.Equal(
                         0u, await clients[volume]!.WriteAsync(offset, block, false).WaitAsync(_ending.Token));
                     Volatile.Write(ref _acknowledged[chain], number++);

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;

@@ -68,6 +68,13 @@ public sealed class AdminErrorTests
              "keepMonthly":1,"trialRestore":true,"keyFile":"/k","checkProgram":"/c","scratch":"/s",
              "namingKeyFile":"/n","credentialsFile":"/f","freeze":true}
             """,
+        ["POST /v1/standbys"] = """{"volumes":["web"],"access":"{}","everySeconds":60,"keep":1}""",
+        ["PATCH /v1/standbys/web"] = """{"everySeconds":60,"limitBytesPerSecond":0}""",
+        ["POST /v1/standbys/web/promote"] = """{"isForced":true}""",
+        ["POST /v1/sources/readings"] = $$"""{"ids":["{{Id}}"]}""",
+        ["POST /v1/sources/demote"] = $$"""{"ids":["{{Id}}"]}""",
+        ["POST /v1/readings/r1/digests"] = """{"ranges":[0,4096],"pieceBytes":4096}""",
+        ["POST /v1/readings/r1/blocks"] = """{"ranges":[0,4096]}""",
         ["PATCH /v1/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/nodes/a/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
@@ -97,7 +104,7 @@ public sealed class AdminErrorTests
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
                 .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web")
-                .Replace("{disk}", "a").Replace("{schedule}", "a"));
+                .Replace("{disk}", "a").Replace("{schedule}", "a").Replace("{name}", "web"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
             s_orders.Keys.Concat(s_plain).Order(StringComparer.Ordinal), StringComparer.Ordinal);

@@ -49,6 +49,7 @@ internal sealed partial class FakeOperations
             MapMonitor(routes);
             MapUpgrades(routes);
             MapSnapshots(routes);
+            MapStandbys(routes);
             return new(routes, new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System));
         }
     }

@@ -21,7 +21,7 @@ internal sealed class OpenApiDocument
         ("cluster", typeof(ClusterApi)), ("nodes", typeof(NodeApi)), ("tokens", typeof(TokenApi)),
         ("volumes", typeof(VolumeApi)), ("snapshots", typeof(SnapshotApi)), ("data", typeof(DataApi)),
         ("drills", typeof(DrillApi)), ("logins", typeof(LoginApi)), ("access", typeof(AccessApi)),
-        ("disks", typeof(DiskApi)),
+        ("disks", typeof(DiskApi)), ("standbys", typeof(StandbyApi)), ("sources", typeof(SourceApi)),
     ];
 
     private readonly JsonObject _document =
@@ -69,8 +69,10 @@ internal sealed class OpenApiDocument
 
     private static JsonArray? SecurityOf(Endpoint endpoint) =>
         endpoint.RemoteRefusal is not null ? [Object()]
-        : endpoint.Role == AccessRole.Read ? null
-        : [Object(), Object(("access", Words([ValueWords.Of(endpoint.Role)])))];
+        : endpoint.IsForStandby ? [Object(), AccessOf(endpoint.Role), AccessOf(AccessRole.Standby)]
+        : endpoint.Role == AccessRole.Read ? null : [Object(), AccessOf(endpoint.Role)];
+
+    private static JsonObject AccessOf(AccessRole role) => Object(("access", Words([ValueWords.Of(role)])));
 
     // In a reply, a zero that no initializer has set is no default worth naming.
     private static JsonNode? DefaultOf(JsonTypeInfo record, JsonPropertyInfo property, bool isRequest)

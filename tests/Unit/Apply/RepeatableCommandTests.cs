@@ -21,7 +21,7 @@ public sealed class RepeatableCommandTests
         "volume explain", "events", "top", "job", "drill plan", "drill list", "drill show", "drill status",
         "drill report", "drill verify", "drill compare", "metadata show", "local list", "local show",
         "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
-        "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff",
+        "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff", "standby list",
         "snapshot schedule show", "backup schedule show", "backup list", "backup verify", "disk list",
         "snapshot schedule list", "backup schedule list", "csi probe",
     ];

@@ -85,7 +85,7 @@ public sealed class VolumeFileTests
     [InlineData("volumes:\n- name: a\n  state: gone", "f:3: state: 'gone' is not valid; write present or")]
     [InlineData("volumes:\n- name: a\n  replicas: 0", "f:3: replicas: '0' is not valid")]
     [InlineData("volumes:\n- name: a\n  nodes: a, b", "f:3: nodes: write a list of names")]
-    [InlineData("volumes:\n- name: a\n  nodes: [a, a]", "f:3: nodes: name each node once")]
+    [InlineData("volumes:\n- name: a\n  nodes: [a, a]", "f:3: nodes: write each name once")]
     [InlineData("volumes:\n- {name: a, nodes: [a], replicas: 2}", "f:2: nodes: 1 are named for 2 replicas")]
     [InlineData("volumes:\n- {name: a, replicas: 2, quorum: 3}", "f:2: quorum: a write quorum of 3")]
     [InlineData("volumes:\n- {name: a, attachment: alpha}", "f:2: attachment: write 'absent' to detach")]

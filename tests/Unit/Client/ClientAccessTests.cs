@@ -12,7 +12,7 @@ public sealed class ClientAccessTests : IDisposable
 {
     private static readonly AccessKey s_key = AccessKey.Create("robot");
 
-    private static readonly string s_file = new Cli.Access.AccessFile
+    private static readonly string s_file = new ControlPlane.Client.AccessFile
     {
         Format = 1, Cluster = new string('c', 32), Name = "robot", Role = "read", ServerName = "qublk",
         Addresses = ["192.0.2.1:7454", "[2001:db8::2]:7454", " gamma.example.org:7454"],

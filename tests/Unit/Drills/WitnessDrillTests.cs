@@ -47,7 +47,7 @@ public sealed class WitnessDrillTests
 
     [Fact]
     public void NoScenarioGivesTheWitnessAReplicaOrAVolume() => Assert.All(
-        Scenarios.All.Where(scenario => scenario.Harm != Harm.MetadataRestore), scenario =>
+        Scenarios.All.Where(scenario => !scenario.IsRehearsal), scenario =>
         {
             foreach (uint? named in scenario.HitsNode ? [2u, 3u] : new uint?[] { null, 2 })
             {

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text;
 using Ublk.Cli.Access;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Access;

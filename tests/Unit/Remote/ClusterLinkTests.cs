@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Ublk.Cli.Access;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Time.Testing;
 using Ublk.Cli;
 using Ublk.Cli.Access;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;

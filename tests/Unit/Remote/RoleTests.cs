@@ -1,6 +1,6 @@
 using System.Net;
 using System.Text.RegularExpressions;
-using Ublk.Cli.Access;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Tests.Unit.Admin;
@@ -21,6 +21,15 @@ public sealed class RoleTests
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
         "GET /v1/upgrade", "GET /v1/snapshots", "GET /v1/volumes/{name}/snapshots",
         "GET /v1/volumes/{name}/snapshots/{snapshot}", "GET /v1/watch", "GET /v1/schedules",
+        "GET /v1/standbys",
+    ];
+
+    private static readonly string[] s_standby =
+    [
+        "GET /v1/remote", "GET /v1/sources", "POST /v1/sources/readings", "POST /v1/sources/demote",
+        "DELETE /v1/readings/{reading}", "POST /v1/readings/{reading}/renew",
+        "POST /v1/readings/{reading}/ranges", "POST /v1/readings/{reading}/digests",
+        "POST /v1/readings/{reading}/blocks",
     ];
 
     private static readonly string[] s_operate =
@@ -43,6 +52,7 @@ public sealed class RoleTests
     [InlineData("Read")]
     [InlineData("Operate")]
     [InlineData("Administer")]
+    [InlineData("Standby")]
     public async Task EveryRouteNeedsItsRole(string name)
     {
         await using RemoteHost host = await RemoteHost.StartAsync();
@@ -53,6 +63,7 @@ public sealed class RoleTests
             AccessRole needed = s_read.Contains(route.Name) ? AccessRole.Read
                 : s_operate.Contains(route.Name) ? AccessRole.Operate : AccessRole.Administer;
             string expected = role is null ? "401" : s_local.Contains(route.Name) ? "local"
+                : role == AccessRole.Standby ? s_standby.Contains(route.Name) ? "let in" : "403"
                 : role < needed ? "403" : "let in";
             int calls = host.Operations.Calls.Count;
             using var request = new HttpRequestMessage(

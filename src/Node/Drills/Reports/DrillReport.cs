@@ -73,6 +73,9 @@ internal sealed record DrillReport
     /// <summary>The most that the drill volume's replicas were seen to miss; null if none was seen.</summary>
     public long? ResyncBytes { get; init; }
 
+    /// <summary>What the scenario site has served; null if it has not come so far.</summary>
+    public ServedPoint? Point { get; init; }
+
     public IReadOnlyList<LatencySlice> Latency { get; set; } = [];
 
     public IReadOnlyList<ReportNode> Nodes { get; set; } = [];
@@ -91,6 +94,14 @@ internal sealed record DrillReport
     /// <summary>The cluster's authorities, PEM; null until the report is signed.</summary>
     public string? Authority { get; init; }
 }
+
+/// <summary>A standby's point, as a drill has served it.</summary>
+/// <param name="Snapshots">As VOLUME@NAME.</param>
+/// <param name="At">It has every write that the source had acknowledged before this time.</param>
+/// <param name="AgeSeconds">How old it was when the drill took it.</param>
+/// <param name="ServeSeconds">From then until all clones were served.</param>
+internal sealed record ServedPoint(
+    IReadOnlyList<string> Snapshots, DateTimeOffset At, double AgeSeconds, double ServeSeconds);
 
 /// <summary>A file that the signature covers.</summary>
 internal sealed record ReportFile(string Name, string Sha256);

@@ -25,6 +25,14 @@ internal static class ReportFigures
     /// <summary>The objectives and what was measured, for people.</summary>
     public static IEnumerable<(string Name, string Text)> ObjectivesOf(DrillReport report)
     {
+        if (report.Point is { } point)
+        {
+            yield return ("point", $"{Phrase.And(point.Snapshots)}, with the data of {point.At:u}");
+            yield return ("age", $"{point.AgeSeconds:F1} s");
+            yield return ("time to serve", $"{point.ServeSeconds:F1} s");
+            yield return ("check", report.Parameters.Check ?? "");
+        }
+
         if (report.RecoverySeconds is { } recovery)
         {
             yield return ("recovery",

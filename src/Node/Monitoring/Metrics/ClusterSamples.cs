@@ -43,6 +43,11 @@ internal static class ClusterSamples
                 MetricCatalog.BackupSuccess, [volume], (facts.Record.Backups?.LastGood?.AtMs ?? 0) / 1000.0);
         }
 
+        if (facts.View.Standby?.AgeSeconds is { } age)
+        {
+            yield return new(MetricCatalog.StandbyAge, [volume], age);
+        }
+
         if (facts.View.Snapshots is { } snapshots)
         {
             yield return new(MetricCatalog.Snapshots, [volume], snapshots.Count);

@@ -102,6 +102,10 @@ internal static class MetricCatalog
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
 
+    public static Metric StandbyAge { get; } = new(
+        "qublk_standby_age_seconds", Gauge,
+        "How old the newest whole point of a standby is; absent while it has none.", "volume");
+
     public static Metric Snapshots { get; } = new(
         "qublk_volume_snapshots", Gauge, "The snapshots of a volume that has any.", "volume");
 
@@ -140,7 +144,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfCluster { get; } =
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
-        VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime,
+        VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

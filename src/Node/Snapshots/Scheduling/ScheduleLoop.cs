@@ -94,7 +94,7 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     }
 
     private static bool IsUsable(VolumeRecord volume) =>
-        volume is { Standing: VolumeStanding.Ready, IsComplete: true };
+        volume is { Standing: VolumeStanding.Ready, Unavailability: null };
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "the schedules could not be run, and are tried again")]
     private static partial void Failed(ILogger log, Exception failure);

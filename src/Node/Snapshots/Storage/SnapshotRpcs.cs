@@ -90,6 +90,10 @@ internal static class SnapshotRpcs
     public static Rpc<string, Nothing> Renew { get; } =
         new("v1/readings/renew", s_json.String, s_json.Nothing);
 
+    /// <summary>The ID of the volume that a hold shows.</summary>
+    public static Rpc<string, string> VolumeOf { get; } =
+        new("v1/readings/volume", s_json.String, s_json.String);
+
     public static Rpc<string, Nothing> Close { get; } =
         new("v1/readings/close", s_json.String, s_json.Nothing);
 

@@ -88,6 +88,7 @@ internal sealed partial class SnapshotStore(
                 repairs: false),
             ended));
         routes.MapOrder(SnapshotRpcs.Renew, id => Task.FromResult(Renewed(id)));
+        routes.Map(SnapshotRpcs.VolumeOf, (id, _) => Task.FromResult(Renewed(id).Replica.Volume));
         routes.MapOrder(SnapshotRpcs.Close, id => EndAsync(id, "it was closed"));
         routes.Map(SnapshotRpcs.Ranges, RangesAsync);
         routes.MapBytes(SnapshotRpcs.Read, ReadAsync);

@@ -97,7 +97,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
     }
 
-    // Asks the metadata, which takes too long for each look. A restore needs its source and its undo.
+    // Asks the metadata, which takes too long for each look. A restore needs its source and its undo, and
+    // a standby its newest point; what it has kept of its own past cannot be fetched again.
     private SpaceUser[] Ranked(IEnumerable<SpaceUser> users)
     {
         ClusterState state = host.Metadata.State;
@@ -105,11 +106,16 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         var known = state.Volumes.SelectMany(volume => volume.Snapshots, (volume, one) => (volume, one))
             .ToDictionary(pair => new SnapshotKey(pair.volume.Id, pair.one.Id));
         var sources = state.Volumes.Select(volume => volume.Restore?.Source).ToHashSet();
+        var standbys = state.Standbys.SelectMany(
+            standby => standby.Members, (standby, member) => (member.Volume, standby))
+            .ToDictionary(StringComparer.Ordinal);
         return [.. users.Select(user => user with { Use = UseOf(user) })];
 
         SpaceUse UseOf(SpaceUser user) => !copies.TryGetValue(user.Id, out KeptCopy? copy) ||
                 known.GetValueOrDefault(copy.Key) is not ({ } volume, { } snapshot) ? user.Use
-            : sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ? SpaceUse.ManualAndRead
+            : sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ||
+                standbys.GetValueOrDefault(volume.Id)?.Diverged == snapshot.Name ? SpaceUse.ManualAndRead
+            : standbys.GetValueOrDefault(volume.Id)?.Point?.Name == snapshot.Name ? SpaceUse.Manual
             : user.Use == SpaceUse.Manual && snapshot.IsSurplus(state, volume, copy.Record.Replica.Replica)
             ? SpaceUse.Surplus : user.Use;
     }

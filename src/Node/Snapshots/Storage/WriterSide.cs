@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -12,6 +13,11 @@ internal static class WriterSide
         RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes, IClusterMetadata metadata)
     {
         ServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
+
+        // In this order: the cut shows what the volume held at a moment between two rounds.
+        async Task<bool> IsWholeAsync(ServedVolume served, StreamPoint cut, CancellationToken ended) =>
+            (await metadata.ReadAsync(ended)).StandbyOf(served.Id) is { IsReceiving: false } &&
+            await served.Writer.PositionAsync(holds: false) == cut;
 
         routes.Map(
             SnapshotRpcs.Position, (request, _) =>
@@ -24,7 +30,9 @@ internal static class WriterSide
             await served.Writer.ConfirmAsync(request.Point, ended);
 
             // A rollback may have begun, and even ended, since the coordinator has looked.
-            return metadata.State.VolumeWithId(served.Id)?.MayBeCut(served.FilledBytes > 0) == true
+            VolumeRecord? volume = metadata.State.VolumeWithId(served.Id);
+            return (volume?.Role == SiteRole.Standby ? await IsWholeAsync(served, request.Point, ended)
+                : volume?.MayBeCut(served.FilledBytes > 0) == true)
                 ? Nothing.Value : throw new CommandException(
                     ExitCode.Busy, $"volume {served.Name} was being rolled back; repeat the command");
         });

@@ -72,9 +72,11 @@ function row({ volume, findings }, nodes, isOpen) {
     isOpen ? details(volume, findings) : isTroubled && gist(volume, findings[0]));
 }
 
-function protection({ snapshots, lastBackup }) {
+function protection({ standby, snapshots, lastBackup }) {
   const parts = [
-    snapshots && `snapshot ${age(snapshots.newestAt)} ago`, lastBackup && `backup ${age(lastBackup.at)} ago`,
+    standby && (standby.pointAt ? `standby, data ${age(standby.pointAt)} old` : 'standby, no whole point'),
+    !standby && snapshots && `snapshot ${age(snapshots.newestAt)} ago`,
+    lastBackup && `backup ${age(lastBackup.at)} ago`,
   ].filter(Boolean);
   return parts.length > 0 && h('p', { class: 'dim' }, parts.join(', '));
 }
@@ -126,7 +128,7 @@ function place(volume, replica, isHost, isSilent) {
 }
 
 function details(volume, findings) {
-  const { attachment, replicas, snapshots, lastBackup } = volume;
+  const { attachment, replicas, snapshots, lastBackup, standby } = volume;
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd], ['vhost-user', attachment?.vhostUser],
     ['Access', attachment?.requested?.isReadOnly && 'read-only'],
@@ -138,6 +140,7 @@ function details(volume, findings) {
     ['Scrub', volume.scrubSeconds && `every ${duration(volume.scrubSeconds)}`],
     ['Request limit', volume.limitIops && `${volume.limitIops.toLocaleString('en')}/s`],
     ['Bandwidth limit', volume.limitBytesPerSecond && `${bytes(volume.limitBytesPerSecond)}/s`],
+    ['Follows', standby && `cluster ${standby.sourceCluster}, every ${duration(standby.everySeconds)}`],
     ['Snapshots', snapshots && `${snapshots.count}, which take ${bytes(snapshots.ownBytes)}`],
     ['Last backup', lastBackup && [
       lastBackup.dataBytes !== undefined && bytes(lastBackup.dataBytes), `in ${lastBackup.repository}`,

@@ -1,9 +1,8 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
 
-namespace Ublk.Cli.Snapshot;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>
 /// A snapshot, or a temporary cut of a volume, read through the admin API of a local or remote daemon. It
@@ -21,9 +20,11 @@ internal sealed class SnapshotReading : IFrozenImage
     private readonly TimeProvider _time;
     private readonly CancellationTokenSource _closing = new();
     private readonly Task _renewing;
+    private volatile bool _hasLapsed;
     private int _disposals;
 
-    private SnapshotReading(AdminClient cluster, ReadingView view, TimeProvider time)
+    /// <summary>Takes over a reading that has just been opened.</summary>
+    public SnapshotReading(AdminClient cluster, ReadingView view, TimeProvider time)
     {
         (_cluster, View, _time) = (cluster, view, time);
         Mark = SnapshotRules.Mark(view.Mark);
@@ -32,6 +33,9 @@ internal sealed class SnapshotReading : IFrozenImage
 
     /// <summary>What is read, from where, and of which time.</summary>
     public ReadingView View { get; }
+
+    /// <summary>Whether no renewal has succeeded for as long as the lease lasts.</summary>
+    public bool HasLapsed => _hasLapsed;
 
     public long SizeBytes => View.SizeBytes;
 
@@ -88,12 +92,14 @@ internal sealed class SnapshotReading : IFrozenImage
     {
         TimeSpan period = TimeSpan.FromSeconds(Math.Max(1, View.LeaseSeconds)) / RenewalsPerLease;
         using var timer = new PeriodicTimer(period, _time);
-        while (await timer.WaitForNextTickAsync(closing))
+        for (long renewedAt = _time.GetTimestamp(); await timer.WaitForNextTickAsync(closing);)
         {
             using var limit = new CancellationTokenSource(2 * period, _time);
             using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, closing);
-            await _cluster.CallAsync(DataApi.RenewReading.For(View.Id), both.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Task renewal = _cluster.CallAsync(DataApi.RenewReading.For(View.Id), both.Token);
+            await renewal.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            renewedAt = renewal.IsCompletedSuccessfully ? _time.GetTimestamp() : renewedAt;
+            _hasLapsed = _time.GetElapsedTime(renewedAt) >= RenewalsPerLease * period;
         }
     }
 

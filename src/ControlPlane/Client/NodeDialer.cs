@@ -5,11 +5,11 @@ using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
-using Ublk.Node.Admin;
 using Ublk.Wire.Security;
 
-namespace Ublk.Cli.Access;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>
 /// Opens TLS connections to the nodes of an access file's cluster. If the cluster has replaced its authority
@@ -113,7 +113,7 @@ internal sealed class NodeDialer : IDisposable
         };
         try
         {
-            var uri = new Uri($"http://{ClusterAuthority.SharedName}{RemoteGate.AuthoritiesPath}");
+            var uri = new Uri($"http://{ClusterAuthority.SharedName}{AdminMedia.AuthoritiesPath}");
             string line = await http.GetStringAsync(uri, cancellationToken);
             X509Certificate2[] known = _authorities;
             X509Certificate2Collection heard =

@@ -1,7 +1,6 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Client;
 
-namespace Ublk.Cli.Access;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>
 /// The way to a remote cluster: to the first of its nodes that completes a handshake. A command stays with

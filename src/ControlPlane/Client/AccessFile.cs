@@ -8,7 +8,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 
-namespace Ublk.Cli.Access;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>All that a remote client needs, as one JSON file. It holds a private key.</summary>
 internal sealed record AccessFile
@@ -124,12 +124,4 @@ internal sealed record AccessFile
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull, RespectNullableAnnotations = true,
     AllowTrailingCommas = true, ReadCommentHandling = JsonCommentHandling.Skip)]
 [JsonSerializable(typeof(AccessFile))]
-[JsonSerializable(typeof(ImportedAccess))]
 internal sealed partial class AccessJson : JsonSerializerContext;
-
-/// <summary>What is reported of an access file that was stored; never its key.</summary>
-/// <param name="Path">Where it is.</param>
-/// <param name="Addresses">The nodes.</param>
-/// <param name="Changed">False if the file was like that already.</param>
-internal sealed record ImportedAccess(
-    string Path, string Name, string Role, IReadOnlyList<string> Addresses, bool Changed);

@@ -1,0 +1,50 @@
+using Ublk.Cli.Standby;
+using Ublk.ControlPlane.Contracts;
+using Key = Ublk.Cli.Apply.VolumeKeys;
+
+namespace Ublk.Cli.Apply;
+
+/// <content>Standbys. A file never makes one of a volume that exists, which may have been promoted.</content>
+internal sealed partial class ApplyPlanner
+{
+    private void PlanStandby(StandbyRequest wanted)
+    {
+        string group = string.Join(',', wanted.Volumes);
+        if (_found is null)
+        {
+            Refuse(Key.Standby, wanted.Access is { } from
+                ? StandbyFields.ProblemOf(() => StandbyOptions.AccessOf(from))
+                : $"it does not exist; to create it, add '{StandbyOptions.From}'");
+            Add(StepKind.CreateStandby, $"create standby {group}, which follows {wanted.Access}");
+        }
+        else if (_found.Standby is not { } standby)
+        {
+            _notes.Add($"volume {_found.Name} is no standby, and stays as it is; to let it follow again, " +
+                "see 'qublk standby create --help'");
+        }
+        else
+        {
+            Refuse(Key.Standby, Difference.Among(
+                ("the group", StandbyTables.NameOf(standby), group),
+                (Key.Source, string.Join(',', standby.Sources),
+                    wanted.Sources is { } sources ? string.Join(',', sources) : null))
+                .Select(one => $"{one}, and cannot be changed").FirstOrDefault());
+            if (string.Join(", ", StandbyOptions.DifferencesOf(wanted, standby)
+                .Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")) is { Length: > 0 } changes)
+            {
+                Add(StepKind.SetStandby, $"change {changes}");
+            }
+
+            PlanChanges(_found);
+        }
+    }
+
+    private void PlanDeletion(StandbyView standby)
+    {
+        Refuse(Key.State, standby.Volumes.Count == 1 ? null
+            : $"it is one of the standby {StandbyTables.NameOf(standby)}; to delete all of them: " +
+                $"qublk standby delete {_wanted.Name}");
+        Add(StepKind.Delete, "delete this standby, with all of its points" +
+            (standby.Diverged is { } kept ? $" and snapshot {kept}, which its source does not have" : ""));
+    }
+}

@@ -1,0 +1,113 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Control;
+
+/// <summary>What a volume has received in one round.</summary>
+/// <param name="OwnMark">The moment after the last write, in the volume's history.</param>
+/// <param name="IsChanged">Whether it may differ from the point before.</param>
+internal sealed record PullResult(string OwnMark, bool IsChanged, long ReceivedBytes);
+
+/// <summary>The two clusters, as one round uses them. A call that fails throws.</summary>
+internal interface IStandbySites
+{
+    /// <summary>This cluster's metadata, with all that the round has changed.</summary>
+    ClusterState State { get; }
+
+    long NowMs { get; }
+
+    /// <summary>Returns the revision after a command.</summary>
+    Task<ulong> ExecuteAsync(ClusterCommand command);
+
+    Task TakePointAsync(IReadOnlyList<VolumeRecord> volumes, string name);
+
+    /// <summary>Deletes a snapshot, unless it is in use.</summary>
+    Task ExpireAsync(VolumeRecord volume, string name);
+
+    Task DemoteSourcesAsync();
+
+    /// <summary>Cuts the sources at one moment, and keeps the cuts while they are used.</summary>
+    Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use);
+
+    /// <summary>Makes a volume as large as a cut, and gives it those bytes, durably.</summary>
+    /// <param name="round">The standby's version; nothing is written once it has another.</param>
+    Task<PullResult> PullAsync(VolumeRecord volume, ReadingView cut, ulong round);
+}
+
+/// <summary>
+/// One round of a standby. It may end at any step, or run beside a later one: each command names the version
+/// that the one before has left, and the next round begins with what the metadata says.
+/// </summary>
+internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
+{
+    /// <summary>The standby's version, as this round has left it.</summary>
+    public ulong Version { get; private set; } = standby.Version;
+
+    public async Task RunAsync()
+    {
+        await KeepPointAsync();
+        await (standby.IsSwitching ? sites.DemoteSourcesAsync() : Task.CompletedTask);
+
+        // Before the cut is asked for, so that the age is never too low, and no two clocks are compared.
+        long atMs = sites.NowMs;
+        await sites.WithCutsAsync(cuts => ReceiveAsync(cuts, atMs));
+        await (standby.IsSwitching ? Task.CompletedTask : KeepPointAsync());
+    }
+
+    private async Task ReceiveAsync(IReadOnlyList<ReadingView> cuts, long atMs)
+    {
+        if (!cuts.Select(cut => $"{SnapshotRules.Mark(cut.Mark).Volume}")
+            .SequenceEqual(standby.Members.Select(member => member.Source), StringComparer.Ordinal))
+        {
+            throw new CommandException(ExitCode.Failure, "the source has cut the wrong volumes");
+        }
+
+        Version = await sites.ExecuteAsync(new BeginRound(standby.Id, Version));
+        List<PullResult> results = [];
+        foreach ((VolumeRecord volume, ReadingView cut) in Volumes().Zip(cuts))
+        {
+            results.Add(await sites.PullAsync(volume, cut, Version));
+        }
+
+        string name = standby.Point is { } former && !results.Exists(one => one.IsChanged) ? former.Name
+            : StandbyRules.PointName(atMs, Volumes(), standby.Point?.Name);
+        Version = await sites.ExecuteAsync(new EndRound(
+            standby.Id, Version, new StandbyPoint(name, atMs, results.Sum(one => one.ReceivedBytes)),
+            [.. results.Zip(cuts, (result, cut) => new CommonPoint(atMs, result.OwnMark, cut.Mark))]));
+        if (standby.IsSwitching)
+        {
+            _ = await sites.ExecuteAsync(new PromoteStandby(standby.Id, Version, []));
+        }
+    }
+
+    // Old points go first, because a new one may need their room.
+    private async Task KeepPointAsync()
+    {
+        await ExpireAsync();
+        if (Current(out _) is { IsReceiving: false, Point.Name: var name } &&
+            Array.FindAll(Volumes(), volume => volume.Snapshot(name) is null) is [_, ..] bare)
+        {
+            await sites.TakePointAsync(bare, name);
+            await ExpireAsync();
+        }
+    }
+
+    private async Task ExpireAsync()
+    {
+        StandbyRecord now = Current(out ClusterState state);
+        foreach (VolumeRecord volume in now.VolumesIn(state))
+        {
+            foreach (SnapshotRecord point in now.Expired(volume, state))
+            {
+                await sites.ExpireAsync(volume, point.Name);
+            }
+        }
+    }
+
+    private VolumeRecord[] Volumes() => Current(out ClusterState state).VolumesIn(state);
+
+    private StandbyRecord Current(out ClusterState state) =>
+        (state = sites.State).StandbyOf(standby.Members[0].Volume) is { } now && now.Version == Version ? now
+        : throw new CommandException(ExitCode.Busy, "the standby has changed meanwhile");
+}

@@ -1,0 +1,61 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.ControlPlane.Explain;
+
+/// <summary>How old a standby's data is, and why.</summary>
+internal static class StandbyCauses
+{
+    /// <summary>The causes, most severe first.</summary>
+    public static IReadOnlyList<Cause> All { get; } = [Age, Diverged, Demoted];
+
+    private static IEnumerable<Finding> Age(VolumeSituation s)
+    {
+        if (s.Facts.View.Standby is not { } standby)
+        {
+            yield break;
+        }
+
+        string has = standby.AgeSeconds is { } age
+            ? $"has the data of {standby.PointAt:u}, which is {Durations.Format((long)age)} old"
+            : "has no whole point in time";
+        string why = standby.Problem is { } problem
+            ? $"Its last round failed{Phrase.InParentheses(problem)}, and is tried again."
+            : standby.Point is null ? "It is receiving all data of its source."
+            : "Its rounds take longer than that, or this cluster's metadata has no leader.";
+        string every = $"every {Durations.Format(standby.EverySeconds)}";
+        yield return standby.IsBehind
+            ? Findings.Of(FindingCode.StandbyBehind, Severity.Warning,
+                $"standby {s.Volume} {has}, but should follow its source {every}. {why}",
+                OperatorCommand.ListStandbys)
+            : standby.Problem is not null
+            ? Findings.Of(FindingCode.StandbyFailed, Severity.Warning,
+                $"standby {s.Volume} {has}. {why}", OperatorCommand.ListStandbys)
+            : Findings.Of(FindingCode.Standby, Severity.Ok,
+                $"standby {s.Volume} {has}. It follows its source {every}, and cannot be attached before " +
+                "it is promoted.", null);
+    }
+
+    private static IEnumerable<Finding> Diverged(VolumeSituation s)
+    {
+        if (s.Facts.View.Standby?.Diverged is { } name)
+        {
+            yield return Findings.Of(FindingCode.StandbyDiverged, Severity.Note,
+                $"snapshot {name} keeps what standby {s.Volume} had before it began to follow, with " +
+                "writes that its source may lack. Delete it when you have saved what you need.",
+                OperatorCommand.ListSnapshots(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> Demoted(VolumeSituation s)
+    {
+        if (s.Facts.View.IsDemoted == true)
+        {
+            yield return Findings.Of(FindingCode.Demoted, Severity.Warning,
+                $"volume {s.Volume} is read-only, because its standby in another cluster was to take its " +
+                $"place. To follow that one, use 'qublk standby create {s.Volume} --from ACCESS'. If it " +
+                $"was not promoted, 'qublk standby promote {s.Volume} --force' makes this one writable " +
+                "again.", null);
+        }
+    }
+}

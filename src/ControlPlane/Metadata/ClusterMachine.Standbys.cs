@@ -1,0 +1,151 @@
+using Ublk.Common;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <content>Commands for standbys, and for the volumes that they follow.</content>
+internal static partial class ClusterMachine
+{
+    private static Change ApplyToStandby(ClusterState state, ClusterCommand command) => command switch
+    {
+        BeginStandby begin => Apply(state, begin),
+        ChangeStandby standby => Apply(state, standby),
+        BeginRound begin => Apply(state, begin),
+        EndRound end => Apply(state, end),
+        PromoteStandby promote => Apply(state, promote),
+        AbandonStandby abandon => Apply(state, abandon),
+        DemoteVolumes demote => Apply(state, demote),
+        _ => Change.Not(CommandStatus.Invalid, "an unknown command"),
+    };
+
+    private static Change Apply(ClusterState state, BeginStandby begin)
+    {
+        if (begin.Standby is not { Members.Count: > 0, Access: not null, SourceCluster: not null } standby ||
+            !ClusterRules.IsId(standby.Id) || begin.Common?.Count != standby.Members.Count ||
+            standby.Members.Any(member => member is not { Source: not null, SourceName: not null }) ||
+            StandbyRules.ProblemOf(standby.Policy) is not null)
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid standby");
+        }
+
+        return state.Standbys.Any(one => one.Id == standby.Id) ? Change.Nothing
+            : WithMembers(
+                state, former: null, standby,
+                (volume, _) => volume.Attachment is { IsTemporary: false } ? StillAttached(volume)
+                    : volume is { Standing: VolumeStanding.Ready } and
+                        ({ Role: SiteRole.Demoted } or { Filling: StandbyRules.Filling }) ? null
+                    : Change.Not(CommandStatus.Refused, $"volume {volume.Name} has changed meanwhile"),
+                (volume, index) =>
+                    volume with { Role = SiteRole.Standby, Filling = null, Common = begin.Common[index] });
+    }
+
+    private static Change Apply(ClusterState state, ChangeStandby change) =>
+        Find(state, change.Standby, change.Version, out StandbyRecord standby) ??
+        (StandbyRules.ProblemOf(change.Policy ?? standby.Policy) is { } problem
+            ? Change.Not(CommandStatus.Invalid, problem)
+        : change.Switches && standby.Point is null ? NoPoint(state, standby)
+        : Change.To(WithStandby(state, standby, standby with
+        {
+            Policy = change.Policy ?? standby.Policy,
+            Access = change.Access ?? standby.Access,
+            IsSwitching = change.Problem is null && (change.Switches || standby.IsSwitching),
+            Problem = change.Problem is { } text ? ScheduleRules.Fitted(text) : standby.Problem,
+        })));
+
+    // A round that has broken is finished whatever has become of the point: nothing else makes a new one.
+    private static Change Apply(ClusterState state, BeginRound begin) =>
+        Find(state, begin.Standby, begin.Version, out StandbyRecord standby) ??
+        (standby is { IsReceiving: false, Point: { } point } && standby.VolumesIn(state).FirstOrDefault(
+            volume => volume.Snapshot(point.Name)?.IsSafe(state, volume) != true) is { } bare
+            ? Change.Not(CommandStatus.Refused,
+                $"snapshot {bare.Name}@{point.Name} has too few copies to stand in while the volume " +
+                $"changes; see 'qublk snapshot list {bare.Name}'")
+            : Change.To(WithStandby(state, standby, standby with { IsReceiving = true })));
+
+    private static Change Apply(ClusterState state, EndRound end) =>
+        Find(state, end.Standby, end.Version, out StandbyRecord standby) ??
+        (!standby.IsReceiving || ClusterRules.ProblemOfName(end.Point?.Name) is not null ||
+            end.Common?.Count != standby.Members.Count ? Change.Not(CommandStatus.Invalid, "invalid point")
+        : WithMembers(
+            state, standby, standby with { IsReceiving = false, Point = end.Point, Problem = null },
+            (_, _) => null, (volume, index) => volume with { Common = end.Common[index] }));
+
+    private static Change Apply(ClusterState state, PromoteStandby promote)
+    {
+        if (Find(state, promote.Standby, promote.Version, out StandbyRecord standby) is { } refusal)
+        {
+            return refusal;
+        }
+
+        IReadOnlyList<RestoreRecord> rollbacks = promote.Rollbacks ?? [];
+        return standby.Point is null || (standby.IsReceiving && rollbacks.Count == 0)
+            ? NoPoint(state, standby)
+            : WithMembers(
+                state, standby, next: null,
+                (_, index) => rollbacks.Count == 0 ? null
+                    : RefusalOf(state, rollbacks.ElementAtOrDefault(index)),
+                (volume, index) =>
+                    volume with { Role = SiteRole.Primary, Restore = rollbacks.ElementAtOrDefault(index) });
+    }
+
+    private static Change Apply(ClusterState state, AbandonStandby abandon) =>
+        Find(state, abandon.Standby, abandon.Version, out StandbyRecord standby) ?? WithMembers(
+            state, standby, next: null,
+            (volume, _) => volume.Policies.IsProtected
+                ? Change.Not(CommandStatus.Refused, PolicyRules.Protected(volume.Name), Reasons.Protected)
+                : RefusalToLose(state, source => source.Volume == volume.Id),
+            (volume, _) =>
+                volume with { Role = SiteRole.Primary, Filling = StandbyRules.Filling, Common = null });
+
+    private static Change Apply(ClusterState state, DemoteVolumes demote) =>
+        ApplyAll(state, demote.Volumes, (now, id) => FindById(now, id, out VolumeRecord volume) ??
+            (volume.Unavailability is { } why ? Change.Not(CommandStatus.Refused, why)
+            : demote.IsDemoted && volume.Attachment is { IsTemporary: false, IsReadOnly: false }
+                ? StillAttached(volume)
+            : To(now, volume with { Role = demote.IsDemoted ? SiteRole.Demoted : SiteRole.Primary })));
+
+    private static Change? RefusalToLosePoint(ClusterState state, VolumeRecord volume, SnapshotKey key) =>
+        state.StandbyOf(volume.Id)?.Point is { } point &&
+        volume.Readable(point.Name, state)?.Id == key.Snapshot
+        ? Change.Not(CommandStatus.Refused,
+            $"snapshot {volume.Name}@{point.Name} is the newest point of a standby, and stays until that " +
+            "has a newer one")
+        : null;
+
+    private static Change NoPoint(ClusterState state, StandbyRecord standby) => Change.Not(
+        CommandStatus.Refused,
+        $"standby {standby.VolumesIn(state)[0].Name} has no whole point in time; see 'qublk volume explain " +
+        $"{standby.VolumesIn(state)[0].Name}'");
+
+    // Changes all of a standby's volumes and its record, or nothing.
+    private static Change WithMembers(
+        ClusterState state, StandbyRecord? former, StandbyRecord? next,
+        Func<VolumeRecord, int, Change?> refusalOf, Func<VolumeRecord, int, VolumeRecord> change)
+    {
+        foreach ((int index, StandbyMember member) in (former ?? next)!.Members.Index())
+        {
+            if ((FindById(state, member.Volume, out VolumeRecord volume) ?? refusalOf(volume, index))
+                is { } refusal)
+            {
+                return refusal;
+            }
+
+            state = To(state, change(volume, index)).State!;
+        }
+
+        return Change.To(WithStandby(state, former, next));
+    }
+
+    private static ClusterState WithStandby(ClusterState state, StandbyRecord? former, StandbyRecord? next) =>
+        state with
+        {
+            RecordedStandbys = [.. state.Standbys.Where(one => one != former)
+                .Concat(next is null ? [] : [next with { Version = state.Revision + 1 }])],
+        };
+
+    private static Change? Find(ClusterState state, string id, ulong version, out StandbyRecord standby)
+    {
+        standby = state.Standbys.FirstOrDefault(one => one.Id == id)!;
+        return standby?.Version == version ? null
+            : Change.Not(CommandStatus.Conflict, "the standby has changed meanwhile");
+    }
+}

@@ -1,0 +1,96 @@
+using Ublk.Common;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <summary>What a standby has, when its rounds are due, and which points it keeps.</summary>
+internal static class StandbyRules
+{
+    /// <summary>The <see cref="VolumeRecord.Filling"/> of a volume before and after its standby.</summary>
+    public const string Filling = "a standby's source";
+
+    private const string PointPrefix = "point";
+    private const int MostKept = 200;
+    private const long MostSeconds = 7 * 86_400, LeastBytesPerSecond = 64 << 10;
+
+    // A round takes some seconds, however short the interval is.
+    private const long LeastBehindSeconds = 30;
+
+    /// <summary>The standby of the volume with an ID; null if it has none.</summary>
+    public static StandbyRecord? StandbyOf(this ClusterState state, string? volume) =>
+        state.Standbys.FirstOrDefault(one => one.Members.Any(member => member.Volume == volume));
+
+    public static VolumeRecord[] VolumesIn(this StandbyRecord standby, ClusterState state) =>
+        [.. standby.Members.Select(member => state.VolumeWithId(member.Volume)!)];
+
+    /// <summary>For each member, the snapshot of its newest point; null if that has no copy.</summary>
+    public static SnapshotRecord?[] SnapshotsIn(this StandbyRecord standby, ClusterState state) =>
+        [.. standby.VolumesIn(state).Select(volume => volume.Readable(standby.Point?.Name, state))];
+
+    /// <summary>The snapshot with a name; null if there is none, or it has no copy.</summary>
+    public static SnapshotRecord? Readable(this VolumeRecord volume, string? name, ClusterState state) =>
+        volume.Snapshot(name ?? "") is { } snapshot && snapshot.CopiesIn(state).Any() ? snapshot : null;
+
+    /// <summary>The point that a promotion would give; null if there is none.</summary>
+    public static StandbyPoint? WholePointIn(this StandbyRecord standby, ClusterState state) =>
+        standby.IsReceiving && standby.SnapshotsIn(state).Contains(null) ? null : standby.Point;
+
+    /// <summary>The command that promotes it without its source.</summary>
+    /// <remarks>
+    /// It rolls back even between rounds, because recovered metadata may have forgotten one that began.
+    /// </remarks>
+    public static PromoteStandby Promotion(this StandbyRecord standby, ClusterState state) => new(
+        standby.Id, standby.Version, standby.SnapshotsIn(state) is var kept && kept.Contains(null) ? []
+            : [.. standby.VolumesIn(state).Zip(kept, (volume, snapshot) => new RestoreRecord(
+                HexIds.NextText(), new(volume.Id, snapshot!.Id), $"{volume.Name}@{snapshot.Name}"))]);
+
+    /// <summary>Whether a round is due. A point from the future shows that the clock was set back.</summary>
+    public static bool IsDue(this StandbyRecord standby, ClusterState state, long nowMs) =>
+        standby is not { IsSwitching: false, IsReceiving: false, Problem: null, Point: { } point } ||
+        standby.VolumesIn(state).Any(volume => volume.Snapshot(point.Name) is null) ||
+        Math.Abs(nowMs - point.AtMs) >= standby.Policy.EverySeconds * 1000;
+
+    /// <summary>Whether a point of some age, or none, is older than the interval allows.</summary>
+    public static bool IsBehind(this StandbyPolicy policy, double? ageSeconds) =>
+        !(ageSeconds <= Math.Max(2 * policy.EverySeconds, LeastBehindSeconds));
+
+    /// <summary>A name for a point that no snapshot of the volumes has.</summary>
+    public static string PointName(long atMs, IReadOnlyList<VolumeRecord> volumes, string? former = null) =>
+        SnapshotRecord.FreeName(
+            PointPrefix, DateTimeOffset.FromUnixTimeMilliseconds(atMs),
+            name => name == former || volumes.Any(volume => volume.Snapshot(name) is not null));
+
+    /// <summary>The points of one volume that are no longer kept, or are lost.</summary>
+    public static IEnumerable<SnapshotRecord> Expired(
+        this StandbyRecord standby, VolumeRecord volume, ClusterState state)
+    {
+        SnapshotRecord[] points = [.. volume.Snapshots.Where(
+            one => one.IsScheduled && one.Name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal))];
+
+        // By the name, which has the same time in all volumes of a group.
+        int hourLength = PointPrefix.Length + "-yyyyMMdd-HH".Length;
+        IEnumerable<SnapshotRecord> hourly =
+            points.DistinctBy(one => string.Concat(one.Name.Take(hourLength)), StringComparer.Ordinal);
+        return points.Except(points.TakeLast(standby.Policy.Keep))
+            .Except(hourly.TakeLast(standby.Policy.KeepHourly))
+            .Where(one => one.Name != standby.Point?.Name)
+            .Union(points.Where(one => !one.CopiesIn(state).Any()));
+    }
+
+    public static string? ProblemOf(StandbyPolicy? policy) => policy switch
+    {
+        null => "the standby has no settings",
+        { EverySeconds: < 1 or > MostSeconds } => "every: use 1 s to 7 days",
+        { Keep: < 1 or > MostKept } => $"keep: use 1 to {MostKept}",
+        { KeepHourly: < 0 or > MostKept } => $"keep-hourly: use 0 to {MostKept}",
+        { BytesPerSecond: not 0 and < LeastBytesPerSecond } =>
+            $"limit-bandwidth: use at least {Sizes.Format(LeastBytesPerSecond)}, or none",
+        _ => null,
+    };
+
+    public static string Following(string volume) =>
+        $"volume {volume} is a standby of another cluster's volume; see 'qublk standby list'";
+
+    public static string Demoted(string volume) =>
+        $"volume {volume} is read-only, because its standby in another cluster was to take its place; " +
+        $"see 'qublk volume explain {volume}'";
+}

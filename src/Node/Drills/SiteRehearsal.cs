@@ -1,0 +1,124 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Drills.Reports;
+using Ublk.Node.Operations;
+using Ublk.Node.Standbys;
+
+namespace Ublk.Node.Drills;
+
+/// <summary>Serves clones of a standby's newest point, for the check that the client runs.</summary>
+/// <param name="abort">Why the drill is aborted; null while it is not.</param>
+internal sealed class SiteRehearsal(
+    DrillContext services, PeerDrillRequest request, Func<string?> abort, CancellationToken ending)
+{
+    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(50);
+
+    // For the snapshots of a point that has just arrived, and for the client's report of its own time limit.
+    private static readonly TimeSpan s_grace = TimeSpan.FromSeconds(30);
+
+    private readonly ClusterAccess _cluster = services.Cluster;
+    private readonly string _prefix = $"drill-{request.Drill}-";
+    private ServedPoint? _served;
+
+    private ClusterState State => _cluster.Metadata.State;
+
+    /// <param name="offer">Tells the client where the clones are.</param>
+    /// <param name="check">Completes with the client's result.</param>
+    public async Task<RehearsalResult> RunAsync(Func<string[], Task> offer, Task<ProbeResult> check)
+    {
+        RehearsalResult result;
+        try
+        {
+            result = await CheckAsync(offer, check);
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null && !ending.IsCancellationRequested)
+        {
+            result = abort() is { } why ? new(Verdict.Inconclusive, $"the drill was aborted: {why}")
+                : new(_served is null ? Verdict.Fail : Verdict.Inconclusive, failure.Message);
+        }
+
+        return result with
+        {
+            Point = _served,
+            Text = result.Text + (await DrillContext.ProblemOfAsync(RemoveAsync()) is { } left
+                ? $"; delete the volumes whose names begin with {_prefix}, which are left: {left}" : ""),
+        };
+    }
+
+    private async Task<RehearsalResult> CheckAsync(Func<string[], Task> offer, Task<ProbeResult> check)
+    {
+        (ClusterState state, StandbyRecord standby) = await PointAsync();
+        long start = services.Time.GetTimestamp();
+        StandbyView view = StandbyView.Of(standby, state, services.Time.GetUtcNow());
+        List<string> places = [];
+        foreach (VolumeRecord volume in standby.VolumesIn(state))
+        {
+            places.Add(await ServeAsync(volume, view.Point!, $"{_prefix}{places.Count + 1}"));
+        }
+
+        _served = new ServedPoint(
+            [.. view.Volumes.Select(volume => $"{volume}@{view.Point}")], view.PointAt!.Value,
+            view.AgeSeconds!.Value, Math.Round(services.Time.GetElapsedTime(start).TotalSeconds, 3));
+        await offer([.. places]);
+        await UntilAsync(
+            () => check.IsCompleted, TimeSpan.FromSeconds(request.Request.Seconds) + s_grace,
+            "the command that runs the check has not reported its result");
+        return (await check).Problem is { } problem ? new(Verdict.Fail, $"the check failed: {problem}")
+            : view.IsBehind ? new(Verdict.Fail,
+                $"the check passed, but the data is {Durations.Format((long)view.AgeSeconds)} old, " +
+                $"although the standby should follow every {Durations.Format(view.EverySeconds)}")
+            : new(Verdict.Pass, "the check ended with exit code 0");
+    }
+
+    private async Task<(ClusterState, StandbyRecord)> PointAsync()
+    {
+        (ClusterState state, string name) = (State, request.Request.Volume!);
+        await UntilAsync(
+            () => !StandbyService.StandbyIn(state = State, name).SnapshotsIn(state).Contains(null), s_grace,
+            $"the newest point has no snapshot; see 'qublk volume explain {name}'");
+        return (state, StandbyService.StandbyIn(state, name));
+    }
+
+    private async Task<string> ServeAsync(VolumeRecord volume, string point, string clone)
+    {
+        _ = await services.Operations.Volumes.CreateVolumeAsync(
+            new VolumeRequest
+            {
+                Name = clone, From = $"{volume.Name}@{point}", SizeBytes = volume.Configuration.SizeBytes,
+                BlockBytes = volume.BlockBytes, Replicas = volume.WholeGroup.Replicas.Count,
+                Class = volume.Policies.Class, AllowsDegraded = true,
+            },
+            ending);
+        await UntilAsync(() => State.Volume(clone)?.Restore is not { Problem: null }, TimeSpan.MaxValue, "");
+        bool isDevice = _cluster.Node.Volumes.HasDevices;
+        await _cluster.AttachAsync(
+            State.Node(services.Self)!,
+            new PeerAttachRequest { Volume = clone, IsDevice = isDevice, Nbd = isDevice ? null : "" },
+            ending);
+        AttachmentView? served = (await _cluster.ChangedVolumeAsync(clone, ending)).Attachment;
+        return served?.Device ?? served?.Nbd ??
+            throw new CommandException(ExitCode.Failure, $"the clone of volume {volume.Name} is not served");
+    }
+
+    private async Task UntilAsync(Func<bool> isSo, TimeSpan limit, string late)
+    {
+        for (long start = services.Time.GetTimestamp(); abort() is not null || !isSo();)
+        {
+            await (abort() is null && services.Time.GetElapsedTime(start) < limit
+                ? Task.Delay(s_tick, services.Time, ending)
+                : throw new CommandException(ExitCode.TimedOut, late));
+        }
+    }
+
+    private async Task RemoveAsync()
+    {
+        foreach (VolumeRecord clone in (await _cluster.Metadata.ReadAsync(ending)).Volumes
+            .Where(volume => volume.Name.StartsWith(_prefix, StringComparison.Ordinal)))
+        {
+            await (clone.Attachment is { } attachment
+                ? _cluster.DetachAsync(clone.Name, attachment, isForced: true, ending) : Task.CompletedTask);
+            await services.Operations.Volumes.DeleteVolumeAsync(clone, ending);
+        }
+    }
+}

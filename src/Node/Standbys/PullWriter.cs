@@ -1,0 +1,118 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json.Serialization;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Node.Standbys;
+
+/// <summary>A request to give a standby's volume the bytes of a cut.</summary>
+/// <param name="Round">The standby's version.</param>
+/// <param name="Access">Its access file, which only voters have.</param>
+internal sealed record PeerPullRequest(VolumeName Volume, ulong Round, string Access, ReadingView Cut);
+
+/// <param name="Result">Null while it is under way.</param>
+internal sealed record PullProgress(PullResult? Result);
+
+/// <summary>Writes to the standbys that are attached to this node, when the leader asks.</summary>
+internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, CancellationToken ending)
+{
+    private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(1);
+
+    private readonly ConditionalWeakTable<ServedVolume, Run> _runs = [];
+    private readonly Lock _lock = new();
+
+    /// <summary>Begins a pull, or waits a little for it.</summary>
+    public static Rpc<PeerPullRequest, PullProgress> Pull { get; } =
+        new("v1/standbys/pull", PullJson.Default.PeerPullRequest, PullJson.Default.PullProgress);
+
+    public void Map(RpcRoutes routes) => routes.Map(Pull, ContinueAsync);
+
+    private static bool IsWanted(PeerPullRequest request, ClusterState state) =>
+        state.StandbyOf(request.Volume.Id) is { IsReceiving: true } now && now.Version == request.Round;
+
+    private async Task<PullProgress> ContinueAsync(PeerPullRequest request, CancellationToken ended)
+    {
+        ServedVolume served = cluster.Node.Volumes.Required(request.Volume.Name, request.Volume.Id);
+        Run? run;
+        lock (_lock)
+        {
+            if (!_runs.TryGetValue(served, out run) || run.Round < request.Round)
+            {
+                _runs.AddOrUpdate(served, run = new Run(request.Round, Task.Run(
+                    () => served.OwnWrites.RunAsync(() => RunAsync(served, request)), ending)));
+            }
+        }
+
+        await ((Task)run.Work).WaitAsync(s_answerLimit, time, ended)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return run.Round != request.Round ? throw Replaced()
+            : new PullProgress(run.Work.IsCompleted ? await run.Work : null);
+    }
+
+    private static CommandException Replaced() => new(ExitCode.Busy, "the standby has changed meanwhile");
+
+    // A dead link must not keep a promotion waiting, so the end of the round ends all requests.
+    private async Task<PullResult> RunAsync(ServedVolume served, PeerPullRequest request)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync(ending);
+        using var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
+        Task<PullResult> pulling = IsWanted(request, state) ? PullAsync(served, request, state, over.Token)
+            : throw Replaced();
+        while (!pulling.IsCompleted && IsWanted(request, state) && !ending.IsCancellationRequested)
+        {
+            _ = await Task.WhenAny(pulling, cluster.Metadata.ChangedAsync(state.Revision, over.Token));
+            state = cluster.Metadata.State;
+        }
+
+        await over.CancelAsync();
+        await ((Task)pulling).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return pulling.IsCanceled ? throw Replaced() : await pulling;
+    }
+
+    private async Task<PullResult> PullAsync(
+        ServedVolume served, PeerPullRequest request, ClusterState state, CancellationToken ended)
+    {
+        VolumeRecord volume = state.VolumeWithId(served.Id)!;
+        long rate = state.StandbyOf(volume.Id)!.Policy.BytesPerSecond;
+        var limit = new BandwidthLimit(rate, time);
+        using var source = new SourceCluster(request.Access, time);
+        using var target = new RestoredVolume(cluster, served, volume, now => IsWanted(request, now));
+
+        // Eight replies a second keep a low limit even.
+        long pieces = Math.Clamp(
+            rate == 0 ? long.MaxValue : rate / 8 / DeltaCopy.CoarseBytes, 1,
+            BlocksRequest.MaxBytes / DeltaCopy.CoarseBytes);
+        var copy = new DeltaCopy(
+            new DistantCut(source, request.Cut, limit), target, (int)pieces * DeltaCopy.CoarseBytes);
+        await copy.RunAsync(
+            await copy.RangesAsync(
+                volume.Common?.OtherMark, (await PresentAsync()).Changed,
+                async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))[0],
+                ended),
+            ended);
+        (ChangeMark mark, IReadOnlyList<ByteRange>? changed) = await PresentAsync();
+        return new PullResult($"{mark}", changed is not [], limit.ReceivedBytes);
+
+        // A replica that was added after the common point cannot tell what has changed since.
+        async Task<(ChangeMark Mark, IReadOnlyList<ByteRange>? Changed)> PresentAsync() =>
+            (await target.AskPresentAsync(
+                async present => (present.Mark, Changed: volume.Common is not { } common ? null
+                    : await present.ChangedAsync(SnapshotRules.Mark(common.OwnMark), ended)),
+                ended)).MinBy(one => one.Changed?.Sum(range => range.LengthBytes) ?? long.MaxValue);
+    }
+
+    private sealed record Run(ulong Round, Task<PullResult> Work);
+}
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull, UseStringEnumConverter = true)]
+[JsonSerializable(typeof(PeerPullRequest))]
+[JsonSerializable(typeof(PullProgress))]
+internal sealed partial class PullJson : JsonSerializerContext;

@@ -1,0 +1,51 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Node.Standbys;
+
+/// <summary>The cluster that a standby follows. Its errors say that they come from there.</summary>
+internal sealed class SourceCluster : IDisposable
+{
+    // For a daemon that hangs. A cut may take a quarter of it, and the blocks in flight all on a slow link.
+    private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(2);
+
+    private readonly TimeProvider _time;
+
+    /// <param name="access">The text of an access file.</param>
+    /// <exception cref="CommandException">It is not usable.</exception>
+    public SourceCluster(string access, TimeProvider time)
+    {
+        (File, _time) = (AccessFile.Parse(access, "the standby's access"), time);
+        Client = new AdminClient(new ClusterLink(File, time));
+    }
+
+    public AccessFile File { get; }
+
+    public AdminClient Client { get; }
+
+    public Task<TReply> CallAsync<TRequest, TReply>(
+        Endpoint<TRequest, TReply> endpoint, TRequest request, CancellationToken ended) =>
+        CallAsync(limit => Client.CallAsync(endpoint, request, limit), ended);
+
+    public async Task<T> CallAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken ended)
+    {
+        using var limit = new CancellationTokenSource(s_limit, _time);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, ended);
+        try
+        {
+            return await call(both.Token);
+        }
+        catch (OperationCanceledException) when (!ended.IsCancellationRequested)
+        {
+            throw new CommandException(
+                ExitCode.TimedOut, $"the source cluster has not answered within {s_limit.TotalSeconds} s");
+        }
+        catch (CommandException failure)
+        {
+            throw new CommandException(failure.Code, $"in the source cluster: {failure.Message}");
+        }
+    }
+
+    public void Dispose() => Client.Dispose();
+}

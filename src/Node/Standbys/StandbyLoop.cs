@@ -1,0 +1,158 @@
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+
+namespace Ublk.Node.Standbys;
+
+/// <summary>Runs the rounds of all standbys, while this node leads the metadata.</summary>
+internal sealed partial class StandbyLoop(
+    ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
+{
+    // A source's node takes 64 connections from one host. First copies take hours, so they count apart.
+    private const int MostRounds = 3, MostFirstRounds = 2;
+
+    private const int LongestRetrySeconds = 10;
+
+    private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(250);
+
+    private readonly ClusterAccess _cluster = operations.Cluster;
+
+    // The last round of each standby, by its ID.
+    private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
+
+    /// <summary>Runs until it is cancelled.</summary>
+    public async Task RunAsync(Task started, CancellationToken ending)
+    {
+        await started.WaitAsync(ending);
+        while (!ending.IsCancellationRequested)
+        {
+            ClusterState state = _cluster.Metadata.State;
+            await LookAsync(state, ending);
+            using var woken = new CancellationTokenSource(
+                state.Standbys.Count + _attempts.Count > 0 ? s_lookPause : Timeout.InfiniteTimeSpan, time);
+            using var both = CancellationTokenSource.CreateLinkedTokenSource(woken.Token, ending);
+            await ((Task)_cluster.Metadata.ChangedAsync(state.Revision, both.Token))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        }
+
+        await Task.WhenAll(_attempts.Values.Select(attempt => attempt.Work));
+    }
+
+    [LoggerMessage(Level = LogLevel.Error, Message = "a standby's round has met a defect of this program")]
+    private static partial void Failed(ILogger log, Exception failure);
+
+    private async Task LookAsync(ClusterState state, CancellationToken ending)
+    {
+        IReadOnlyList<StandbyRecord> standbys = _cluster.Metadata.IsLeader ? state.Standbys : [];
+        var current = standbys.ToDictionary(standby => standby.Id, StringComparer.Ordinal);
+        foreach ((string id, Attempt attempt) in _attempts.ToArray())
+        {
+            if (attempt.IsOutdatedBy(current.GetValueOrDefault(id)))
+            {
+                // Its end is not waited for: the versions keep it from harming its successor.
+                await attempt.Over.CancelAsync();
+                attempt.Over.Dispose();
+                _ = _attempts.Remove(id);
+            }
+        }
+
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        foreach (StandbyRecord standby in standbys.Where(one => one.IsDue(state, nowMs) && IsRested(one))
+            .OrderBy(one => _attempts.GetValueOrDefault(one.Id)?.BeganAt).ToArray())
+        {
+            bool isFirst = standby.Point is null;
+            if (standby.IsSwitching || (isFirst ? MostFirstRounds : MostRounds) > _attempts.Values.Count(
+                other => !other.Work.IsCompleted && other.Standby.Point is null == isFirst))
+            {
+                _attempts.GetValueOrDefault(standby.Id)?.Over.Dispose();
+                var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
+                CancellationToken token = over.Token;
+                _attempts[standby.Id] = new Attempt(
+                    standby, time.GetTimestamp(), over,
+                    Task.Run(() => RoundAsync(standby, token), CancellationToken.None));
+            }
+        }
+    }
+
+    private bool IsRested(StandbyRecord standby) =>
+        _attempts.GetValueOrDefault(standby.Id) is not { } last || (last.Work.IsCompleted &&
+            time.GetElapsedTime(last.BeganAt).TotalSeconds >=
+                (standby.IsSwitching ? 1 : Math.Min(standby.Policy.EverySeconds, LongestRetrySeconds)));
+
+    private async Task RoundAsync(StandbyRecord standby, CancellationToken over)
+    {
+        StandbyRound? round = null;
+        try
+        {
+            // A new leader's copy may lack the last change.
+            if ((await _cluster.Metadata.ReadAsync(over)).StandbyOf(standby.Members[0].Volume)?.Version !=
+                standby.Version)
+            {
+                return;
+            }
+
+            using var sites = new StandbySites(operations, snapshots, standby, time, over);
+            round = new StandbyRound(standby, sites);
+            Task running = round.RunAsync();
+            await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await (over.IsCancellationRequested ? Task.CompletedTask : sites.ReleaseAsync())
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await running;
+            if (standby is { Problem: not null, IsSwitching: false })
+            {
+                Tell(standby, "standby-resumed", "follows its source again");
+            }
+        }
+        catch (Exception failure) when (!over.IsCancellationRequested && failure is not MetadataException)
+        {
+            if (ExitCodes.Of(failure) is null)
+            {
+                Failed(_cluster.Node.Services.Log, failure);
+            }
+
+            await RecordAsync(standby, round?.Version ?? standby.Version, failure.Message, over)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+        catch (Exception)
+        {
+            // The next round, of this leader or another, begins with what the metadata says.
+        }
+    }
+
+    // The new version also ends a pull that is still running.
+    private async Task RecordAsync(
+        StandbyRecord standby, ulong version, string problem, CancellationToken over)
+    {
+        if (version == standby.Version && !standby.IsSwitching &&
+            standby.Problem == ScheduleRules.Fitted(problem))
+        {
+            return;
+        }
+
+        _ = await _cluster.ExecuteAsync(new ChangeStandby(standby.Id, version) { Problem = problem }, over);
+        if (standby.Problem is null)
+        {
+            Tell(standby, "standby-failed", $"cannot follow its source, and tries again: {problem}");
+        }
+    }
+
+    private void Tell(StandbyRecord standby, string kind, string text)
+    {
+        if (_cluster.Metadata.State.VolumeWithId(standby.Members[0].Volume) is { } volume)
+        {
+            _cluster.Node.Services.Tell(volume.Name, kind, $"standby {volume.Name} {text}");
+        }
+    }
+
+    /// <param name="Standby">The record with which it began.</param>
+    private sealed record Attempt(
+        StandbyRecord Standby, long BeganAt, CancellationTokenSource Over, Task Work)
+    {
+        /// <summary>Whether an operator has changed or ended the standby since.</summary>
+        public bool IsOutdatedBy(StandbyRecord? now) => now is null || now.Policy != Standby.Policy ||
+            now.Access != Standby.Access || (now.IsSwitching && !Standby.IsSwitching);
+    }
+}

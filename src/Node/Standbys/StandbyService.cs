@@ -1,0 +1,170 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Admin;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+
+namespace Ublk.Node.Standbys;
+
+/// <summary>Creates, changes, promotes and deletes standbys.</summary>
+internal sealed class StandbyService(
+    ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
+{
+    private readonly ClusterAccess _cluster = operations.Cluster;
+
+    public void Map(AdminRoutes routes)
+    {
+        routes.Map(StandbyApi.Standbys, call => ListAsync(call.Ended));
+        routes.Map(StandbyApi.CreateStandby, (call, request) => CreateAsync(request, call.Ended));
+        routes.Map(StandbyApi.SetStandby, (call, settings) => SetAsync(call.Volume, settings, call.Ended));
+        routes.Map(
+            StandbyApi.PromoteStandby, (call, request) => PromoteAsync(call.Volume, request, call.Ended));
+        routes.Map(StandbyApi.DeleteStandby, call => DeleteAsync(call.Volume, call.Ended));
+    }
+
+    /// <exception cref="CommandException">The volume does not exist, or is no standby.</exception>
+    public static StandbyRecord StandbyIn(ClusterState state, string volume) =>
+        state.StandbyOf(state.Volume(volume)?.Id) ?? throw new CommandException(
+            ExitCode.NotFound, $"there is no standby {volume}; see 'qublk standby list'");
+
+    private async Task<IReadOnlyList<StandbyView>> ListAsync(CancellationToken ended)
+    {
+        (ClusterState state, _) = await _cluster.NewestAsync(ended);
+        return [.. state.Standbys.Select(standby => StandbyView.Of(standby, state, time.GetUtcNow()))
+            .OrderBy(view => view.Volumes[0], StringComparer.Ordinal)];
+    }
+
+    private async Task<StandbyView> CreateAsync(StandbyRequest request, CancellationToken ended)
+    {
+        StandbyRecord standby =
+            await new StandbyCreation(operations, snapshots, request, time).RunAsync(ended);
+        string name = request.Volumes[0];
+        Tell(name, "standby-created", $"standby {name} follows cluster {standby.SourceCluster}");
+        if (standby.Diverged is { } kept)
+        {
+            Tell(name, "standby-diverged",
+                $"standby {name} may have had writes that its source lacks; snapshot {kept} keeps them");
+        }
+
+        return ViewOf(name);
+    }
+
+    private async Task<StandbyView> SetAsync(string volume, StandbySettings settings, CancellationToken ended)
+    {
+        if (settings.Access is { } access)
+        {
+            StandbyRecord standby = StandbyIn(await _cluster.Metadata.ReadAsync(ended), volume);
+            using var source = new SourceCluster(access, time);
+            IReadOnlyList<SourceView> offered =
+                await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
+            if (standby.Members.FirstOrDefault(one => offered.All(its => its.Id != one.Source)) is { } denied)
+            {
+                throw new CommandException(ExitCode.NoPermission,
+                    $"nothing was changed: that access may not read the volume {denied.SourceName} that " +
+                    "this standby follows");
+            }
+        }
+
+        await UpdateAsync(
+            volume,
+            (standby, _) => settings.ApplyTo(standby.Policy) is var policy && policy == standby.Policy &&
+                settings.Access is null ? null
+                : new ChangeStandby(standby.Id, standby.Version)
+                {
+                    Policy = policy, Access = settings.Access,
+                },
+            ended);
+        return ViewOf(volume);
+    }
+
+    private async Task<PromotionView> PromoteAsync(
+        string volume, PromotionRequest request, CancellationToken ended)
+    {
+        if ((await _cluster.Metadata.ReadAsync(ended)).Volume(volume) is { Role: SiteRole.Demoted } demoted)
+        {
+            _ = await _cluster.ExecuteAsync(
+                request.IsForced ? new DemoteVolumes([demoted.Id], IsDemoted: false)
+                    : throw new CommandException(ExitCode.Busy, StandbyRules.Demoted(volume)),
+                ended);
+            Tell(volume, "standby-promoted", $"volume {volume} is writable again");
+            return new PromotionView([volume]);
+        }
+
+        StandbyRecord standby = await UpdateAsync(
+            volume,
+            (now, state) => request.IsForced ? now.Promotion(state) : now.IsSwitching ? null
+                : new ChangeStandby(now.Id, now.Version) { Switches = true },
+            ended);
+        VolumeRecord[] volumes = await PromotedAsync(volume, standby, ended);
+        if (!request.IsForced && volumes[0].Common!.AtMs == standby.Point!.AtMs)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"standby {volume} was promoted by force meanwhile, without the last writes of its source");
+        }
+
+        var view = new PromotionView(
+            [.. volumes.Select(one => one.Name)],
+            DateTimeOffset.FromUnixTimeMilliseconds(volumes[0].Common!.AtMs));
+        Tell(volume, "standby-promoted",
+            $"standby {volume} was promoted{(request.IsForced ? " by force" : "")}, with the data of " +
+            $"{view.PointAt:u}");
+        if (volumes.Any(one => one.Restore is not null))
+        {
+            return view with
+            {
+                Job = await operations.Jobs.BeginAsync(JobRecord.Restore(volumes), CancellationToken.None),
+            };
+        }
+
+        // The leader ends a writer that stays.
+        await Task.WhenAll(volumes.Select(one => _cluster.ReleaseAsync(one.Name, isOwn: true, ended)))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return view;
+    }
+
+    // The leader does a planned switch, because only voters have the access.
+    private async Task<VolumeRecord[]> PromotedAsync(
+        string volume, StandbyRecord standby, CancellationToken ended)
+    {
+        ClusterState state = _cluster.Metadata.State;
+        while (state.StandbyOf(standby.Members[0].Volume) is { } now)
+        {
+            state = now.IsSwitching ? await _cluster.Metadata.ChangedAsync(state.Revision, ended)
+                : throw new CommandException(ExitCode.Failure,
+                    $"standby {volume} was not promoted, and goes on following: {now.Problem}. If the " +
+                    $"source is lost, take the newest point: qublk standby promote {volume} --force");
+        }
+
+        VolumeRecord[] volumes = standby.VolumesIn(state);
+        return volumes.All(one => one?.Common is not null) ? volumes
+            : throw new CommandException(ExitCode.NotFound, $"standby {volume} was deleted meanwhile");
+    }
+
+    private async Task DeleteAsync(string volume, CancellationToken ended)
+    {
+        StandbyRecord standby =
+            await UpdateAsync(volume, (now, _) => new AbandonStandby(now.Id, now.Version), ended);
+        await Task.WhenAll(standby.VolumesIn(_cluster.Metadata.State).OfType<VolumeRecord>()
+            .Select(one => operations.Volumes.DeleteVolumeAsync(one, CancellationToken.None)));
+    }
+
+    // Returns the record on which the command was based.
+    private async Task<StandbyRecord> UpdateAsync(
+        string volume, Func<StandbyRecord, ClusterState, ClusterCommand?> decide, CancellationToken ended)
+    {
+        StandbyRecord? standby = null;
+        await _cluster.UpdateAsync(
+            state => Task.FromResult(decide(standby = StandbyIn(state, volume), state)), ended);
+        return standby!;
+    }
+
+    private StandbyView ViewOf(string volume)
+    {
+        ClusterState state = _cluster.Metadata.State;
+        return StandbyView.Of(StandbyIn(state, volume), state, time.GetUtcNow());
+    }
+
+    private void Tell(string volume, string kind, string text) =>
+        _cluster.Node.Services.Tell(volume, kind, text);
+}

@@ -1,0 +1,132 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+using Ublk.Replication.Runtime;
+
+namespace Ublk.Node.Standbys;
+
+/// <summary>Carries out the steps of one round, on the metadata leader.</summary>
+internal sealed class StandbySites(
+    ClusterOperations operations, SnapshotService snapshots, StandbyRecord standby, TimeProvider time,
+    CancellationToken ended) : IStandbySites, IDisposable
+{
+    private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_pointLimit = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
+
+    private readonly ClusterAccess _cluster = operations.Cluster;
+    private readonly SourceCluster _source = new(standby.Access, time);
+    private readonly SourceRequest _sources = new([.. standby.Members.Select(member => member.Source)]);
+    private SnapshotReading[] _readings = [];
+
+    public ClusterState State => _cluster.Metadata.State;
+
+    public long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public async Task<ulong> ExecuteAsync(ClusterCommand command) =>
+        (await _cluster.ExecuteAsync(command, ended)).Revision;
+
+    public async Task TakePointAsync(IReadOnlyList<VolumeRecord> volumes, string name)
+    {
+        for (long start = time.GetTimestamp();
+            volumes.Where(one => State.VolumeWithId(one.Id)?.Snapshot(name) is null).ToArray()
+                is [_, ..] bare;)
+        {
+            try
+            {
+                _ = await snapshots.CreatePointAsync(
+                    new() { Volumes = [.. bare.Select(one => one.Name)], Name = name }, ended);
+                return;
+            }
+            catch (CommandException busy)
+                when (busy.Code == ExitCode.Busy && time.GetElapsedTime(start) < s_pointLimit)
+            {
+                // A round that was ended may still be taking it.
+                await Task.Delay(s_lookPause, time, ended);
+            }
+        }
+    }
+
+    public async Task ExpireAsync(VolumeRecord volume, string name)
+    {
+        try
+        {
+            await snapshots.ExpireAsync(volume.Name, name, ended);
+        }
+        catch (CommandException kept) when (kept.Code is ExitCode.NotFound or ExitCode.Busy)
+        {
+            // It is gone already, or somebody reads it; a later round sees to that.
+        }
+    }
+
+    public Task DemoteSourcesAsync() => _source.CallAsync(SourceApi.DemoteSources, _sources, ended);
+
+    public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
+    {
+        IReadOnlyList<ReadingView> cuts = await _source.CallAsync(SourceApi.CutSources, _sources, ended);
+        _readings = [.. cuts.Select(cut => new SnapshotReading(_source.Client, cut, time))];
+        try
+        {
+            await use(cuts);
+        }
+        finally
+        {
+            await Task.WhenAll(_readings.Select(reading => reading.DisposeAsync().AsTask()));
+        }
+    }
+
+    public async Task<PullResult> PullAsync(VolumeRecord volume, ReadingView cut, ulong round)
+    {
+        _ = cut.SizeBytes <= volume.Configuration.SizeBytes ? null
+            : await operations.Changes.ResizeAsync(volume.Name, new ResizeRequest(cut.SizeBytes), ended);
+        NodeRecord writer = await WriterAsync(volume);
+        var request = new PeerPullRequest(new(volume.Name, volume.Id), round, standby.Access, cut);
+        while (!_readings.Any(reading => reading.HasLapsed))
+        {
+            if (await _cluster.Node.Rpcs.AskAsync(writer, PullWriter.Pull, request, ended)
+                is { Result: { } done })
+            {
+                return done;
+            }
+        }
+
+        throw new CommandException(
+            ExitCode.TimedOut, $"the source cluster has not answered for {cut.LeaseSeconds} s");
+    }
+
+    /// <summary>Ends the writers that no job and no resync needs.</summary>
+    public async Task ReleaseAsync()
+    {
+        foreach (VolumeRecord volume in State.StandbyOf(standby.Members[0].Volume)?.VolumesIn(State) ?? [])
+        {
+            if (volume.Attachment is not null &&
+                !operations.Jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) &&
+                (await _cluster.LookAtAsync(volume.Name)).AttachmentOf(volume)?.Places
+                    .Any(place => place.Stage == ReplicaStage.Resyncing) != true)
+            {
+                await _cluster.ReleaseAsync(volume.Name, isOwn: true, ended);
+            }
+        }
+    }
+
+    public void Dispose() => _source.Dispose();
+
+    private async Task<NodeRecord> WriterAsync(VolumeRecord volume)
+    {
+        var target = new VolumeWork(
+            _cluster, volume, new JobWork((_, _) => { }, () => true, time, ended), time);
+        for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < s_serveLimit;)
+        {
+            if (await target.WriterAsync() is { } writer)
+            {
+                return writer;
+            }
+        }
+
+        throw new CommandException(ExitCode.TimedOut, $"volume {volume.Name} is not served");
+    }
+}
