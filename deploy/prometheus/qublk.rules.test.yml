@@ -192,6 +192,23 @@ tests:
           - {labels: '{alertname="QublkBackupOverdue", volume="old"}', value: 1}
           - {labels: '{alertname="QublkBackupFailed", volume="web"}', value: 1}
 
+  - name: a standby that stays behind raises one alert, and a short delay none
+    interval: 1m
+    input_series:
+      - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x70}
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="db", code="standby-behind",
+          severity="warning"}
+        values: 1x70
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="web", code="standby-behind",
+          severity="warning"}
+        values: _x62 1x2 stale
+    promql_expr_test:
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="QublkStandbyBehind", volume="db"}', value: 1}]
+
   - name: a silent witness and a lone replica leave no spare, and a short exclusion raises nothing
     interval: 1m
     input_series:

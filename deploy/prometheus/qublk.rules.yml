@@ -99,6 +99,14 @@ groups:
           description: Stop no node now. The command prints the remedy for each replica or voter that is away.
           command: qublk volume explain {{ $labels.volume }}
 
+      - alert: QublkStandbyBehind
+        expr: job:qublk_volume_finding:max{code="standby-behind"}
+        for: 5m
+        annotations:
+          summary: Standby {{ $labels.volume }} has older data than its interval allows, or none.
+          description: The command prints the age, and why the last round has failed.
+          command: qublk volume explain {{ $labels.volume }}
+
       - alert: QublkBackupOverdue
         expr: job:qublk_volume_finding:max{code="backup-overdue"}
         for: 10m
@@ -123,7 +131,7 @@ groups:
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
             code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
             code!~"metadata-no-leader|node-disk-(nearly-full|unwritable)|node-certificate-expire[sd]",
-            code!~"backup-overdue|backup-failed|trial-restore-failed"}
+            code!~"backup-overdue|backup-failed|trial-restore-failed|standby-behind"}
         for: 1h
         annotations:
           summary: Volume {{ $labels.volume }} is less safe than it should be ({{ $labels.code }}).

@@ -3,6 +3,8 @@ using System.Text.RegularExpressions;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
+using Ublk.Tests.Cluster.Standbys;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;
@@ -38,7 +40,8 @@ public sealed class AlertTests
         TestPrometheus.SkipUnlessInstalled();
         Assert.SkipUnless(Signals.IsRoot, "disks in memory need root");
         await using TestCluster cluster = await TestCluster.StartAsync(4, diskMebibytes: 256, set: node =>
-            (node.Settings["web"], node.Settings["drills"]) = ($"{node.Address}:7453", "volume"));
+            (node.Settings["web"], node.Settings["remote"], node.Settings["drills"]) =
+                ($"{node.Address}:7453", $"{node.Address}:7454", "volume"));
         await using var prometheus = new TestPrometheus(cluster);
         (_cluster, _prometheus) = (cluster, prometheus);
         await cluster.GuardAsync(async () =>
@@ -53,6 +56,7 @@ public sealed class AlertTests
 
             await TimePassesAsync();
             await BackupsFailAsync();
+            await AStandbyLagsAsync();
             await DataRotsAsync();
             await CauseAsync(() => Task.Run(cluster.Disks[3].Fill), ("QublkDiskNearlyFull", "node='delta'"));
             cluster.Disks[3].MakeRoom();
@@ -136,6 +140,19 @@ public sealed class AlertTests
             () => "no event tells of it");
         await client.CallAsync(SnapshotApi.UnscheduleBackups.For("web"), default);
         await _prometheus.UntilNoneAsync("ALERTS{alertname=~'QublkBackup.*'}");
+    }
+
+    // It follows a volume of its own cluster, and its first copy would take minutes.
+    private async Task AStandbyLagsAsync()
+    {
+        _ = await Alpha.FillAsync("web", 16, seed: 1);
+        string access = await TwoSites.AccessAsync(Alpha, "self", "web");
+        await CauseAsync(
+            () => Alpha.DoAsync(
+                "standby", "create", "copy", "--source", "web", "--from", access, "--limit-bandwidth", "64K"),
+            ("QublkStandbyBehind", "volume='copy'"));
+        await Alpha.DoAsync("standby", "delete", "copy", "--yes");
+        await _prometheus.UntilNoneAsync("ALERTS{volume='copy'}");
     }
 
     private async Task DataRotsAsync()
