@@ -1,0 +1,41 @@
+using Ublk.ControlPlane;
+using Xunit;
+
+namespace Ublk.Tests.Control.Standbys;
+
+/// <summary>Simulated standbys. QUBLK_CONTROL_SEED and QUBLK_CONTROL_SEEDS choose the histories.</summary>
+public sealed class StandbyHistoryTests
+{
+    private const int Seeds = 100, MostSeeds = 1000;
+
+    public static TheoryData<string> Mistakes => [.. Enum.GetNames<StandbyMistake>().Skip(1)];
+
+    [Fact]
+    public void APromotionGivesOneMomentOfTheSource()
+    {
+        int first = ControlHistoryTests.Number("QUBLK_CONTROL_SEED") ?? 1;
+        int count = ControlHistoryTests.Number("QUBLK_CONTROL_SEEDS") ?? (first > 1 ? 1 : Seeds);
+        foreach (int seed in Enumerable.Range(first, count))
+        {
+            Exception? harm = Record.Exception(() => StandbyHistory.Run(seed));
+            Assert.True(harm is null, $"{harm}\nreplay it with QUBLK_CONTROL_SEED={seed}");
+        }
+    }
+
+    [Theory]
+    [Trait("Kind", "Exhaustive")]
+    [MemberData(nameof(Mistakes))]
+    public void AMistakeIsSeen(string mistake)
+    {
+        StandbyMistakes.Made = Enum.Parse<StandbyMistake>(mistake);
+        try
+        {
+            _ = Assert.Throws<ControlHarmException>(
+                () => Array.ForEach([.. Enumerable.Range(1, MostSeeds)], StandbyHistory.Run));
+        }
+        finally
+        {
+            StandbyMistakes.Made = StandbyMistake.None;
+        }
+    }
+}
