@@ -32,11 +32,11 @@ internal sealed class TestCluster : IAsyncDisposable
         }
     };
 
-    private TestCluster(int nodes, bool isApart, string? network = null)
+    private TestCluster(int nodes, bool isApart, string? network = null, int site = 0)
     {
         // 127.64.0.0 to 127.191.255.0: one such network for each cluster of a run.
         network ??= $"127.{64 + Environment.ProcessId % 128}.{Interlocked.Increment(ref s_count)}";
-        _network = isApart ? new TestNetwork(nodes) : null;
+        _network = isApart ? new TestNetwork(nodes, site) : null;
         Nodes =
         [
             .. Enumerable.Range(0, nodes).Select(i => new TestNode(
@@ -109,6 +109,20 @@ internal sealed class TestCluster : IAsyncDisposable
 
             await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
             await cluster.JoinAsync(nodes - strangers);
+        });
+        return cluster;
+    }
+
+    /// <summary>Starts three nodes in a network that can be joined to another site's.</summary>
+    /// <param name="prepareAsync">Sets up the nodes and their disks.</param>
+    public static async Task<TestCluster> StartSiteAsync(int site, Func<TestCluster, Task> prepareAsync)
+    {
+        var cluster = new TestCluster(3, isApart: true, site: site);
+        await cluster.GuardAsync(async () =>
+        {
+            await prepareAsync(cluster);
+            await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
+            await cluster.JoinAsync(3);
         });
         return cluster;
     }

@@ -14,10 +14,13 @@ internal sealed class TestNetwork : IDisposable
     private readonly List<NetworkNamespace> _made = []; // The switch, then the nodes.
     private readonly BadLine?[] _lines;
     private readonly NetworkNamespace _switch;
+    private readonly int _site;
 
     /// <summary>Creates the network.</summary>
-    public TestNetwork(int nodes)
+    /// <param name="site">Networks that are to be joined need different numbers.</param>
+    public TestNetwork(int nodes, int site = 0)
     {
+        _site = site;
         _lines = new BadLine?[nodes];
         try
         {
@@ -42,7 +45,7 @@ internal sealed class TestNetwork : IDisposable
     public NetworkNamespace SpaceOf(int node) => _made[node + 1];
 
     /// <summary>Address of a node there.</summary>
-    public string AddressOf(int node) => $"10.98.0.{node + 1}";
+    public string AddressOf(int node) => $"10.98.0.{(10 * _site) + node + 1}";
 
     /// <summary>Silently cuts a node's link, or restores it without faults.</summary>
     public void Plug(int node, bool isIn)
@@ -90,6 +93,16 @@ internal sealed class TestNetwork : IDisposable
         Attach($"to{node}", $"side{node}");
         Attach($"near{node}", $"side{node}");
         Attach($"far{node}", "switch");
+    }
+
+    /// <summary>Joins this network to another by a line, which the caller disposes.</summary>
+    public BadLine Join(TestNetwork other, LineFaults faults)
+    {
+        string name = $"site{Interlocked.Increment(ref s_count)}";
+        var line = new BadLine(new(_switch, name), new(other._switch, name), faults, faults, seed: 1);
+        Attach(name, "switch");
+        other.Attach(name, "switch");
+        return line;
     }
 
     public void Dispose()

@@ -23,6 +23,7 @@ public sealed class BadLine : IDisposable
 {
     private readonly TapDevice _one;
     private readonly TapDevice _other;
+    private long _carriedBytes;
 
     /// <summary>Begins to carry frames.</summary>
     /// <param name="one">One end; owned from now on.</param>
@@ -37,6 +38,9 @@ public sealed class BadLine : IDisposable
         Begin(other, one, back, new Random(~seed));
     }
 
+    /// <summary>The length of all frames that have entered it, in both directions.</summary>
+    public long CarriedBytes => Volatile.Read(ref _carriedBytes);
+
     /// <summary>Stops forwarding, and removes both interfaces.</summary>
     public void Dispose()
     {
@@ -44,19 +48,20 @@ public sealed class BadLine : IDisposable
         _other.Dispose();
     }
 
-    private static void Begin(TapDevice from, TapDevice to, LineFaults faults, Random random)
+    private void Begin(TapDevice from, TapDevice to, LineFaults faults, Random random)
     {
         var underWay = Channel.CreateUnbounded<(long Since, byte[] Frame)>();
         new Thread(() => Take(from, underWay.Writer, faults, random)) { IsBackground = true }.Start();
         _ = DeliverAsync(underWay.Reader, to, faults.Delay);
     }
 
-    private static void Take(
+    private void Take(
         TapDevice from, ChannelWriter<(long Since, byte[] Frame)> underWay, LineFaults faults, Random random)
     {
         byte[] frame = new byte[TapDevice.MaxFrameBytes];
         while (from.Read(frame) is var length and > 0)
         {
+            _ = Interlocked.Add(ref _carriedBytes, length);
             if (random.Next(1000) >= faults.LostPermille)
             {
                 _ = underWay.TryWrite((Stopwatch.GetTimestamp(), frame[..length]));
