@@ -12,10 +12,10 @@ internal sealed record WriteLatency(double PerSecond, double Median, double High
 {
     /// <summary>Writes all over a volume.</summary>
     /// <param name="seconds">For how long.</param>
-    public static Task<WriteLatency> MeasureAsync(TestNode host, string volume, int seconds) =>
-        RunAsync(
-            host, volume, "--rw=randwrite", "--bs=4k", "--iodepth=32", "--time_based",
-            $"--runtime={seconds}");
+    public static Task<WriteLatency> MeasureAsync(
+        TestNode host, string volume, int seconds, params string[] options) => RunAsync(
+        host, volume,
+        ["--rw=randwrite", "--bs=4k", "--iodepth=32", "--time_based", $"--runtime={seconds}", .. options]);
 
     /// <summary>Writes all over a volume, except the first 64 MiB, which the verifying load uses.</summary>
     /// <param name="seconds">For how long.</param>
