@@ -41,7 +41,7 @@ internal sealed class RandomFacts(int[] choices)
             Writer = Writer(facts.Writer!),
         };
         facts = Among(0, 0, 0, 1) == 0 ? facts : new FactsBuilder(facts).Detached().Facts;
-        return facts with
+        facts = facts with
         {
             Nodes = [.. facts.Nodes.Select(node => node with { MaintenanceSince = Since() })],
             View = facts.View with
@@ -72,7 +72,22 @@ internal sealed class RandomFacts(int[] choices)
                 Backups = new BackupHistory { LastGood = Result(), LastRun = Result(), LastTrial = Result() },
             },
         };
+        return WithRole(facts, Among(SiteRole.Primary, SiteRole.Primary, SiteRole.Standby, SiteRole.Demoted));
     }
+
+    private VolumeFacts WithRole(VolumeFacts facts, SiteRole role) => facts with
+    {
+        Record = facts.Record with { Role = role },
+        View = facts.View with
+        {
+            IsDemoted = role == SiteRole.Demoted,
+            Standby = role != SiteRole.Standby ? null : StandbyScenarios.Following with
+            {
+                IsBehind = Among(false, true), AgeSeconds = Among<double?>(40, null),
+                Problem = Among(null, "the link is\ndown"), Diverged = Among(null, "diverged-1"),
+            },
+        },
+    };
 
     private BackupResultRecord? Result() => Since() is not { } at ? null
         : new(at.ToUnixTimeMilliseconds(), "/repo") { Problem = Among("no  room", null) };
