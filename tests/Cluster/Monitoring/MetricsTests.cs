@@ -4,6 +4,8 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Monitoring.Metrics;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
+using Ublk.Tests.Cluster.Standbys;
 using Xunit;
 using Series = System.Collections.Generic.Dictionary<string, double>;
 
@@ -25,7 +27,8 @@ public sealed class MetricsTests : IDisposable
     {
         TestPrometheus.SkipUnlessInstalled();
         await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
-            (node.Settings["web"], node.Settings["drills"]) = ($"{node.Address}:7453", "volume"));
+            (node.Settings["web"], node.Settings["remote"], node.Settings["drills"]) =
+                ($"{node.Address}:7453", $"{node.Address}:7454", "volume"));
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
@@ -40,7 +43,9 @@ public sealed class MetricsTests : IDisposable
             Assert.InRange(first[Scrubbed], before, first[Drilled]);
             Assert.InRange(first[Drilled], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
             await ABackupAndASnapshotAreCountedAsync(cluster);
+            await AStandbyHasAnAgeAsync(cluster);
             await PromtoolAcceptsEveryMetricAsync(cluster);
+            await alpha.DoAsync("standby", "delete", "copy", "--yes");
             await TheLeaderFreezesWithTheVolumeAsync(cluster);
 
             // The times outlast the move, a restart, and the node that ran the scrub and the drill.
@@ -91,6 +96,17 @@ public sealed class MetricsTests : IDisposable
                 Parse(text).GetValueOrDefault(BackedUp) == 1000 &&
                 Parse(text).GetValueOrDefault("qublk_volume_snapshots{volume=db}") == 1),
             () => "no node has the time of the backup, and the snapshot");
+    }
+
+    private async Task AStandbyHasAnAgeAsync(TestCluster cluster)
+    {
+        string access = await TwoSites.AccessAsync(cluster.Alpha, "self", "db");
+        await cluster.Alpha.DoAsync("standby", "create", "copy", "--source", "db", "--from", access);
+        await Wait.UntilAsync(
+            async () => (await cluster.Alpha.NamesAsync()).Any(name => name[0] == 'c') &&
+                (await Task.WhenAll(cluster.Nodes.Select(node => ScrapeAsync(node))))
+                    .Any(text => Parse(text).ContainsKey("qublk_standby_age_seconds{volume=copy}")),
+            () => "the standby has no point, or no node has its age");
     }
 
     private async Task PromtoolAcceptsEveryMetricAsync(TestCluster cluster)

@@ -69,7 +69,7 @@ public sealed class SiteFaultTests
         await TwoSites.CaughtUpAsync(b);
 
         sites.Cut();
-        await b.FindingAsync("db", "standby-behind");
+        await b.TellsAsync("db", "standby-behind");
         sites.Connect();
         await load.DisposeAsync();
         _ = await a.FillAsync("db", 12, seed: 1);

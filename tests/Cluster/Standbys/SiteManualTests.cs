@@ -40,7 +40,7 @@ public sealed class SiteManualTests
         JsonElement back = await TwoSites.StandbyAsync(a);
         Assert.InRange(back.GetProperty("receivedBytes").GetInt64(), 2 * Mebibyte, 3 * Mebibyte);
         AreSame(lost, await a.BytesAsync($"db@{back.GetProperty("diverged")}"));
-        await a.FindingAsync("db", "standby-diverged");
+        await a.TellsAsync("db", "standby-diverged");
 
         // A planned switch brings the last writes, and the next way back keeps no snapshot.
         (await b.FillAsync("db", 1, seed: 4)).CopyTo(second, 0);
@@ -114,7 +114,7 @@ public sealed class SiteManualTests
         Assert.True(failed.Json.GetProperty("point").GetProperty("serveSeconds").GetDouble() > 0);
         await b.DoAsync("drill", "verify", Path.Combine(b.Data, "drills"));
         Assert.Equal(1, (await b.StatusAsync()).GetProperty("volumes").GetArrayLength());
-        await b.FindingAsync("db", "standby");
+        await b.TellsAsync("db", "standby");
     }
 
     private static async Task DemotedIsReadOnlyAsync(TwoSites sites, byte[] bytes)
@@ -124,7 +124,7 @@ public sealed class SiteManualTests
         await b.DoAsync("standby", "promote", "db");
         AreSame(bytes, await b.BytesAsync("db"));
         (await a.AskAsync("volume", "attach", "db", "--nbd")).Refused(6, "is read-only");
-        await a.FindingAsync("db", "demoted");
+        await a.TellsAsync("db", "demoted");
         await a.DoAsync("standby", "promote", "db", "--force", "--yes");
         await a.DoAsync("volume", "attach", "db", "--nbd");
 
@@ -138,7 +138,7 @@ public sealed class SiteManualTests
         await TwoSites.UntilAsync(b, standby => standby.Member("point") is not null, "has a point", "copy");
         await a.DoAsync("access", "revoke", "site-b");
         (await b.AskAsync("standby", "promote", "copy")).Refused(1, "was revoked");
-        await b.FindingAsync("copy", "standby-failed");
+        await b.TellsAsync("copy", "standby-failed");
         await b.DoAsync("standby", "delete", "copy", "--yes");
         Assert.Null(await b.VolumeAsync("copy"));
     }
