@@ -55,7 +55,7 @@ public sealed class ShippedMonitoringTests
             .. Enumerable.Range(0, 5000).SelectMany(_ => VolumeExplainer.Explain(Facts()))
                 .Select(finding => (finding.Code, finding.Severity)).Distinct(),
         ];
-        Assert.InRange(findings.Length, 50, 100);
+        Assert.True(findings.Length >= 100, $"the random facts reach only {findings.Length} findings");
         Assert.All(findings, finding => Assert.Equal(
             (finding, finding.Severity is Severity.Critical or Severity.Warning ? 1 : 0),
             (finding, s_alerts.Count(alert => Covers(alert, finding.Code, finding.Severity)))));
