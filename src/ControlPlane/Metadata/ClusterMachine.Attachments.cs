@@ -80,7 +80,7 @@ internal static partial class ClusterMachine
                 VhostUser = attach.VhostUser,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
                 SharedUpTo = isSameNode ? now!.SharedUpTo
-                    : volume.IsStandby(attach.Node) ? volume.Epoch : null,
+                    : volume.IsStandbyNode(attach.Node) ? volume.Epoch : null,
             },
             Sharing = isSameNode ? volume.Sharing : null,
             Released = volume.Released?.Node == attach.Node && attach.IsDevice ? null : volume.Released,

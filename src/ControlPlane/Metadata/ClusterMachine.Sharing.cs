@@ -46,7 +46,8 @@ internal static partial class ClusterMachine
         return SharingRules.ProblemOfUnsharing(state, volume, unshare.Node) is { } problem
             ? Change.Not(CommandStatus.Refused, problem)
             : volume.AttachmentOn(unshare.Node) is null ? Change.Nothing
-            : To(state, (volume.IsStandby(unshare.Node) ? volume : Swapped(volume)) with { Sharing = null });
+            : To(state,
+                (volume.IsStandbyNode(unshare.Node) ? volume : Swapped(volume)) with { Sharing = null });
     }
 
     private static Change Apply(ClusterState state, WantTurn want)

@@ -64,7 +64,7 @@ internal static class FailoverRules
     public static string? ProblemOf(VolumeRecord volume, uint node, long nowMs) =>
         volume.Sharing is not { } sharing ? ProblemOf(volume, nowMs)
         : volume.Attachment!.Node == node ? $"the turn of volume {volume.Name} has changed meanwhile"
-        : sharing.IsTurnWanted && volume.IsStandby(node) ? null : ProblemOf(volume, nowMs);
+        : sharing.IsTurnWanted && volume.IsStandbyNode(node) ? null : ProblemOf(volume, nowMs);
 
     /// <summary>The history after one more failover.</summary>
     /// <param name="before">The history; null for none.</param>

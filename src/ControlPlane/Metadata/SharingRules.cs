@@ -33,7 +33,7 @@ internal static class SharingRules
     }
 
     /// <summary>The node with which a volume was shared.</summary>
-    public static uint DestinationOf(VolumeRecord volume) => volume.IsStandby(volume.Sharing!.Source)
+    public static uint DestinationOf(VolumeRecord volume) => volume.IsStandbyNode(volume.Sharing!.Source)
         ? volume.Attachment!.Node : volume.Sharing.Standby.Node;
 
     private static string NameOf(ClusterState state, uint node) => state.Node(node)?.Name ?? $"{node}";

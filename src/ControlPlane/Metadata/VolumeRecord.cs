@@ -247,9 +247,9 @@ internal sealed record VolumeRecord
         Policies.Local == LocalPolicy.Follow && Attachment?.Node == replica.Node;
 
     /// <summary>Whether a node shares it, and does not have the turn.</summary>
-    public bool IsStandby(uint node) => Sharing?.Standby.Node == node;
+    public bool IsStandbyNode(uint node) => Sharing?.Standby.Node == node;
 
     /// <summary>Its frontends on a node, with the turn or without; null if it has none there.</summary>
     public AttachmentRecord? AttachmentOn(uint node) =>
-        Attachment?.Node == node ? Attachment : IsStandby(node) ? Sharing!.Standby : null;
+        Attachment?.Node == node ? Attachment : IsStandbyNode(node) ? Sharing!.Standby : null;
 }

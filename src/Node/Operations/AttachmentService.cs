@@ -121,7 +121,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
 
         PeerAttachRequest peerRequest = record.AttachmentOn(to.Id) is { } known
             ? PeerAttachRequest.As(volume, known) : cluster.PeerRequestFor(volume, record.Attachment, to);
-        if (record.IsStandby(to.Id) && At(request.Nbd, peerRequest) != peerRequest)
+        if (record.IsStandbyNode(to.Id) && At(request.Nbd, peerRequest) != peerRequest)
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {volume} is shared with node {to.Name} at another NBD address; to change that, " +

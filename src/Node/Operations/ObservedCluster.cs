@@ -350,7 +350,7 @@ internal sealed class ObservedCluster
     {
         AttachmentReport? report = node == _lost ? null : _attachments.GetValueOrDefault((node, volume.Name));
         return new SharerView(
-            MemberOf(node)?.Name ?? $"{node}", !volume.IsStandby(node), report?.Device, report?.Nbd,
+            MemberOf(node)?.Name ?? $"{node}", !volume.IsStandbyNode(node), report?.Device, report?.Nbd,
             (report?.Device ?? report?.Nbd ?? report?.VhostUser) is not null ? report!.Problem
             : _answers.Problems.GetValueOrDefault(node) ?? "its daemon has not started the volume",
             report?.VhostUser);

@@ -132,7 +132,7 @@ internal sealed class AttachmentState(
         {
             // The conflict is with another node, or with the previous run's last epochs, seen only now.
             ClusterState state = await host.Metadata.ReadAsync(ending);
-            if (state.Volume(Name)?.IsStandby(host.Node.Value) == true)
+            if (state.Volume(Name)?.IsStandbyNode(host.Node.Value) == true)
             {
                 throw new InvalidOperationException($"the other node of volume {Name} has the turn");
             }
@@ -210,7 +210,7 @@ internal sealed class AttachmentState(
             return $"volume {Name} was deleted, and another volume has its name now";
         }
 
-        return volume.Epoch < Known || volume.IsStandby(host.Node.Value) ? null
+        return volume.Epoch < Known || volume.IsStandbyNode(host.Node.Value) ? null
             : !AttachmentRules.IsOf(volume.Attachment, host.Node, host.Nonce, IsRecorded)
             ? AttachmentRules.LossOf(Name, state)
             : HandoverRules.HasMissedEnd(volume, _stage) ? $"volume {Name} was unshared by force" : null;

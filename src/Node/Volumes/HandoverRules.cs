@@ -77,7 +77,7 @@ internal static class HandoverRules
         }
 
         bool isWanted = volume.Sharing is { IsTurnWanted: true };
-        if (volume.IsStandby(facts.Node))
+        if (volume.IsStandbyNode(facts.Node))
         {
             return facts.Stage != TurnStage.Standby ? TurnStep.StandBack
                 : facts.HoldsRequests && !isWanted ? TurnStep.Ask : TurnStep.Wait;

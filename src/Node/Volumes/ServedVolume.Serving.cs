@@ -96,7 +96,7 @@ internal sealed partial class ServedVolume
                     return;
                 }
 
-                if (_host.Metadata.State.Volume(Name)?.IsStandby(_host.Node.Value) == true)
+                if (_host.Metadata.State.Volume(Name)?.IsStandbyNode(_host.Node.Value) == true)
                 {
                     await ResumeStandbyAsync();
                     return;

@@ -140,7 +140,7 @@ internal sealed partial class ServedVolume : IDisposable
     /// <param name="volume">The volume, attached to or shared with this or an earlier daemon run.</param>
     public static ServedVolume Resume(VolumeServices host, VolumeRecord volume)
     {
-        if (volume.IsStandby(host.Node.Value) ||
+        if (volume.IsStandbyNode(host.Node.Value) ||
             (volume.Sharing is not null && host.Run.IsStandby(volume.Name)))
         {
             return ResumeStandby(host, volume);
