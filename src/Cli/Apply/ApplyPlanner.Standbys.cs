@@ -9,13 +9,13 @@ internal sealed partial class ApplyPlanner
 {
     private void PlanStandby(StandbyRequest wanted)
     {
-        string group = string.Join(',', wanted.Volumes);
         if (_found is null)
         {
             Refuse(Key.Standby, wanted.Access is { } from
                 ? StandbyFields.ProblemOf(() => StandbyOptions.AccessOf(from))
                 : $"it does not exist; to create it, add '{StandbyOptions.From}'");
-            Add(StepKind.CreateStandby, $"create standby {group}, which follows {wanted.Access}");
+            Add(StepKind.CreateStandby,
+                $"create standby {string.Join(',', wanted.Volumes)}, which follows {wanted.Access}");
         }
         else if (_found.Standby is not { } standby)
         {
@@ -24,10 +24,7 @@ internal sealed partial class ApplyPlanner
         }
         else
         {
-            Refuse(Key.Standby, Difference.Among(
-                ("the group", StandbyTables.NameOf(standby), group),
-                (Key.Source, string.Join(',', standby.Sources),
-                    wanted.Sources is { } sources ? string.Join(',', sources) : null))
+            Refuse(Key.Standby, StandbyOptions.FixedDifferencesOf(wanted, standby)
                 .Select(one => $"{one}, and cannot be changed").FirstOrDefault());
             if (string.Join(", ", StandbyOptions.DifferencesOf(wanted, standby)
                 .Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")) is { Length: > 0 } changes)

@@ -47,7 +47,7 @@ internal static class StandbyFields
             LimitBytesPerSecond =
                 fields.Parsed(StandbyOptions.Limit, "a size such as 10M, or none", StandbyOptions.LimitOf),
         };
-        outer.Refuse(Key.Standby, ProblemOf(() => StandbyRequest.Checked(request with { Access = "{}" })));
+        outer.Refuse(Key.Standby, ProblemOf(() => StandbyRequest.CheckedButForAccess(request)));
         return request;
     }
 

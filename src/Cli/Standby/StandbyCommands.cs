@@ -23,8 +23,7 @@ internal sealed class StandbyCommands(CompletionNames names)
             .FirstOrDefault(standby => standby.Volumes.Contains(volume, StringComparer.Ordinal));
 
     private static async Task<StandbyView> RequiredAsync(AdminSession session, string volume) =>
-        await FindAsync(session, volume) ?? throw new CommandException(
-            ExitCode.NotFound, $"there is no standby {volume}; see 'qublk standby list'");
+        await FindAsync(session, volume) ?? throw StandbyApi.NotFound(volume);
 
     private static Command Create()
     {
@@ -66,10 +65,8 @@ internal sealed class StandbyCommands(CompletionNames names)
         {
             Idempotency.RequireSame(
                 $"standby {name}",
-                StandbyOptions.DifferencesOf(request, known).Concat(Difference.Among(
-                    ("the group", StandbyTables.NameOf(known), string.Join(',', request.Volumes)),
-                    ("source", string.Join(',', known.Sources),
-                        string.Join(',', request.Sources ?? request.Volumes)))),
+                StandbyOptions.DifferencesOf(request, known).Concat(StandbyOptions.FixedDifferencesOf(
+                    request with { Sources = request.Sources ?? request.Volumes }, known)),
                 "see 'qublk standby set --help'");
         }
 

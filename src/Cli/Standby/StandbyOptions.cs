@@ -64,6 +64,13 @@ internal sealed class StandbyOptions
             (KeepHourly, $"{now.KeepHourly}", wanted.KeepHourly is { } hours ? $"{hours}" : null),
             (Limit, TextOf(now.LimitBytesPerSecond), TextOf(wanted.LimitBytesPerSecond)));
 
+    /// <summary>How a standby differs from a request in what cannot be changed.</summary>
+    public static IEnumerable<Difference> FixedDifferencesOf(StandbyRequest wanted, StandbyView now) =>
+        Difference.Among(
+            ("the group", StandbyTables.NameOf(now), string.Join(',', wanted.Volumes)),
+            ("source", string.Join(',', now.Sources),
+                wanted.Sources is { } sources ? string.Join(',', sources) : null));
+
     public static string? TextOf(long? limit) =>
         limit switch { null => null, 0 => "none", _ => Apply.VolumeExport.SizeText(limit.Value) };
 

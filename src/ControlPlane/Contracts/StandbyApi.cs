@@ -1,4 +1,5 @@
 using System.Net;
+using Ublk.Common;
 using static Ublk.ControlPlane.Contracts.PathParameter;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -33,6 +34,9 @@ internal static class StandbyApi
     /// <value>The standby is deleted</value>
     public static Endpoint<Nothing, Nothing> DeleteStandby { get; } =
         new($"DELETE /v1/standbys/{VolumeName}");
+
+    public static CommandException NotFound(string volume) =>
+        new(ExitCode.NotFound, $"there is no standby {volume}; see 'qublk standby list'");
 }
 
 /// <summary>What a standby in another cluster asks of the cluster that it follows.</summary>

@@ -47,6 +47,14 @@ internal sealed record StandbyRequest : StandbySettings
 
     public static StandbyRequest Checked(StandbyRequest request)
     {
+        _ = CheckedButForAccess(request);
+        Refuse("access", request.Access?.Contains('{') == true ? null : "send the text of an access file");
+        return request;
+    }
+
+    /// <summary>For a volume file, which needs an access only to create the standby.</summary>
+    public static StandbyRequest CheckedButForAccess(StandbyRequest request)
+    {
         _ = StandbySettings.Checked(request);
         SnapshotRules.Group(request.Volumes);
         SnapshotRules.Group(request.Sources ?? request.Volumes);
@@ -54,7 +62,6 @@ internal sealed record StandbyRequest : StandbySettings
         Refuse("class", DiskRecord.ProblemOfClass(request.Class));
         Refuse("source", request.Sources is null || request.Sources.Count == request.Volumes.Count ? null
             : "name one for each volume");
-        Refuse("access", request.Access?.Contains('{') == true ? null : "send the text of an access file");
         return request;
     }
 }

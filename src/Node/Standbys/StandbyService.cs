@@ -25,8 +25,7 @@ internal sealed class StandbyService(
 
     /// <exception cref="CommandException">The volume does not exist, or is no standby.</exception>
     public static StandbyRecord StandbyIn(ClusterState state, string volume) =>
-        state.StandbyOf(state.Volume(volume)?.Id) ?? throw new CommandException(
-            ExitCode.NotFound, $"there is no standby {volume}; see 'qublk standby list'");
+        state.StandbyOf(state.Volume(volume)?.Id) ?? throw StandbyApi.NotFound(volume);
 
     private async Task<IReadOnlyList<StandbyView>> ListAsync(CancellationToken ended)
     {
