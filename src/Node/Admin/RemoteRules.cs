@@ -29,7 +29,7 @@ internal static class RemoteRules
         route.RemoteRefusal is { } instead
             ? new CommandException(ExitCode.Usage, $"{route.Name} is for the daemon's own host; {instead}")
             : access.Role == AccessRole.Standby && route.IsForStandby ? null
-            : RefusalOf(access, route.Role, route.Name);
+            : RefusalOf(access, route.Role, route.Name, route.IsForStandby ? " or standby" : "");
 
     /// <summary>Why an access may not send a body to a route that it may use; null if it may.</summary>
     public static CommandException? RefusalOfBody(AccessRecord access, object? body) => body switch
@@ -46,8 +46,9 @@ internal static class RemoteRules
         _ => null,
     };
 
-    private static CommandException? RefusalOf(AccessRecord access, AccessRole needed, string what) =>
+    private static CommandException? RefusalOf(
+        AccessRecord access, AccessRole needed, string what, string otherRole = "") =>
         access.Role >= needed ? null : new CommandException(ExitCode.NoPermission,
             $"access {access.Name} has the role {ValueWords.Of(access.Role)}, but {what} needs " +
-            $"{ValueWords.Of(needed)}; ask an administrator for an access with that role");
+            $"{ValueWords.Of(needed)}{otherRole}; ask an administrator for an access with that role");
 }

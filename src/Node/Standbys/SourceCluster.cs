@@ -41,6 +41,13 @@ internal sealed class SourceCluster : IDisposable
             throw new CommandException(
                 ExitCode.TimedOut, $"the source cluster has not answered within {s_limit.TotalSeconds} s");
         }
+        catch (CommandException refusal) when (refusal.Code == ExitCode.NoPermission)
+        {
+            // The source's own advice is for other clients, and names another role.
+            throw new CommandException(refusal.Code,
+                $"in the source cluster: {refusal.Message.Split("; ")[0]}; make a new access there: " +
+                "qublk access create NAME --role standby --volumes VOLUME");
+        }
         catch (CommandException failure)
         {
             throw new CommandException(failure.Code, $"in the source cluster: {failure.Message}");
