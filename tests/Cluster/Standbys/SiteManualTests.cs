@@ -60,7 +60,8 @@ public sealed class SiteManualTests
             TestNode node = (line.Split("# in ")[1][0] == 'A' ? sites.A : sites.B).Alpha;
             string command = line.Split('#')[0].Replace("--ublk", "--nbd", StringComparison.Ordinal)
                 .Replace("--force", "--force --yes", StringComparison.Ordinal)
-                .Replace("e2fsck -fp", "nbdinfo --size", StringComparison.Ordinal);
+                .Replace("e2fsck -fp", "nbdinfo --size", StringComparison.Ordinal)
+                .Replace(" || [ $? = 1 ]", "", StringComparison.Ordinal);
             Outcome outcome = (await Qublk.ProgramAsync(
                 new Dictionary<string, string>(StringComparer.Ordinal) { ["QUBLK_RUN_DIR"] = node.Run },
                 "sh", "-c", $"cd {sites.A.Alpha.Run}; {string.Join(' ', Qublk.Command)} {command[6..]}"))
@@ -137,7 +138,7 @@ public sealed class SiteManualTests
         await b.DoAsync("standby", "set", "copy", "--every", "1h");
         await TwoSites.UntilAsync(b, standby => standby.Member("point") is not null, "has a point", "copy");
         await a.DoAsync("access", "revoke", "site-b");
-        (await b.AskAsync("standby", "promote", "copy")).Refused(1, "was revoked");
+        (await b.AskAsync("standby", "promote", "copy")).Refused(1, "was revoked", "--role standby");
         await b.TellsAsync("copy", "standby-failed");
         await b.DoAsync("standby", "delete", "copy", "--yes");
         Assert.Null(await b.VolumeAsync("copy"));
