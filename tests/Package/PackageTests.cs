@@ -17,6 +17,11 @@ public sealed class PackageTests(BuiltPackages packages) : IClassFixture<BuiltPa
     public async Task OnThisHost(string name) =>
         await Script.RunAsync($"tests/Package/host/{name}.sh", await packages.PathAsync());
 
+    // It compiles the program once more, so it has a step of its own.
+    [Fact]
+    public async Task ForArm64() =>
+        await Script.RunAsync("tests/Package/arm64.sh", await packages.PathAsync());
+
     [Theory]
     [MemberData(nameof(Scripts), "root")]
     public async Task InACleanRootDirectory(string name) =>
