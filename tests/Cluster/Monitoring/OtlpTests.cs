@@ -35,8 +35,13 @@ public sealed class OtlpTests
             await http.DisposeAsync();
             await cluster.Alpha.StartAsync();
             await Wait.UntilAsync(
-                () => Task.FromResult(((string[])["metrics", "traces"]).All(signal => cluster.Alpha.ReadLog()
-                    .Contains($"{signal} do not reach http://127.0.0.1", StringComparison.Ordinal))),
+                async () =>
+                {
+                    // Traces are only sent when there is a span, and their export starts after the node.
+                    _ = await cluster.Alpha.AskAsync("volume", "scrub", "missing");
+                    return ((string[])["metrics", "traces"]).All(signal => cluster.Alpha.ReadLog()
+                        .Contains($"{signal} do not reach http://127.0.0.1", StringComparison.Ordinal));
+                },
                 () => "an absent collector is not reported");
             await cluster.Alpha.TerminateAsync();
 
