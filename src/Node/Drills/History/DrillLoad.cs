@@ -109,14 +109,15 @@ internal sealed class DrillLoad
     {
         var random = new Random((int)(_options.NodeNumber * Clients) + first);
         TimeSpan period = TimeSpan.FromSeconds(Clients) / _options.Rate;
-        await Task.Delay(period * first / Clients, _time);
-        using var pace = new PeriodicTimer(period, _time);
         while (!_isStopping)
         {
             using ILoadPort? port = await _opening.RunAsync(OpenAsync);
+
+            // The clients take turns, and only one that has a port has a timer that wakes the process.
+            await Task.Delay(period * first / Clients, _time);
+            using var pace = new PeriodicTimer(period, _time);
             (long process, int block, bool writes) = (NextProcess(), 0, false);
-            while (port is { IsLost: false } && await pace.WaitForNextTickAsync() &&
-                !_isStopping)
+            while (port is { IsLost: false } && !_isStopping)
             {
                 block = writes ? block : first + (Clients * random.Next(Blocks / Clients));
                 bool isKnown = await RequestAsync(
@@ -127,6 +128,7 @@ internal sealed class DrillLoad
 
                 // Some values are read twice: only a second read can show that one was taken back.
                 writes = !writes && random.Next(8) > 0;
+                _ = await pace.WaitForNextTickAsync();
             }
         }
     }
