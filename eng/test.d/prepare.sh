@@ -47,7 +47,9 @@ prepare() {
         announce 'installing the programs that the tests need, where they are missing' 0
         need_test_tools
     fi
-    if [[ -z ${filter:-} && ($tier == ci || $tier == full) ]]; then analyzers=true usual=150 how=with; fi
+    if [[ ${QUBLK_ANALYZERS:-} == true || (-z ${filter:-} && ($tier == ci || $tier == full)) ]]; then
+        analyzers=true usual=150 how=with
+    fi
     for project in "${@:2}"; do
         announce "compiling $project $how the analyzers" "$usual" 'a first build'
         build bash -c 'compile "$@"' - build "$project" "-p:RunAnalyzers=$analyzers"
