@@ -38,6 +38,16 @@ internal static class SnapshotCopies
         this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume, uint replica) =>
         HoldersOf(snapshot, state, volume).Any(holder => holder.Id < replica);
 
+    /// <summary>Whether its volume is half written, and needs it to become whole.</summary>
+    /// <param name="standby">The volume's; null for none.</param>
+    public static bool IsIndispensable(
+        this SnapshotRecord snapshot, VolumeRecord volume, StandbyRecord? standby) => volume.Restore switch
+    {
+        null => standby is { IsReceiving: true } && standby.Point?.Name == snapshot.Name,
+        { Problem: null } restore => restore.Source == new SnapshotKey(volume.Id, snapshot.Id),
+        var failed => failed.Undo == snapshot.Name,
+    };
+
     /// <summary>Names the manual snapshots whose last copies are on a node; null if there are none.</summary>
     /// <param name="isAsked">Chooses among that node's copies.</param>
     public static string? ProblemOfLeaving(

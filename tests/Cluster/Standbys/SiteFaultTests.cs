@@ -84,6 +84,41 @@ public sealed class SiteFaultTests
         Assert.InRange((await b.NamesAsync()).Count(name => name[0] == 'd'), 2, 5);
     });
 
+    [Fact]
+    public Task ARoundWithoutRoomKeepsThePoint() => TwoSites.RunAsync("xfs", async sites =>
+    {
+        const int Mebibytes = 64;
+        (TestNode a, TestNode b) = (sites.A.Alpha, sites.B.Alpha);
+        await a.ServeAsync(ChainLoad.Volume("db") with { SizeBytes = Mebibytes << 20 });
+        _ = await a.FillAsync("db", Mebibytes, seed: 1);
+        await b.DoAsync(
+            "standby", "create", "db", "--from", await TwoSites.AccessAsync(a, "site-b", "db"), "--wait",
+            "--every", "1s", "--keep", "1", "--keep-hourly", "0", "--limit-bandwidth", "10M");
+
+        byte[] whole = await RewriteAsync([sites.B.Disks[0]], seed: 2);
+        await TwoSites.CaughtUpAsync(b);
+
+        _ = await RewriteAsync(sites.B.Disks.Skip(1), seed: 3);
+        await TwoSites.UntilAsync(
+            b, standby => $"{standby.Member("problem")}".Contains("beside the newest point"), "has no room");
+        sites.Cut();
+        _ = await PromoteAsync(b);
+        Assert.Equal(whole, await b.BytesAsync("db"));
+
+        // One round gets all new bytes, and these disks have room for a quarter, above their reserve.
+        async Task<byte[]> RewriteAsync(IEnumerable<TestDisk> tight, int seed)
+        {
+            await TwoSites.CaughtUpAsync(b);
+            await Wait.UntilAsync(() => sites.B.Nodes.All(node => node.SnapshotCount() <= 1));
+            sites.Cut();
+            byte[] bytes = await a.FillAsync("db", Mebibytes, seed);
+            await Task.WhenAll(tight.Select(
+                disk => disk.LeaveAsync((new DriveInfo(disk.Mount).TotalSize / 8) + (Mebibytes << 18))));
+            sites.Connect();
+            return bytes;
+        }
+    });
+
     private static Task RunAsync(string kind, Func<TwoSites, ChainLoad, string, Task> test) =>
         TwoSites.RunAsync(kind, async sites =>
         {

@@ -29,8 +29,8 @@ has_point_after() {
     at=$(of_standby pointAt) && [[ -n $at ]] && (($(date --date "$at" +%s) > $1))
 }
 
-# A full disk drops all snapshots. A round that is under way then waits, with no point; a new one cannot begin.
-is_stopped() { [[ -z $(of_standby point) || $(of_standby problem) == *'no room'* ]]; }
+# A round that is under way waits or ends, and a new one cannot begin.
+is_stopped() { [[ $(of_standby problem) == *'no room'* ]] || (($(of_standby ageSeconds | cut -d. -f1) > 40)); }
 
 # add_file NAME: writes it in site 1, and notes the sums of all such files.
 add_file() {
@@ -58,6 +58,7 @@ cat /dev/zero >>"$cluster/2/filler" 2>/dev/null || true
 add_file second
 within 120 is_stopped
 node 2 standby list
+[[ -n $(of_standby point) ]] || fail 'the standby has lost its point'
 load_goes_on 'the standby cannot follow'
 rm "$cluster/2/filler"
 within 120 has_point_after "$(date +%s)"

@@ -22,6 +22,9 @@ internal enum SpaceUse
     Manual,
 
     ManualAndRead,
+
+    /// <summary>The only whole state of a volume that is half written. It never gives way.</summary>
+    Indispensable,
 }
 
 /// <summary>A snapshot or a cut that takes room.</summary>
@@ -33,7 +36,7 @@ internal readonly record struct SpaceUser(string Id, SpaceUse Use, DateTimeOffse
 
 /// <summary>
 /// Decides what a new snapshot may take, and what has to go. Snapshots never use the disk's last free bytes,
-/// the reserve: all go before it is used up, whoever fills the disk.
+/// the reserve: they go before it is used up, whoever fills the disk.
 /// </summary>
 /// <param name="DiskBytes">The size of the filesystem.</param>
 internal sealed record SnapshotQuota(
@@ -78,6 +81,6 @@ internal sealed record SnapshotQuota(
 
     /// <summary>The next to go; null for none. A save that may still fail pushes nothing out.</summary>
     public SpaceUser? Victim => !IsDiskFull && Users.Sum(user => user.Bytes) <= LimitBytes ? null : Users
-        .Where(user => IsDiskFull || user.Use == SpaceUse.Scheduled)
+        .Where(user => IsDiskFull ? user.Use != SpaceUse.Indispensable : user.Use == SpaceUse.Scheduled)
         .OrderBy(user => user.Use).ThenBy(user => user.Since).Cast<SpaceUser?>().FirstOrDefault();
 }

@@ -188,6 +188,9 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
 {
     /// <summary>Why that is nothing; null if there is room, or from an older release.</summary>
     public string? Shortage { get; init; }
+
+    /// <inheritdoc cref="SnapshotQuota.IsDiskFull"/>
+    public bool IsDiskFull { get; init; }
 }
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,

@@ -284,7 +284,7 @@ internal sealed partial class SnapshotStore(
             ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
         return new SnapshotStoreReport(
             [.. Copies.Where(one => volume is null || one.Key.Volume == volume).Select(ReportOf)],
-            quota.AvailableBytes) { Shortage = quota.Shortage };
+            quota.AvailableBytes) { Shortage = quota.Shortage, IsDiskFull = quota.IsDiskFull };
     }
 
     private StoredSnapshot ReportOf(KeptCopy copy)

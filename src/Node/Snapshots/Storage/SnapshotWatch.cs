@@ -97,8 +97,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
     }
 
-    // Asks the metadata, which takes too long for each look. A restore needs its source and its undo, and
-    // a standby its newest point; what it has kept of its own past cannot be fetched again.
+    // Asks the metadata, which takes too long for each look. A clone needs its source, a rollback its undo,
+    // and a standby its newest point; what it has kept of its own past cannot be fetched again.
     private SpaceUser[] Ranked(IEnumerable<SpaceUser> users)
     {
         ClusterState state = host.Metadata.State;
@@ -113,6 +113,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
         SpaceUse UseOf(SpaceUser user) => !copies.TryGetValue(user.Id, out KeptCopy? copy) ||
                 known.GetValueOrDefault(copy.Key) is not ({ } volume, { } snapshot) ? user.Use
+            : snapshot.IsIndispensable(volume, standbys.GetValueOrDefault(volume.Id)) ? SpaceUse.Indispensable
             : sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ||
                 standbys.GetValueOrDefault(volume.Id)?.Diverged == snapshot.Name ? SpaceUse.ManualAndRead
             : standbys.GetValueOrDefault(volume.Id)?.Point?.Name == snapshot.Name ? SpaceUse.Manual
