@@ -1,8 +1,9 @@
 // Makes a cluster of four daemons and calls every operation of the admin API on it, through a client that is
 // generated from openapi.json. GeneratedClientTests starts the daemons and describes them in the argument.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
+import { brotliDecompressSync } from "node:zlib";
 import { connect, roles, type Doors } from "./client.js";
 import { checkAllWereCalled, document } from "./contract.js";
 import type { components } from "./obj/api.js";
@@ -179,6 +180,47 @@ async function schedules(volume: typeof db) {
   await ok(() => api.DELETE("/v1/backup-schedules/{schedule}", { params }));
 }
 
+async function readSource(block: Buffer): Promise<string[]> {
+  const ids = [(await ok(() => api.GET("/v1/sources"))).find((one) => one.name === "copy")!.id];
+  const [{ id }] = await ok(() => api.POST("/v1/sources/readings", { body: { ids } }));
+  const params = { path: { reading: id } }, ranges = [MiB, block.length], parseAs = "arrayBuffer";
+  const digest = await ok(() =>
+    api.POST("/v1/readings/{reading}/digests", { params, body: { ranges, pieceBytes: 4096 }, parseAs }));
+  assert.deepEqual(Buffer.from(digest), createHash("sha256").update(block).digest().subarray(0, 16));
+  const packed = await ok(() =>
+    api.POST("/v1/readings/{reading}/blocks", { params, body: { ranges }, parseAs }));
+  assert.deepEqual(brotliDecompressSync(packed), block);
+  await ok(() => api.DELETE("/v1/readings/{reading}", { params }));
+  return ids;
+}
+
+// The cluster is its own second site.
+async function standbys() {
+  const block = randomBytes(4096);
+  await fill(block);
+  const ids = await readSource(block);
+  const { hash, cert, key } = keys[roles.length], name = "site", role = "standby";
+  await ok(() => api.POST("/v1/accesses", { body: { name, role, keySha256: hash, volumes: ["copy"] } }));
+  const { cluster, addresses, authorities } = await ok(() => api.GET("/v1/remote"));
+  const access = JSON.stringify(
+    { format: 1, cluster, name, role, addresses, serverName: "qublk", authorities, certificate: cert, key });
+  for (const volume of ["promoted", "deleted"]) {
+    await ok(() => api.POST("/v1/standbys", { body: { volumes: [volume], sources: ["copy"], access } }));
+  }
+  const promoted = of("promoted");
+  await ok(() => api.PATCH("/v1/standbys/{name}", { ...promoted, body: { keep: 2 } }), (one) => one.keep === 2);
+  await ok(() => api.GET("/v1/standbys"), (all) => all.length === 2 && all.every((one) => one.point));
+  await ok(() => api.DELETE("/v1/standbys/{name}", of("deleted")));
+  await ok(() => api.POST("/v1/sources/demote", { body: { ids } }));
+  const { volumes } = await ok(() => api.POST("/v1/standbys/{name}/promote", { ...promoted, body: {} }));
+  assert.deepEqual(volumes, ["promoted"]);
+  for (const { volume, name } of (await ok(() => api.GET("/v1/snapshots"))).snapshots) {
+    const path = { name: volume, snapshot: name };
+    await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", { params: { path } }));
+  }
+  for (const volume of ["promoted", "copy"]) await ok(() => api.DELETE("/v1/volumes/{name}", of(volume)));
+}
+
 async function replicas() {
   const on = async (node: Daemon) => ({
     path: { name: "db", id: (await healthy("db")).replicas.find((one) => one.node === node.name)!.id },
@@ -256,7 +298,7 @@ async function leave() {
   assert.equal((await api.GET("/v1/status")).error?.status, 401);
 }
 
-for (const step of [join, settings, volumes, snapshots, replicas, drills, nodes, loseDelta, leave]) {
+for (const step of [join, settings, volumes, snapshots, standbys, replicas, drills, nodes, loseDelta, leave]) {
   await step();
   console.log(`${step.name}: done`);
 }

@@ -25,7 +25,7 @@ public sealed class GeneratedClientTests
             {
                 node.Name, node.Address, node.ProcessId, socketPath = Path.Combine(node.Run, "admin.sock"),
             }),
-            keys = Enumerable.Range(0, 3).Select(_ => AccessKey.Create("tour"))
+            keys = Enumerable.Range(0, 4).Select(_ => AccessKey.Create("tour"))
                 .Select(key => new { key.Hash, cert = key.CertificatePem, key = key.KeyPem }),
         }, JsonSerializerOptions.Web);
         await cluster.GuardAsync(async () => Assert.EndsWith(
