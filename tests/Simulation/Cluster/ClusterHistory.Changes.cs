@@ -239,6 +239,11 @@ internal sealed partial class ClusterHistory
         var incarnation = new Incarnation((UInt128)(100 + place));
         var member = new ReplicaMember(new ReplicaId((uint)place + 1), incarnation);
         var host = new ReplicaHost(_world, _nodes[node], place, member);
+        if (_isCalm)
+        {
+            host.HasNoFaults(); // A lost image may be noticed, and replaced, after the faults have ended.
+        }
+
         _hostOn[node]?.Remove(); // A former member.
         _hosts.Add(host);
         _hostOn[node] = host;

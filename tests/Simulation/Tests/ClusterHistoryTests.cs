@@ -44,6 +44,7 @@ public sealed class ClusterHistoryTests : IDisposable
     [InlineData(996682013)]
     [InlineData(544397506)]
     [InlineData(390010037)]
+    [InlineData(166687979)]
     public void RegressionSeedsWithGrowthPass(ulong seed) =>
         _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
 
