@@ -48,8 +48,7 @@ internal sealed class LocalBacking
 
         if (options.Target == LocalTargetKind.Image)
         {
-            BlockImage image = await LockedImages.OpenAsync(
-                () => BlockImage.Open(options.Image, options.ReadOnly, options.Direct), lockLimit, time);
+            BlockImage image = await LockedImages.OpenAsync(() => OpenImage(options), lockLimit, time);
             IBlockTarget served = await ServeAsync(options, image, loop, requests);
             return new LocalBacking(loop, served, pool, mirror: null, image);
         }
@@ -93,6 +92,25 @@ internal sealed class LocalBacking
         foreach ((Loop loop, IBlockTarget target) in _shared.Append((_loop, Target)))
         {
             await loop.InvokeAsync(target.Dispose);
+        }
+    }
+
+    private static BlockImage OpenImage(LocalOptions options)
+    {
+        try
+        {
+            return BlockImage.Open(options.Image, options.ReadOnly, options.Direct);
+        }
+        catch (BlockImageException missing) when (missing.Error == BlockImageError.Missing)
+        {
+            // An empty file must not take the place of data that a waiting device or a replica has lost.
+            if (options.TakenOverId is not null || RawImages.IsReplica(options.Image))
+            {
+                throw;
+            }
+
+            throw new BlockImageException(missing.Error, $"{missing.Message}; for a new, empty image, " +
+                $"create it first: truncate -s 10G {ShellWord.Quote(options.Image)}");
         }
     }
 

@@ -81,4 +81,13 @@ public sealed class ForeignImageTests : IAsyncDisposable
             $"truncate -s {size} 'a b'; {command} 'a b'", "not a whole number of blocks"));
         Assert.Equal(rounded, new FileInfo(_export.File("a b")).Length);
     }
+
+    [Fact]
+    public async Task TheAdviceCreatesAMissingImageButNotAReplicasLostOne()
+    {
+        const string Serve = "qublk local export 'a b' --nbd ./nbd";
+        await _export.RunAsync(await _export.AdviceAsync(Serve, "does not exist", exitCode: 5));
+        await _export.RunAsync($"{Import} 'a b'; rm 'a b'");
+        Assert.DoesNotContain("truncate", await _export.AdviceAsync(Serve, "does not exist", exitCode: 5));
+    }
 }

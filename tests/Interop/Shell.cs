@@ -14,10 +14,12 @@ internal static class Shell
         Tool.Run("bash", "-ec", Script(export, commands));
 
     /// <summary>Runs a command that must refuse its images, and returns the command it advises.</summary>
-    public static async Task<string> AdviceAsync(this Export export, string command, string complaint)
+    public static async Task<string> AdviceAsync(
+        this Export export, string command, string complaint, int exitCode = 7)
     {
         (int code, string output) = await Tool.Try("bash", "-ec", Script(export, command));
-        Assert.True(code == 7 && output.Contains(complaint, StringComparison.Ordinal), $"{code}: {output}");
+        Assert.True(
+            code == exitCode && output.Contains(complaint, StringComparison.Ordinal), $"{code}: {output}");
         return output.Split(": ")[^1].Trim();
     }
 
