@@ -18,7 +18,8 @@ public sealed class InstallTests : IDisposable
     {
         await Task.WhenAll(PackageAsync(Older), PackageAsync(Newer));
         await _lab.BootAsync(["alpha", "beta", "gamma"], "lvm2");
-        (InstallHost alpha, InstallHost beta) = (_lab.Hosts[0], _lab.Hosts[1]);
+        (InstallHost alpha, InstallHost beta, InstallHost gamma) =
+            (_lab.Hosts[0], _lab.Hosts[1], _lab.Hosts[2]);
 
         _lab.Placeholders["VERSION"] = Older;
         await _lab.FollowAsync("1. Install the package");
@@ -33,6 +34,8 @@ public sealed class InstallTests : IDisposable
         await _lab.FollowAsync("Reboot the host");
         Assert.NotEqual(boot, await alpha.DoAsync(BootId), StringComparer.Ordinal);
         await _lab.FollowAsync("Move the volume");
+        await gamma.DoAsync("systemctl stop qublk && rmmod ublk_drv && " +
+            "rm $(modinfo --filename ublk_drv) && systemctl start qublk");
         await _lab.FollowAsync("Without the ublk driver");
 
         await UpgradeUnderLoadAsync(beta);
