@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = StandbyLevel;
+    public const int Level = SafeguardsLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -69,6 +69,9 @@ internal static class ClusterRules
 
     /// <summary>Level of standbys, their accesses, and demoted volumes.</summary>
     public const int StandbyLevel = 13;
+
+    /// <summary>Level of stored findings, and of the other records that keep data from being lost.</summary>
+    public const int SafeguardsLevel = 14;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;
