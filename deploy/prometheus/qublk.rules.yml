@@ -68,7 +68,9 @@ groups:
           command: qublk volume explain {{ $labels.volume }}
 
       - alert: QublkDataDamaged
-        expr: job:qublk_volume_finding:max{code=~"scrub-not-repaired|replica-damaged", severity!="note"}
+        expr: |
+          job:qublk_volume_finding:max{code=~"scrub-not-repaired|replica-damaged|snapshots-damaged",
+            severity!="note"}
         for: 1m
         annotations:
           summary: A disk has corrupted data of volume {{ $labels.volume }} ({{ $labels.code }}).

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Identity;
 using Ublk.Node.Access;
 using Ublk.Node.Admin;
 using Ublk.Node.Audit;
+using Ublk.Node.Damage;
 using Ublk.Node.Drills;
 using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
@@ -72,8 +73,10 @@ internal sealed class DaemonParts(
         ShownSettings.Keep(settings);
         await host.StartAsync();
         var control = new ControlLoop(host, operations, context, log);
+        var damage = new DamageWatch(operations.Cluster, time);
         Task upkeep = Task.WhenAll(
             operations.RunAsync(settings.OrphanLife, context, ending.Token), load.RunAsync(ending.Token),
+            context.WatchAsync("damage watch", damage.RunAsync(host.Started, ending.Token), ending.Token),
             ScheduleLoop.RunAsync(host, snapshots, settings.AdminSocket, time, ending.Token),
             new StandbyLoop(operations, snapshots, time).RunAsync(host.Started, ending.Token));
         _ = drills.ResumeAsync(host.Started);

@@ -59,6 +59,11 @@ internal sealed class ImageFile : IDisposable
         return bytes;
     }
 
+    /// <summary>Changes a few bytes behind the daemon's back.</summary>
+    public static Task RotAsync(string path, long offsetBytes = 0) => Qublk.ToolAsync(
+        "dd", "if=/dev/urandom", $"of={path}", "bs=1", "count=8", $"seek={offsetBytes}",
+        "conv=notrunc,fsync");
+
     public void Dispose() => _file.Dispose();
 
     // Offset of the next byte that may be nonzero; the maximum value if only a hole remains.

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Safeguards;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -23,10 +24,10 @@ public sealed class JobTests
 
             // While their target is down, the jobs cannot end before their leader does.
             await delta.KillAsync();
-            string add = await BeginAsync(leader, "volume", "add-replica", "db", "--node", "delta");
+            string add = await leader.BeginAsync("volume", "add-replica", "db", "--node", "delta");
             string replace =
-                await BeginAsync(leader, "volume", "replace-replica", "idle", "1", "--node", "delta");
-            Assert.Equal(add, await BeginAsync(beta, "volume", "add-replica", "db", "--node", "delta"));
+                await leader.BeginAsync("volume", "replace-replica", "idle", "1", "--node", "delta");
+            Assert.Equal(add, await beta.BeginAsync("volume", "add-replica", "db", "--node", "delta"));
             await TestCluster.UntilVolumeAsync(
                 beta, "db", volume => TestCluster.HoldersOf(volume).Length == 3, "has a learner");
             await leader.KillAsync();
@@ -46,7 +47,7 @@ public sealed class JobTests
 
             // The writer dies during a scrub, or just after it.
             await load.FinishAsync();
-            string scrub = await BeginAsync(beta, "volume", "scrub", "db");
+            string scrub = await beta.BeginAsync("volume", "scrub", "db");
             await beta.KillAsync();
             await beta.StartAsync();
             Assert.Contains("compared", (await delta.DoAsync("job", scrub)).Output);
@@ -140,7 +141,7 @@ public sealed class JobTests
             string waits = $"{alpha.Settings["hook"]}.waits";
             Task<Outcome> gate = alpha.DoAsync("volume", "detach", "gate");
             await Wait.UntilAsync(() => Task.FromResult(File.Exists(waits)), () => "the hook does not run");
-            string drain = await BeginAsync(alpha, "node", "drain", "beta");
+            string drain = await alpha.BeginAsync("node", "drain", "beta");
             await cluster.Beta.DoAsync("volume", "detach", "b");
             File.Delete(waits);
             await gate;
@@ -157,7 +158,7 @@ public sealed class JobTests
     {
         await WriteLatency.FillAsync(cluster.Beta, "db", "--offset=64m", "--size=192m");
         TestNode leader = await LeaderAsync(cluster);
-        string drain = await BeginAsync(leader, "node", "drain", "gamma");
+        string drain = await leader.BeginAsync("node", "drain", "gamma");
         await TestCluster.UntilVolumeAsync(
             leader, "db", volume => volume.GetProperty("replicas").EnumerateArray().Any(
                 replica => replica.GetProperty("node").GetString() == "alpha" &&
@@ -179,7 +180,4 @@ public sealed class JobTests
             "has a leader");
         return cluster.Nodes.Single(node => node.Name == name);
     }
-
-    private static async Task<string> BeginAsync(TestNode node, params string[] command) =>
-        (await node.DoAsync([.. command, "--no-wait", "--json"])).Json.GetProperty("id").ToString();
 }

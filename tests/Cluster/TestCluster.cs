@@ -93,9 +93,10 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <param name="diskMebibytes">Size of a disk for each; 0 for a directory of the host.</param>
     /// <param name="isVolatile">Whether the disks lose what was not flushed, when power is cut.</param>
     /// <param name="set">Configures each node.</param>
+    /// <param name="filesystem">The kind of those disks; null for tmpfs.</param>
     public static async Task<TestCluster> StartAsync(
         int nodes = 3, int strangers = 0, bool isApart = false, int diskMebibytes = 0,
-        bool isVolatile = false, Action<TestNode>? set = null)
+        bool isVolatile = false, Action<TestNode>? set = null, string? filesystem = null)
     {
         var cluster = new TestCluster(nodes, isApart);
         cluster.Nodes.ToList().ForEach(node => set?.Invoke(node));
@@ -104,6 +105,7 @@ internal sealed class TestCluster : IAsyncDisposable
             for (int i = 0; i < nodes && diskMebibytes > 0; i++)
             {
                 await (isVolatile ? cluster.VolatileDisks[i].FormatAsync(diskMebibytes)
+                    : filesystem is not null ? cluster.Disks[i].MountAsync(filesystem, diskMebibytes)
                     : cluster.Disks[i].MountAsync(diskMebibytes));
             }
 

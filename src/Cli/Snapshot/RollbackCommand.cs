@@ -19,14 +19,19 @@ internal static class RollbackCommand
         {
             Description = "Take no snapshot of the present first; what was written since is then lost",
         };
+        var full = new Option<bool>("--full")
+        {
+            Description = "Compare all data of every replica, to mend damage that nobody has found yet",
+        };
         return new Command(
             "rollback", "Give a detached volume the contents of a snapshot; all snapshots stay")
         {
-            snapshots, noUndo, AdminVerb.Yes,
+            snapshots, noUndo, full, AdminVerb.Yes,
         }.Changes(session => RunAsync(session, SnapshotRules.Checked(
             new RollbackRequest([.. session.Value(snapshots).SelectMany(Expanded)])
             {
                 SkipsUndo = session.Value(noUndo),
+                IsFull = session.Value(full) ? true : null,
             })));
     }
 

@@ -21,6 +21,11 @@ internal static class SnapshotTables
         {
             output.Say($"snapshot {NameOf(one)} is stored on {Places(one)}; it is {Consistency(one)}" +
                 (isNew ? "" : $"; it exists already, since {one.TakenAt:u}"));
+            if (one.Warning is { } warning)
+            {
+                output.Remark($"warning: {warning}");
+            }
+
             if (one.State == SnapshotState.AtRisk)
             {
                 output.Remark(
@@ -47,7 +52,7 @@ internal static class SnapshotTables
                     Sizes.Format(one.SizeBytes),
                     Sizes.Format(one.OwnBytes), ValueWords.Of(one.Consistency),
                     one.IsScheduled ? "scheduled" : "manual",
-                    one.State is { } state ? ValueWords.Of(state) : "-",
+                    StateOf(one) ?? "-",
                 }));
             output.Remark(NoBackup);
         }
@@ -73,9 +78,9 @@ internal static class SnapshotTables
         output.Row("node", string.Join(", ", one.Copies?.Select(
             copy => copy.Node + (copy.OwnBytes is null ? " (does not answer)" : "")).DefaultIfEmpty("none") ??
                 [one.Node]));
-        if (one.State is { } state)
+        if (StateOf(one) is { } state)
         {
-            output.Row("state", ValueWords.Of(state));
+            output.Row("state", state);
         }
 
         output.Row("size", $"{Sizes.Format(one.SizeBytes)} ({one.SizeBytes} bytes)");
@@ -216,6 +221,13 @@ internal static class SnapshotTables
 
     private static string Consistency(SnapshotView one) => one.Consistency == SnapshotConsistency.Frozen
         ? "consistent, as its filesystem was frozen" : "crash-consistent";
+
+    private static string? StateOf(SnapshotView one)
+    {
+        string? state = one.State is { } known ? ValueWords.Of(known) : null;
+        string[] nodes = [.. one.Copies?.Where(copy => copy.IsDamaged == true).Select(at => at.Node) ?? []];
+        return nodes.Length == 0 ? state : $"{state}, damaged on {Phrase.And(nodes)}";
+    }
 
     private static string[] NodesOf(SnapshotView one) =>
         [.. one.Copies?.Select(copy => copy.Node) ?? [one.Node]];

@@ -10,6 +10,7 @@ internal static class EventKinds
     private static readonly string[] s_critical =
     [
         "quorum-lost", "host-silent", "failover-waits", "resume-failed", "scrub-not-repaired",
+        "replicas-differ",
         "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck", "snapshot-lost",
     ];
 

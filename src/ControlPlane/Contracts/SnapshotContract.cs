@@ -60,7 +60,7 @@ internal enum SnapshotState
     /// <summary>As many replicas have it as a write needs, or as were asked for.</summary>
     Safe,
 
-    /// <summary>It has fewer copies.</summary>
+    /// <summary>It has fewer copies, or a damaged one.</summary>
     AtRisk,
 
     /// <summary>No node has a copy.</summary>
@@ -73,7 +73,11 @@ internal enum SnapshotState
 /// <param name="OwnBytes">
 /// Room that neither the volume nor a newer snapshot has; null if the node does not answer.
 /// </param>
-internal sealed record SnapshotCopyView(string Node, uint Replica, long? OwnBytes = null);
+internal sealed record SnapshotCopyView(string Node, uint Replica, long? OwnBytes = null)
+{
+    /// <summary>True if it is known to be damaged; otherwise null.</summary>
+    public bool? IsDamaged { get; init; }
+}
 
 /// <summary>A kept snapshot of one volume.</summary>
 internal sealed record SnapshotView
@@ -83,6 +87,9 @@ internal sealed record SnapshotView
 
     /// <summary>Name of the snapshot.</summary>
     public required string Name { get; init; }
+
+    /// <summary>Only in the reply to its creation: what it has found wrong with the volume.</summary>
+    public string? Warning { get; init; }
 
     /// <summary>The node of its first copy, if possible one that answers; empty if it is lost.</summary>
     public required string Node { get; init; }
@@ -278,6 +285,9 @@ internal sealed record RollbackRequest(IReadOnlyList<string> Snapshots)
 {
     /// <summary>Whether no snapshot is taken first, so that the present contents are lost.</summary>
     public bool SkipsUndo { get; init; }
+
+    /// <summary>Whether all data of every replica is compared, as it is anyway if damage is known.</summary>
+    public bool? IsFull { get; init; }
 }
 
 /// <summary>A volume's snapshots in short.</summary>
@@ -287,7 +297,11 @@ internal sealed record RollbackRequest(IReadOnlyList<string> Snapshots)
 /// <param name="NewestAt">When the newest was taken.</param>
 /// <param name="OwnBytes">The room that their copies take on the nodes that answer.</param>
 internal sealed record SnapshotSummary(
-    int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes);
+    int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes)
+{
+    /// <summary>How many of those at risk have a damaged copy; null for none.</summary>
+    public int? Damaged { get; init; }
+}
 
 /// <summary>A rollback or a clone that has not ended.</summary>
 /// <param name="Snapshot">Its source, as VOLUME@NAME.</param>

@@ -59,6 +59,34 @@ internal sealed class DeltaCopy(IDeltaSource source, IRestoredVolume volume, int
             : throw new CommandException(ExitCode.Failure, "the source lists ranges that it cannot have");
     }
 
+    /// <summary>What a run would write, and how much of it where the volume has zeros.</summary>
+    public async Task<(long WrittenBytes, long NewBytes)> MeasureAsync(
+        IReadOnlyList<ByteRange> ranges, CancellationToken ended)
+    {
+        long written = 0, added = 0;
+        await Workers.RunAsync(
+            Batches(DataRanges.Common(ranges, [new(0, source.SizeBytes)]), DigestsRequest.MaxBytes),
+            BatchesAtOnce,
+            async (batch, failed) =>
+            {
+                byte[] own = new byte[PieceDigests.LengthOf(batch, FineBytes)], theirs = new byte[own.Length];
+                await PieceDigests.ComputeAsync(volume.TryReadAsync, batch, FineBytes, own);
+                await source.DigestsAsync(batch, FineBytes, theirs, failed);
+                for (int at = 0; at < own.Length; at += PieceDigests.Bytes)
+                {
+                    Span<byte> found = own.AsSpan(at, PieceDigests.Bytes);
+                    Span<byte> wanted = theirs.AsSpan(at, PieceDigests.Bytes);
+                    if (wanted.ContainsAnyExcept((byte)0) && !wanted.SequenceEqual(found))
+                    {
+                        _ = Interlocked.Add(ref written, FineBytes);
+                        _ = Interlocked.Add(ref added, found.ContainsAnyExcept((byte)0) ? 0 : FineBytes);
+                    }
+                }
+            },
+            ended);
+        return (written, added);
+    }
+
     /// <summary>Returns when the ranges are durable; beyond the source's size they become zeros.</summary>
     public async Task RunAsync(IReadOnlyList<ByteRange> ranges, CancellationToken ended)
     {

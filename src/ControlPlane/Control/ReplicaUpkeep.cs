@@ -7,7 +7,11 @@ namespace Ublk.ControlPlane.Control;
 /// <param name="What">Names it in the title of its job.</param>
 /// <param name="Node">The node of the new replica; null if none is added.</param>
 /// <param name="WriteQuorum">The write quorum afterwards; 0 leaves that of a replacement as it is.</param>
-internal sealed record UpkeepStep(string What, ReplicaRecord? Leaving, uint? Node, int WriteQuorum = 0);
+internal sealed record UpkeepStep(string What, ReplicaRecord? Leaving, uint? Node, int WriteQuorum = 0)
+{
+    /// <inheritdoc cref="JobStep.IsLeavingLost"/>
+    public bool IsLeavingLost { get; init; }
+}
 
 /// <summary>
 /// Decides the next step towards the replicas that a volume should have. It never takes a replica with
@@ -57,9 +61,15 @@ internal sealed class ReplicaUpkeep(
     {
         int count = volume.WholeGroup.Replicas.Count;
         ReplicaGoal? goal = volume.Policies.Goal;
-        return volume.IsChanging || WriterNeeds.ShortageOf(volume, IsSound) is not null ? null
-            : goal?.Replicas < count ? Removal(goal, count - 1)
+        if (volume.IsChanging || volume.IsInDoubt() || WriterNeeds.ShortageOf(volume, IsSound) is not null)
+        {
+            return null;
+        }
+
+        UpkeepStep? step = goal?.Replicas < count ? Removal(goal, count - 1)
             : Rebuild() ?? (goal?.Replicas > count ? Addition(goal, count + 1) : null) ?? Follow() ?? Move();
+        return step is null || step.IsLeavingLost || volume.DamageObstacle(step.Leaving) is null
+            ? step : null;
     }
 
     private UpkeepStep? Removal(ReplicaGoal goal, int count) => LeastUseful().FirstOrDefault(
@@ -68,7 +78,7 @@ internal sealed class ReplicaUpkeep(
 
     private UpkeepStep? Rebuild() =>
         Members.FirstOrDefault(IsGone) is { } gone && Place(rooms, gone) is { } node
-            ? new UpkeepStep($"rebuild of replica {gone.Id}", gone, node) : null;
+            ? new UpkeepStep($"rebuild of replica {gone.Id}", gone, node) { IsLeavingLost = true } : null;
 
     // If the volume is attached, the controller sees to a lost node.
     private bool IsGone(ReplicaRecord replica) => Answers(replica)

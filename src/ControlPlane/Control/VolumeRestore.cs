@@ -1,4 +1,5 @@
 using System.Buffers;
+using Ublk.Common;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.ControlPlane.Control;
@@ -18,11 +19,12 @@ internal interface IRestoredVolume
     Task FlushAsync();
 
     /// <summary>Makes up to 1 MiB hold some bytes, by writing only the blocks that differ.</summary>
-    async Task PutAsync(long offsetBytes, Memory<byte> wanted)
+    /// <param name="isDamaged">Whether all blocks are written, because some replica is wrong there.</param>
+    async Task PutAsync(long offsetBytes, Memory<byte> wanted, bool isDamaged = false)
     {
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(wanted.Length);
         Memory<byte> found = lent.Memory[..wanted.Length];
-        bool isKnown = await TryReadAsync(offsetBytes, found);
+        bool isKnown = !isDamaged && await TryReadAsync(offsetBytes, found);
         await Task.WhenAll(DataRanges.Differences(wanted.Span, isKnown ? found.Span : []).Select(
             run => run.IsZeros ? ZeroAsync(offsetBytes + run.Start, run.Length)
                 : WriteAsync(offsetBytes + run.Start, wanted.Slice(run.Start, run.Length))));
@@ -52,22 +54,57 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
         DataRanges.Union(await present.DataAsync(ended), await snapshot.DataAsync(ended));
 
     /// <summary>Returns when the ranges are durable; beyond the snapshot's size they become zeros.</summary>
-    public async Task RunAsync(IReadOnlyList<ByteRange> ranges, CancellationToken ended)
+    /// <param name="areDamaged">Whether they come from <see cref="DamageInAsync"/>.</param>
+    public async Task RunAsync(
+        IReadOnlyList<ByteRange> ranges, CancellationToken ended, bool areDamaged = false)
     {
-        Volatile.Write(ref _totalBytes, ranges.Sum(range => range.LengthBytes));
+        _ = Interlocked.Add(ref _totalBytes, ranges.Sum(range => range.LengthBytes));
         await Workers.RunAsync(
             DataRanges.Pieces(ranges, IFrozenImage.MaxReadBytes), PiecesAtOnce,
             async (piece, failed) =>
             {
-                await RestoreAsync(piece.OffsetBytes, (int)piece.LengthBytes, failed);
+                await UseWantedAsync(
+                    piece, wanted => volume.PutAsync(piece.OffsetBytes, wanted, areDamaged), failed);
                 _ = Interlocked.Add(ref _doneBytes, piece.LengthBytes);
             },
             ended);
         await volume.FlushAsync();
     }
 
-    private async Task RestoreAsync(long offsetBytes, int length, CancellationToken ended)
+    /// <summary>Where one replica still differs from the snapshot after a run, or cannot be read.</summary>
+    /// <param name="replica">A cut of that replica.</param>
+    public async Task<IReadOnlyList<ByteRange>> DamageInAsync(IFrozenImage replica, CancellationToken ended)
     {
+        List<ByteRange> damaged = [];
+        byte[] found = new byte[IFrozenImage.MaxReadBytes];
+        IReadOnlyList<ByteRange> data = await replica.DataAsync(ended);
+        foreach (ByteRange piece in
+            DataRanges.Pieces(DataRanges.Union(data, await snapshot.DataAsync(ended)), found.Length))
+        {
+            await UseWantedAsync(piece, wanted => CompareAsync(piece, wanted), ended);
+        }
+
+        return damaged;
+
+        async Task CompareAsync(ByteRange piece, Memory<byte> wanted)
+        {
+            try
+            {
+                await replica.ReadAsync(piece.OffsetBytes, found.AsMemory(0, wanted.Length), ended);
+                damaged.AddRange(DataRanges.Differences(wanted.Span, found.AsSpan(0, wanted.Length))
+                    .Select(run => new ByteRange(piece.OffsetBytes + run.Start, run.Length)));
+            }
+            catch (Exception unreadable) when (ExitCodes.Of(unreadable) == ExitCode.Failure)
+            {
+                damaged.Add(piece);
+            }
+        }
+    }
+
+    private async Task UseWantedAsync(ByteRange piece, Func<Memory<byte>, Task> use, CancellationToken ended)
+    {
+        (long offsetBytes, int length) = (piece.OffsetBytes, (int)piece.LengthBytes);
+
         // A snapshot with smaller blocks may end within one of the volume's.
         length += (volume.BlockBytes - (length % volume.BlockBytes)) % volume.BlockBytes;
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(length);
@@ -75,6 +112,6 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
         int inside = (int)Math.Clamp(snapshot.SizeBytes - offsetBytes, 0, length);
         wanted.Span[inside..].Clear();
         await (inside > 0 ? snapshot.ReadAsync(offsetBytes, wanted[..inside], ended) : default);
-        await volume.PutAsync(offsetBytes, wanted);
+        await use(wanted);
     }
 }

@@ -20,6 +20,12 @@ internal static partial class FindingCode
     /// </remarks>
     public const string SnapshotsAtRisk = "snapshots-at-risk";
 
+    /// <summary>Copies of snapshots are damaged.</summary>
+    /// <remarks>
+    /// Run <c>qublk volume scrub VOLUME</c> while all nodes answer. Delete a snapshot that it cannot repair.
+    /// </remarks>
+    public const string SnapshotsDamaged = "snapshots-damaged";
+
     /// <summary>No node has a copy of some manual snapshots.</summary>
     /// <remarks>The events say why. Run <c>qublk snapshot delete VOLUME@NAME</c> to forget each.</remarks>
     public const string SnapshotsLost = "snapshots-lost";

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.ControlPlane.Explain;
@@ -123,11 +124,15 @@ internal static class ReplicaCauses
             FindingCode.ReplicaDamaged, replica,
             $"the disk of {Of(s, replica)} has corrupted data: {Phrase.OneLine(replica.View!.Damage!)}. " +
             "The other replicas serve I/O if possible. " +
-            (s.Phase == VolumePhase.Serving
+            (s.Phase == VolumePhase.Serving || IsStored(s, replica)
                 ? "A scrub restores the data that most replicas have; repeated corruption means that the " +
                     "disk is failing."
                 : "A scrub can repair it once the volume is served."),
-            s.CanScrub ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume)));
+            s.CanScrub || IsStored(s, replica)
+                ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume)));
+
+    private static bool IsStored(VolumeSituation s, ReplicaStanding replica) =>
+        s.Facts.Record.DamageOf(replica.Id) is not null;
 
     private static Finding? Lost(
         VolumeSituation s, ReplicaStanding replica, ReplicaFault fault, string code, string what)

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 
 namespace Ublk.ControlPlane.Explain;
@@ -8,7 +9,8 @@ namespace Ublk.ControlPlane.Explain;
 internal static class ScrubCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [NotRepaired, Repaired, Incomplete, NoChecksums];
+    public static IReadOnlyList<Cause> All { get; } =
+        [NotRepaired, NotCleared, Repaired, Incomplete, NoChecksums];
 
     private static IEnumerable<Finding> NotRepaired(VolumeSituation s)
     {
@@ -27,6 +29,22 @@ internal static class ScrubCauses
                 $"{Phrase.Count(report.BlocksNotRepaired, "block")} of 4 KiB: no majority agrees on the " +
                 $"data, or a repair failed. The result of a read depends on which replica serves it. {mend}",
                 absent.Count > 0 ? command : OperatorCommand.Show(s.Volume));
+        }
+    }
+
+    // The damage of a known replica has a finding of its own.
+    private static IEnumerable<Finding> NotCleared(VolumeSituation s)
+    {
+        VolumeRecord volume = s.Facts.Record;
+        if (ReportOf(s) is not { BlocksNotRepaired: > 0 } && volume.Standing == VolumeStanding.Ready &&
+            volume.ImageDamage().FirstOrDefault(one => s.Replicas.All(replica => replica.Id != one.Replica))
+                is { } found)
+        {
+            string where = found.Replica is { } former ? $"in its former replica {former}, " : "";
+            yield return Findings.Of(FindingCode.ScrubNoMajority, Severity.Critical,
+                $"volume {s.Volume} may return wrong data: {where}{found.Text}. Its replicas stay as they " +
+                "are until a scrub of all of them finds no damage. If a scrub cannot repair it, write the " +
+                "correct data again or roll back to a snapshot.", OperatorCommand.Scrub(s.Volume));
         }
     }
 

@@ -8,7 +8,7 @@ namespace Ublk.ControlPlane.Explain;
 internal static class SnapshotCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Restore, Lost, AtRisk];
+    public static IReadOnlyList<Cause> All { get; } = [Restore, Damaged, Lost, AtRisk];
 
     private static IEnumerable<Finding> Restore(VolumeSituation s)
     {
@@ -32,6 +32,17 @@ internal static class SnapshotCauses
                     : OperatorCommand.ListSnapshots(s.Volume));
     }
 
+    private static IEnumerable<Finding> Damaged(VolumeSituation s)
+    {
+        if (SummaryOf(s) is { Damaged: > 0 and int count })
+        {
+            yield return Findings.Of(FindingCode.SnapshotsDamaged, Severity.Warning,
+                $"volume {s.Volume} has {Phrase.Count(count, "snapshot")} with a damaged copy. A scrub " +
+                "repairs it from the other copies; if none has the right data, delete the snapshot.",
+                OperatorCommand.Scrub(s.Volume));
+        }
+    }
+
     private static IEnumerable<Finding> Lost(VolumeSituation s)
     {
         if (SummaryOf(s) is { Lost: > 0 and int lost })
@@ -44,7 +55,7 @@ internal static class SnapshotCauses
 
     private static IEnumerable<Finding> AtRisk(VolumeSituation s)
     {
-        if (SummaryOf(s) is { AtRisk: > 0 and int count })
+        if (SummaryOf(s) is { } all && all.AtRisk - (all.Damaged ?? 0) is > 0 and int count)
         {
             yield return Findings.Of(FindingCode.SnapshotsAtRisk, Severity.Warning,
                 $"volume {s.Volume} has {Phrase.Count(count, "snapshot")} with fewer copies than a write " +

@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -8,8 +9,8 @@ internal static class VolumeHealth
     public const string Healthy = "healthy";
 
     /// <summary>
-    /// Served, but a replica is missing, excluded or not in sync, or data may be corrupt; or a standby that
-    /// is behind.
+    /// Served, but a replica is missing, excluded or not in sync. Also a volume whose data may be corrupt,
+    /// and a standby that is behind.
     /// </summary>
     public const string Degraded = "degraded";
 
@@ -29,7 +30,8 @@ internal static class VolumeHealth
     /// <summary>As above.</summary>
     public static string Of(VolumeSituation situation) =>
         OfReplicas(situation) is var health && health is Healthy or Detached &&
-        situation.Facts.View.Standby is { IsBehind: true } ? Degraded : health;
+        (situation.Facts.View.Standby is { IsBehind: true } || situation.Facts.Record.ImageDamage().Any())
+            ? Degraded : health;
 
     private static string OfReplicas(VolumeSituation situation) => situation.Phase switch
     {

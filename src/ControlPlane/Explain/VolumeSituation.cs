@@ -173,7 +173,8 @@ internal sealed class VolumeSituation
             ? Replacement.NotNow
             : groups.Any(group => group.SoundWithout(replica) < group.RecoveryQuorum)
             ? Replacement.LosesWrites
-            : Facts.Writer?.Scrub is { BlocksNotRepaired: > 0 } ? Replacement.InDoubt
+            : Facts.Writer?.Scrub is { BlocksNotRepaired: > 0 } || Facts.Record.IsInDoubt()
+            ? Replacement.InDoubt
             : groups.Any(group => group.SoundWithout(replica) < group.WriteQuorum)
             ? Replacement.LacksQuorum : Replacement.Safe;
     }

@@ -54,6 +54,8 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(DeleteSnapshot), "delete-snapshot")]
 [JsonDerivedType(typeof(BeginRollback), "begin-rollback")]
 [JsonDerivedType(typeof(EndRestore), "end-restore")]
+[JsonDerivedType(typeof(RecordRestore), "record-restore")]
+[JsonDerivedType(typeof(ReportDamage), "report-damage")]
 [JsonDerivedType(typeof(SetSchedule), "set-schedule")]
 [JsonDerivedType(typeof(MoveBackups), "move-backups")]
 [JsonDerivedType(typeof(BeginStandby), "begin-standby")]
@@ -329,7 +331,11 @@ internal sealed record EndJobStep(ulong Job, int Step, string Result, int ExitCo
 /// </summary>
 /// <param name="Version">The expected version of the record.</param>
 /// <param name="Kept">The voting replicas that remain, ascending.</param>
-internal sealed record AcceptLoss(string Volume, ulong Version, IReadOnlyList<uint> Kept) : ClusterCommand;
+internal sealed record AcceptLoss(string Volume, ulong Version, IReadOnlyList<uint> Kept) : ClusterCommand
+{
+    /// <summary>The restore that the kept replicas have not finished; null for none.</summary>
+    public RestoreSpan? Unfinished { get; init; }
+}
 
 /// <summary>
 /// Admits a node in place of the one that has its name, whose key is revoked, and begins the job that moves

@@ -37,6 +37,9 @@ internal static partial class ClusterMachine
             Replicas = [.. volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id))],
             GivenUp =
                 [.. volume.GivenUp ?? [], .. volume.Replicas.Select(one => one.Id).Except(group.Replicas)],
+            Restore = volume.Restore ?? loss.Unfinished?.Restore,
+            Filling = volume.Filling ?? loss.Unfinished?.Filling,
+            Restored = null,
             Wanted = null,
             IsLatched = volume.Degrade == DegradePolicy.Auto, // The kept replicas may differ.
             Epoch = volume.Epoch + ForgottenNumbers,

@@ -64,6 +64,8 @@ internal static partial class ClusterMachine
                 DeleteSnapshot delete => Apply(state, delete),
                 BeginRollback begin => Apply(state, begin),
                 EndRestore end => Apply(state, end),
+                RecordRestore record => Apply(state, record),
+                ReportDamage report => Apply(state, report),
                 SetSchedule set => Apply(state, set),
                 MoveBackups move => Apply(state, move),
                 _ => ApplyToStandby(state, command),

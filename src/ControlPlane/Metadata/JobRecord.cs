@@ -49,6 +49,16 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool DropsSnapshots { get; init; }
 
+    /// <summary>
+    /// Whether the leaving replica was out of order when the job began. It needs no level: if an older voter
+    /// forgets it, the replica keeps its vote for longer.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsLeavingLost { get; init; }
+
+    /// <summary>The number of replicas that a removal is to leave; null from an older release.</summary>
+    public int? Remaining { get; init; }
+
     /// <summary>The attachment that moves.</summary>
     public AttachmentRecord? Attachment { get; init; }
 
@@ -129,6 +139,9 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
 
     /// <summary>Whether a new job only repeats this running one.</summary>
     public bool Covers(JobRecord other) => IsRunning && Title == other.Title && other.Steps.All(
-        step => Steps.Any(
-            own => own == step with { Incarnation = own.Incarnation, DropsSnapshots = own.DropsSnapshots }));
+        step => Steps.Any(own => own == step with
+        {
+            Incarnation = own.Incarnation, DropsSnapshots = own.DropsSnapshots,
+            IsLeavingLost = own.IsLeavingLost, Remaining = own.Remaining,
+        }));
 }

@@ -9,9 +9,15 @@ internal static class SnapshotCopies
 
     /// <summary>
     /// Whether it survives what a flushed write survives: W replicas have it, or as many as were asked for.
+    /// No copy is known to be damaged.
     /// </summary>
     public static bool IsSafe(this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume) =>
+        !volume.IsDamaged(snapshot) &&
         HoldersOf(snapshot, state, volume).Count() >= NeededBy(volume, snapshot.WantedCopies);
+
+    /// <summary>Whether a standby's round has taken it.</summary>
+    public static bool IsPoint(this SnapshotRecord snapshot) =>
+        snapshot.IsScheduled && snapshot.Name.StartsWith("point-", StringComparison.Ordinal);
 
     /// <summary>The fewest copies of a safe snapshot.</summary>
     public static int NeededBy(VolumeRecord volume, int? wantedCopies) =>
@@ -36,6 +42,7 @@ internal static class SnapshotCopies
     /// </summary>
     public static bool IsSurplus(
         this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume, uint replica) =>
+        !volume.IsDamaged(snapshot) &&
         HoldersOf(snapshot, state, volume).Any(holder => holder.Id < replica);
 
     /// <summary>Whether its volume is half written, and needs it to become whole.</summary>
@@ -48,19 +55,33 @@ internal static class SnapshotCopies
         var failed => failed.Undo == snapshot.Name,
     };
 
-    /// <summary>Names the manual snapshots whose last copies are on a node; null if there are none.</summary>
+    /// <summary>Names the snapshots that need their copies on a node; null if there are none.</summary>
+    /// <param name="isLost">Whether those copies cannot be read, so that only last ones count.</param>
     /// <param name="isAsked">Chooses among that node's copies.</param>
     public static string? ProblemOfLeaving(
-        ClusterState state, uint node, Func<VolumeRecord, CopyPlace, bool> isAsked) =>
-        state.Volumes.SelectMany(volume => volume.Snapshots
-            .Where(one => one.CopiesIn(state).Any() &&
-                one.CopiesIn(state).All(place => place.Node == node && isAsked(volume, place)))
-            .Select(one => $"{volume.Name}@{one.Name}")).ToArray() is [var first, .. var others]
-        ? $"node {state.Node(node)?.Name} has the last copy of snapshot {first}" +
-            (others.Length > 0 ? $" and of {others.Length} more" : "") +
-            ". The other replicas copy it when they have room ('serve --snapshot-room'); to give it up " +
-            $"instead: qublk snapshot delete {first}"
-        : null;
+        ClusterState state, uint node, bool isLost, Func<VolumeRecord, CopyPlace, bool> isAsked)
+    {
+        (string Title, bool IsLast)[] needy =
+        [
+            .. from volume in state.Volumes
+               where volume.Standing != VolumeStanding.Deleting
+               from snapshot in volume.Snapshots
+               let leaving = snapshot.CopiesIn(state).Count(one => one.Node == node && isAsked(volume, one))
+               let isLast = leaving == snapshot.CopiesIn(state).Count()
+               where leaving > 0 && (isLast || (!isLost && !snapshot.IsSafe(state, volume)))
+               orderby isLast descending
+               select ($"{volume.Name}@{snapshot.Name}", isLast),
+        ];
+        if (needy is not [var first, .. var others])
+        {
+            return null;
+        }
+
+        return $"node {state.Node(node)?.Name} has {(first.IsLast ? "the last" : "a needed")} copy of " +
+            $"snapshot {first.Title}{(others.Length > 0 ? $", and {others.Length} more need it" : "")}. " +
+            "The other replicas copy it when they can read it and have space ('serve --snapshot-room'); " +
+            $"to give it up instead: qublk snapshot delete {first.Title}";
+    }
 
     /// <summary>
     /// Whether the files of a replica that has left its volume must stay for the sake of a manual snapshot.

@@ -79,6 +79,13 @@ internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title
     /// <summary>The name of the snapshot that has the volume as it was before; null for none.</summary>
     public string? Undo { get; init; }
 
+    /// <summary>No earlier epoch has any of its writes. An older voter may forget it.</summary>
+    public ulong? FirstEpoch { get; init; }
+
+    /// <summary>Whether all data of every replica is compared, also what was not written since.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsFull { get; init; }
+
     /// <summary>Why it cannot be finished; null while it can.</summary>
     public string? Problem { get; init; }
 }

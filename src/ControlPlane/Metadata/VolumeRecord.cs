@@ -164,6 +164,12 @@ internal sealed record VolumeRecord
     /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>
     public RestoreRecord? Restore { get; init; }
 
+    /// <summary>Its last finished restores, oldest first; null for none.</summary>
+    public IReadOnlyList<RestoreSpan>? Restored { get; init; }
+
+    /// <summary>What was found in its replicas and snapshots, and not cleared; null for nothing.</summary>
+    public IReadOnlyList<DamageRecord>? Damage { get; init; }
+
     /// <summary>Says that it lacks its contents, and what mends that; null if it has them.</summary>
     [JsonIgnore]
     public string? Incompleteness => (Restore, Filling) switch

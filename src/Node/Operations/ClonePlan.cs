@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Operations;
@@ -11,7 +12,7 @@ internal sealed record ClonePlan(
     RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
 {
     /// <summary>
-    /// Whether its source has checksums. Shared blocks are not read, so only these protect it.
+    /// Whether its source has checksums. The clone then has them too.
     /// </summary>
     public bool HasChecksums { get; init; }
 
@@ -26,8 +27,9 @@ internal sealed record ClonePlan(
         }
 
         (string volume, string name) = SnapshotRules.Snapshot(request.From);
-        FoundSnapshot found =
+        async Task<FoundSnapshot> FindAsync() =>
             (await SnapshotInventory.OfAsync(cluster, volume, cancellationToken)).Required(volume, name);
+        FoundSnapshot found = await FindAsync();
         if (request.SizeBytes < found.Record.SizeBytes)
         {
             throw new CommandException(ExitCode.Usage,
@@ -35,12 +37,23 @@ internal sealed record ClonePlan(
                 $"would have {ByteSize.Exact(request.SizeBytes)}; ask for more");
         }
 
-        // Smaller blocks may need direct writes that a file with shared blocks refuses.
-        return new ClonePlan(found.NewRestore(), request.BlockBytes < found.Volume.BlockBytes ? [] :
+        // Smaller blocks may need direct writes that a file with shared blocks refuses. Damage of the volume
+        // may lie in blocks that the snapshot shares.
+        bool mayShare = request.BlockBytes >= found.Volume.BlockBytes && !found.Volume.ImageDamage().Any();
+        FoundCopy[] copies =
+            [.. found.Copies.Where(copy => mayShare && copy.Stored.Record.Method == SnapshotMethod.Reflink)];
+        if (copies.Length > 0 && !request.HasChecksums && !found.Volume.HasChecksums)
+        {
+            copies = await VerifiedAsync(cluster, copies, cancellationToken);
+            found = await FindAsync();
+        }
+
+        found.RequireSound();
+        return new ClonePlan(found.NewRestore(),
         [
             .. from replica in found.Volume.Replicas
-               join copy in found.Copies on CopyPlace.Of(replica) equals copy.Place
-               where copy.Stored.Record.Method == SnapshotMethod.Reflink
+               join copy in copies on CopyPlace.Of(replica) equals copy.Place
+               where !found.IsDamagedAt(copy.Place)
                select (replica, copy.Stored.DataBytes),
         ]) { HasChecksums = found.Volume.HasChecksums };
     }
@@ -49,4 +62,17 @@ internal sealed record ClonePlan(
     public long? SharedOn(uint node, string disk) =>
         Shareable.Where(copy => copy.Beside.IsOn(node, disk)).Select(copy => (long?)copy.Bytes)
             .FirstOrDefault();
+
+    // A clone without checksums would not notice damage later. A copy whose check takes too long, or whose
+    // node is of an older release, is not shared; the job that fills the clone checks all that it reads.
+    private static async Task<FoundCopy[]> VerifiedAsync(
+        ClusterAccess cluster, FoundCopy[] copies, CancellationToken cancellationToken)
+    {
+        using var limit = new CancellationTokenSource(SnapshotRpcs.Verify.Limit, cluster.Node.Services.Time);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        Task[] checks = [.. copies.Select(
+            copy => cluster.Node.Rpcs.AskAsync(copy.Node, SnapshotRpcs.Verify, copy.Stored.Id, both.Token))];
+        await Task.WhenAll(checks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return [.. copies.Where((_, at) => checks[at].IsCompletedSuccessfully)];
+    }
 }

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Replication.Snapshots;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
@@ -121,6 +122,17 @@ internal static class ClusterRequests
                     return 0;
                 }
             }))).Sum();
+
+    /// <summary>Opens a temporary cut of one replica.</summary>
+    public static async Task<RemoteReading> CutAsync(
+        this ClusterAccess cluster, VolumeRecord volume, ReplicaRecord replica, StreamPoint after,
+        CancellationToken cancellationToken)
+    {
+        NodeRecord node = cluster.Metadata.State.Node(replica.Node)!;
+        var request = new PeerCutRequest(HexIds.NextText(), volume.Name, new(volume.Id, replica.Id), after);
+        HoldFacts hold = await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Cut, request, cancellationToken);
+        return new RemoteReading(cluster.Node.Rpcs, node, hold);
+    }
 
     /// <summary>Detaches a volume if it is being filled, even from a node that is gone.</summary>
     public static Task ReleaseFillingAsync(

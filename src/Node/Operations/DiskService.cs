@@ -147,7 +147,7 @@ internal sealed class DiskService(
         {
             var there = state.Volumes.SelectMany(volume => volume.Replicas.Where(one => one.IsOn(id, name))
                 .Select(one => new ReplicaName(volume.Id, one.Id))).ToHashSet();
-            SnapshotInventory.GuardLeftCopies(state, id);
+            await GuardLeftCopiesAsync(state, node, name, cancellationToken);
             await SnapshotInventory.GuardAsync(cluster, id, there.Contains, cancellationToken);
         }
 
@@ -163,10 +163,18 @@ internal sealed class DiskService(
         return await jobs.BeginAsync(job, cancellationToken);
     }
 
+    private async Task GuardLeftCopiesAsync(
+        ClusterState state, string node, string name, CancellationToken cancellationToken)
+    {
+        NodeView view = await cluster.NodeAsync(node, cancellationToken);
+        bool isLost = !view.IsReachable || view.DiskOf(name)?.State is DiskState.Missing or DiskState.Failing;
+        SnapshotInventory.GuardLeftCopies(state, view.Id, isLost);
+    }
+
     private async Task RemoveAsync(string node, string name, CancellationToken cancellationToken)
     {
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
-        SnapshotInventory.GuardLeftCopies(state, NodeIn(state, node).Id);
+        await GuardLeftCopiesAsync(state, node, name, cancellationToken);
         await cluster.UpdateNodeAsync(
             node, now => new SetDisks(now.Id, now.Version, [.. now.Disks.Except([DiskIn(now, name)])]),
             cancellationToken);

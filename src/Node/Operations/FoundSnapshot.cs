@@ -27,7 +27,10 @@ internal sealed record FoundSnapshot(
         FoundCopy? first = Copies is [var one, ..] ? one : null;
         SnapshotCopyView[] copies = [.. Record.CopiesIn(state).Select(place => new SnapshotCopyView(
             state.Node(place.Node)!.Name, place.Replica,
-            Copies.FirstOrDefault(copy => copy.Place == place)?.Stored.OwnBytes))];
+            Copies.FirstOrDefault(copy => copy.Place == place)?.Stored.OwnBytes)
+        {
+            IsDamaged = IsDamagedAt(place) ? true : null,
+        })];
         return new SnapshotView
         {
             Volume = Volume.Name, Name = Record.Name, TakenAt = Record.TakenAt, SizeBytes = Record.SizeBytes,
@@ -38,8 +41,25 @@ internal sealed record FoundSnapshot(
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
             Digest = Record.Digest is "" ? null : Record.Digest,
             State = copies.Length == 0 ? SnapshotState.Lost
-                : Record.IsSafe(state, Volume) ? SnapshotState.Safe : SnapshotState.AtRisk,
+                : Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
+                ? SnapshotState.Safe : SnapshotState.AtRisk,
         };
+    }
+
+    /// <summary>A node that answers knows more than the metadata.</summary>
+    public bool IsDamagedAt(CopyPlace place) =>
+        Copies.FirstOrDefault(copy => copy.Place == place)?.Stored.Record.IsDamaged ??
+        Volume.Damage?.Any(found => found.Snapshot == Record.Id && found.Replica == place.Replica) == true;
+
+    /// <summary>Refuses a source of which no copy is sound.</summary>
+    public void RequireSound()
+    {
+        if (Record.Copies.Count > 0 && Record.Copies.All(IsDamagedAt))
+        {
+            throw new CommandException(ExitCode.BadImage,
+                $"nothing was changed: every copy of snapshot {Title} is damaged; use another snapshot, " +
+                $"or try to repair it: qublk volume scrub {Volume.Name}");
+        }
     }
 
     /// <summary>Says why no copy was found.</summary>

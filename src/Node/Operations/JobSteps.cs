@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Volumes;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using static Ublk.Node.Operations.ClusterAccess;
@@ -21,9 +22,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
         work.ThrowIfEnded();
         if (step.Kind == JobStepKind.RemoveNode)
         {
-            await (state.Node(step.Node!.Value) is not { } node ? Task.CompletedTask : cluster.ExecuteAsync(
-                new ChangeNode(node.Id, node.Version) { Standing = NodeStanding.Removed }, work.Ending));
-            return "the node was removed";
+            return await RemoveNodeAsync(state, step.Node!.Value, work);
         }
 
         if (state.Volumes.FirstOrDefault(one => one.Id == step.Volume) is not
@@ -45,8 +44,8 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             {
                 JobStepKind.AddReplica => change.AddAsync(),
                 JobStepKind.RemoveReplica => change.RemoveAsync(),
-                JobStepKind.Scrub => ScrubAsync(name, target, work),
-                JobStepKind.Restore => new SnapshotSteps(cluster, target, work).RestoreAsync(),
+                JobStepKind.Scrub => ScrubAsync(volume, target, work),
+                JobStepKind.Restore => RestoreAsync(volume, target, work),
                 JobStepKind.MoveVolume => MoveAsync(step, target, work),
                 _ => FinishAsync(target, work),
             });
@@ -60,6 +59,47 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                 await target.ReleaseAsync();
             }
         }
+    }
+
+    private async Task<string> RemoveNodeAsync(ClusterState state, uint id, JobWork work)
+    {
+        if (state.Node(id) is { IsMember: true } node)
+        {
+            _ = await cluster.ExecuteAsync(
+                new ChangeNode(id, node.Version) { Standing = NodeStanding.Removed }, work.Ending);
+            foreach ((string volume, string snapshot) in
+                from volume in state.Volumes
+                from snapshot in volume.Snapshots
+                where snapshot.CopiesIn(state).Select(place => place.Node).Distinct().SequenceEqual([id])
+                select (volume.Name, snapshot.Name))
+            {
+                cluster.Node.Services.Tell(volume, "snapshot-lost",
+                    $"snapshot {volume}@{snapshot} is lost: its last copy was on a host that was replaced");
+            }
+        }
+
+        return "the node was removed";
+    }
+
+    // Only a scrub shows that the damage has gone from every replica.
+    private async Task<string> RestoreAsync(VolumeRecord before, VolumeWork target, JobWork work)
+    {
+        string result = await new SnapshotSteps(cluster, target, work).RestoreAsync();
+        VolumeRecord volume = await target.ReadAsync();
+        if (before.Restore is { IsFull: true } || volume.ImageDamage().Any())
+        {
+            try
+            {
+                _ = await CheckAsync(volume, target, work);
+            }
+            catch (CommandException failure)
+            {
+                throw new CommandException(
+                    failure.Code, $"the volume may still be damaged: {failure.Message}. Otherwise {result}");
+            }
+        }
+
+        return result;
     }
 
     private async Task<string> FinishAsync(VolumeWork target, JobWork work)
@@ -139,8 +179,42 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                 },
                 work.Ending);
 
+    private async Task<string> ScrubAsync(VolumeRecord volume, VolumeWork target, JobWork work)
+    {
+        string result = volume.Damage is null ? await CompareAsync(volume.Name, target, work)
+            : await CheckAsync(volume, target, work);
+        string snapshots = await new SnapshotSteps(cluster, target, work).ScrubAsync();
+        await LastSuccessStore.TellScrubAsync(cluster.Node, volume, time.GetUtcNow());
+        return snapshots.Length == 0 ? result : result.TrimEnd('.') + snapshots;
+    }
+
+    // Fails unless it clears the findings that the given record has.
+    private async Task<string> CheckAsync(VolumeRecord volume, VolumeWork target, JobWork work)
+    {
+        string result = "read all data of the only replica";
+        if (volume.WholeGroup.Replicas.Count > 1)
+        {
+            result = await CompareAsync(volume.Name, target, work);
+        }
+        else
+        {
+            await new SnapshotSteps(cluster, target, work).ReadAllAsync();
+            VolumeRecord now = await target.ReadAsync();
+            await cluster.Node.Services.ReportDamageAsync(now, [], now.ImageDamage());
+        }
+
+        if ((await target.ReadAsync()).ImageDamage().Intersect(volume.ImageDamage()).Any())
+        {
+            throw new CommandException(ExitCode.BadImage,
+                $"{result}; the known damage is cleared only when all replicas are compared, see " +
+                $"'qublk volume explain {volume.Name}'");
+        }
+
+        return result;
+    }
+
     // The writer scrubs. One that has restarted or taken over knows of no scrub, and begins again.
-    private async Task<string> ScrubAsync(string name, VolumeWork target, JobWork work)
+    private async Task<string> CompareAsync(string name, VolumeWork target, JobWork work)
     {
         long unreadyAt = time.GetTimestamp();
         while (true)
@@ -157,9 +231,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                         ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
                 }
 
-                string snapshots = await new SnapshotSteps(cluster, target, work).ScrubAsync();
-                await LastSuccessStore.TellScrubAsync(cluster.Node, volume, time.GetUtcNow());
-                return snapshots.Length == 0 ? scrub.Result! : scrub.Result!.TrimEnd('.') + snapshots;
+                return scrub.Result!;
             }
 
             // Its replicas get some time to return, so that all are compared.

@@ -14,6 +14,9 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
     /// <summary>Whether nothing is left to do, as after the same request.</summary>
     public bool IsDone { get; private init; }
 
+    /// <inheritdoc cref="AcceptLoss.Unfinished"/>
+    public RestoreSpan? Unfinished { get; private init; }
+
     /// <summary>Checks a request against the cluster.</summary>
     /// <exception cref="CommandException">The request would lose more than it has to.</exception>
     public static LossPlan Of(ObservedCluster observed, string name, LossRequest request)
@@ -52,8 +55,43 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             : CanContinue(observed, volume) ? "has enough replicas to continue without any loss"
             : observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false }
             ? "is still served; if it has lost replicas just now, repeat the command in a few seconds" : null;
-        return objection is null ? plan : throw new CommandException(
+        return objection is null ? plan.WithUnfinished(observed) : throw new CommandException(
             ExitCode.Busy, $"volume {name} {objection}; see 'qublk volume explain {name}'");
+    }
+
+    private LossPlan WithUnfinished(ObservedCluster observed)
+    {
+        ReplicaStatus best = Kept.Select(replica => observed.StatusOf(Volume, replica)!)
+            .MaxBy(status => (status.Epoch, status.Applied, -status.MissingRegions))!;
+        RestoreSpan? span = Volume.Restored?.LastOrDefault(
+            one => one.IsUnfinishedAt(best.Epoch ?? 0, best.Applied ?? 0, best.MissingRegions > 0));
+        if (IsDone || span is null || Volume.Unavailability is not null)
+        {
+            return this;
+        }
+
+        string outcome = "so the volume will stay unusable";
+        if (span.Restore is { } restore)
+        {
+            bool isReadable = observed.State.Snapshot(restore.Source)?.Copies
+                .Any(place => observed.ReportOf(place.Node) is not null) == true;
+            outcome = isReadable ? "so the cluster will write it again before the volume can be attached"
+                : outcome;
+            span = span with
+            {
+                Restore = restore with
+                {
+                    Id = HexIds.NextText(), Problem = isReadable ? null : "no node that answers has a copy",
+                },
+            };
+        }
+
+        string source = span.Filling ?? $"snapshot {span.Restore!.Title}";
+        return this with
+        {
+            Unfinished = span,
+            View = View with { Text = $"{View.Text}; the kept data has only a part of {source}, {outcome}" },
+        };
     }
 
     private static ReplicaRecord KeptOn(ObservedCluster observed, VolumeRecord volume, string node)

@@ -342,7 +342,7 @@ internal sealed class ObservedCluster
                 : place?.Stage == ReplicaStage.InSync ? null
                 : place?.Problem is { } problem ? status?.Fault.Explain(problem) ?? problem
                 : status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null,
-            Damage = status?.Damage ?? place?.Damage,
+            Damage = status?.Damage ?? place?.Damage ?? volume.DamageOf(replica.Id),
         };
     }
 

@@ -49,6 +49,11 @@ internal static class RemovalRules
             return $"the files are those of an earlier replica {request.Replica} of volume {volume.Name}";
         }
 
+        if (volume.ImageDamage().Any())
+        {
+            return $"volume {volume.Name} has damage that no scrub has cleared";
+        }
+
         if (request.Cause == RemovalCause.Retired && files.Incarnation is not null &&
             volume.GivenUp?.Contains(request.Replica) != true)
         {

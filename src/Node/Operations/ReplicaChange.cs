@@ -25,10 +25,22 @@ internal sealed class ReplicaChange(
             await target.NeedQuorumAsync();
         }
 
-        await target.DecideAsync(group => !group.Replicas.Contains(leaving.Id) ? group
-            : GroupOf(group.Replicas.Where(one => one != leaving.Id), step.WriteQuorum));
+        await target.DecideAsync(group => group.Replicas.Contains(leaving.Id) ? Without(group) : group);
         await DropAsync(leaving);
-        return $"replica {leaving.Id} was removed" + await RetireAsync(leaving);
+        return $"replica {leaving.Id} was removed" + await RetireAsync(leaving, successor: null);
+
+        GroupRecord Without(GroupRecord group)
+        {
+            RequireNoDamage();
+            if (group.Replicas.Count <= step.Remaining)
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"replica {leaving.Id} stays, because the replicas of volume {volume.Name} have " +
+                    $"changed meanwhile; see 'qublk volume show {volume.Name}'");
+            }
+
+            return GroupOf(group.Replicas.Where(one => one != leaving.Id), step.WriteQuorum);
+        }
     }
 
     /// <summary>
@@ -51,6 +63,8 @@ internal sealed class ReplicaChange(
         }
     }
 
+    private static bool IsAway(ReplicaStage? stage) => stage is ReplicaStage.Closed or ReplicaStage.Behind;
+
     private static GroupRecord GroupOf(IEnumerable<uint> replicas, int quorum)
     {
         uint[] sorted = [.. replicas.Order()];
@@ -69,6 +83,13 @@ internal sealed class ReplicaChange(
                 return $"replica {gone.Id} has left the volume meanwhile";
             }
 
+            // A successor would add a vote that nobody has asked for.
+            if (step.Leaving is { } learner && !volume.IsWanted(learner.Id))
+            {
+                return $"the unfinished {await UndoAsync(learner)}";
+            }
+
+            RequireNoDamage();
             await target.NeedQuorumAsync();
         }
 
@@ -76,26 +97,31 @@ internal sealed class ReplicaChange(
         await work.RetryAsync(async () => fresh = await MakeAsync());
         if (step.Leaving is { } leaving)
         {
-            return await ReplaceAsync(volume, leaving, fresh);
+            return await ReplaceAsync(volume.Name, leaving, fresh);
         }
 
         await LearnedAsync(volume.Name, fresh);
+        RequireNoDamage();
         await target.DecideAsync(group => group.Replicas.Contains(fresh.Id) ? group
             : GroupOf(group.Replicas.Append(fresh.Id), step.WriteQuorum));
         await AwaitCopiesAsync();
         return $"replica {fresh.Id} now counts toward the quorum";
     }
 
-    // An available old replica stays a member until the new one is in sync; an unavailable one does not.
-    private async Task<string> ReplaceAsync(VolumeRecord before, ReplicaRecord leaving, ReplicaRecord fresh)
+    // The old replica keeps its vote until the new one is in sync, unless it was lost from the beginning.
+    private async Task<string> ReplaceAsync(string name, ReplicaRecord leaving, ReplicaRecord fresh)
     {
-        await LearnedAsync(before.Name, fresh, unlessGone: leaving);
-        bool isLearner = before.Replicas.Contains(leaving) && !before.IsWanted(leaving.Id);
+        if (!(await target.ReadAsync()).IsWanted(fresh.Id))
+        {
+            await LearnedAsync(name, fresh, unlessGone: step.IsLeavingLost ? leaving : null);
+            RequireNoDamage();
+        }
+
         await target.DecideAsync(group =>
-            group.Replicas.Contains(fresh.Id) || !(isLearner || group.Replicas.Contains(leaving.Id)) ? group
+            group.Replicas.Contains(fresh.Id) || !group.Replicas.Contains(leaving.Id) ? group
             : GroupOf(
                 group.Replicas.Where(one => one != leaving.Id).Append(fresh.Id),
-                step.WriteQuorum > 0 || isLearner ? step.WriteQuorum : group.WriteQuorum));
+                step.WriteQuorum > 0 ? step.WriteQuorum : group.WriteQuorum));
         if (!(await target.ReadAsync()).IsWanted(fresh.Id))
         {
             return $"replica {leaving.Id} has left the volume meanwhile, so the new " +
@@ -103,10 +129,17 @@ internal sealed class ReplicaChange(
         }
 
         await DropAsync(leaving);
-        bool isInSync = await LearnedAsync(before.Name, fresh, unlessGone: fresh);
-        return $"replica {fresh.Id} has replaced replica {leaving.Id}" +
-            (isInSync ? "" : ", but is unavailable now; it will resync when it is back") +
-            await RetireAsync(leaving);
+        await LearnedAsync(name, fresh, unlessGone: fresh);
+        return $"replica {fresh.Id} has replaced replica {leaving.Id}" + await RetireAsync(leaving, fresh);
+    }
+
+    private void RequireNoDamage()
+    {
+        if (!step.IsLeavingLost &&
+            cluster.Metadata.State.VolumeWithId(step.Volume)?.DamageObstacle(step.Leaving) is { } obstacle)
+        {
+            throw new CommandException(ExitCode.Busy, obstacle);
+        }
     }
 
     private ReplicaRecord? FreshIn(VolumeRecord volume) =>
@@ -156,9 +189,8 @@ internal sealed class ReplicaChange(
         }
     }
 
-    // Waits until the replica is in sync, or returns false if the other given one stays unavailable.
-    private async Task<bool> LearnedAsync(
-        string name, ReplicaRecord replica, ReplicaRecord? unlessGone = null)
+    // Waits until the replica is in sync, or the other given one stays unavailable.
+    private async Task LearnedAsync(string name, ReplicaRecord replica, ReplicaRecord? unlessGone = null)
     {
         long lastThere = time.GetTimestamp();
         while (true)
@@ -169,14 +201,18 @@ internal sealed class ReplicaChange(
                 ExitCode.NotFound, $"the new replica {replica.Id} was removed before it was in sync");
             PlaceReport? place = observed.PlaceOf(volume, replica);
 
+            // The writer of an idle volume does not notice that a disk has gone.
+            ReplicaStage? stage = observed.StatusOf(volume, replica) is { IsOpen: false }
+                ? ReplicaStage.Closed : place?.Stage;
+
             // An excluded replica holds nothing up, so its successor need not vote before it is in sync.
-            bool isGone = unlessGone is not null &&
-                (unlessGone == replica || !volume.IsExcluded(unlessGone.Id)) &&
-                observed.PlaceOf(volume, unlessGone)?.Stage is ReplicaStage.Closed or ReplicaStage.Behind;
+            bool isGone = unlessGone == replica ? IsAway(stage)
+                : unlessGone is not null && stage == ReplicaStage.Resyncing &&
+                    !volume.IsExcluded(unlessGone.Id) && IsAway(observed.PlaceOf(volume, unlessGone)?.Stage);
             lastThere = isGone ? lastThere : time.GetTimestamp();
-            if (place?.Stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > JobWork.GoneAfter)
+            if (stage == ReplicaStage.InSync || time.GetElapsedTime(lastThere) > JobWork.GoneAfter)
             {
-                return place?.Stage == ReplicaStage.InSync;
+                return;
             }
 
             long size = volume.Configuration.SizeBytes;
@@ -211,24 +247,39 @@ internal sealed class ReplicaChange(
         step.DropsSnapshots
             ? Task.CompletedTask : new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
 
-    // Its files are a source of snapshots until the others have their copies. Whoever drains a node must not
-    // hear of success while it has the last one.
-    private async Task<string> RetireAsync(ReplicaRecord leaving)
+    // Its files stay while the volume or a snapshot may need them. Whoever drains a node must not hear of
+    // success then.
+    private async Task<string> RetireAsync(ReplicaRecord leaving, ReplicaRecord? successor)
     {
         await AwaitCopiesAsync();
-        string result = await RemoveFilesAsync(leaving, RemovalCause.Retired);
+        ObservedCluster observed = await cluster.ReadAsync(work.Ending);
+        VolumeRecord volume = NewestOf(await target.ReadAsync(), observed.State);
+        bool IsWhole(ReplicaRecord one) =>
+            observed.StatusOf(volume, one) is { IsOpen: true, MissingRegions: 0 };
+        bool isNeeded = successor is not null ? !IsWhole(successor)
+            : volume.Replicas.Count(IsWhole) < volume.Configuration.Group.WriteQuorum;
+        string result =
+            await RemoveFilesAsync(leaving, isNeeded ? RemovalCause.Leftover : RemovalCause.Retired);
         if (result.Length == 0)
         {
             return result;
         }
 
-        ObservedCluster observed = await cluster.ReadAsync(work.Ending);
-        return observed.ReportOf(leaving.Node) is not null && SnapshotCopies.ProblemOfLeaving(
-            observed.State, leaving.Node,
-            (volume, place) => volume.Id == step.Volume && place.Replica == leaving.Id)
-            is { } problem
-            ? throw new CommandException(ExitCode.Busy, $"replica {leaving.Id} has left, but {problem}")
-            : result;
+        if (isNeeded && successor is not null)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"replica {successor.Id} has replaced replica {leaving.Id}, but is unavailable now{result}");
+        }
+
+        if (!step.DropsSnapshots && observed.ReportOf(leaving.Node) is not null &&
+            SnapshotCopies.ProblemOfLeaving(
+                await cluster.Metadata.ReadAsync(work.Ending), leaving.Node, step.IsLeavingLost,
+                (owner, place) => owner.Id == step.Volume && place.Replica == leaving.Id) is { } problem)
+        {
+            throw new CommandException(ExitCode.Busy, $"replica {leaving.Id} has left, but {problem}");
+        }
+
+        return result;
     }
 
     // Returns what to add to the step's result: nothing if the files are gone.

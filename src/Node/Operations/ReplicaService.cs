@@ -28,10 +28,16 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     public async Task<JobView> ScrubAsync(string volume, CancellationToken cancellationToken)
     {
         VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
-        AttachmentRecord attachment = record.Attachment ??
+        if (record.Attachment is { } attachment)
+        {
+            await cluster.AgentOf(attachment.Node).ScrubAsync(new(volume), cancellationToken);
+        }
+        else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
+        {
             throw new CommandException(ExitCode.Busy,
                 $"volume {volume} is not attached; attach it before a scrub: qublk volume attach {volume}");
-        await cluster.AgentOf(attachment.Node).ScrubAsync(new PeerScrubRequest(volume), cancellationToken);
+        }
+
         return await BeginAsync(
             record, "scrub", new JobStep(JobStepKind.Scrub, record.Id), cancellationToken);
     }
@@ -50,12 +56,12 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         string volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken)
     {
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken);
+        int left = record.WholeGroup.Replicas.Count(one => one != replica);
         var step = new JobStep(JobStepKind.RemoveReplica, record.Id)
         {
             Leaving = ReplicaIn(record, replica), WriteQuorum = request.WriteQuorum,
-            DropsSnapshots = request.DropSnapshots,
+            DropsSnapshots = request.DropSnapshots, Remaining = left,
         };
-        int left = record.WholeGroup.Replicas.Count(one => one != replica);
         RefuseQuorum(left > 0 ? left : throw new CommandException(ExitCode.Usage,
             $"replica {replica} is the only replica of volume {volume}; to move it to another node: " +
             $"qublk volume replace-replica {volume} {replica}"), request);
@@ -123,7 +129,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         if (!request.DropSnapshots)
         {
             ClusterState now = await cluster.Metadata.ReadAsync(cancellationToken);
-            SnapshotInventory.GuardLeftCopies(now, NodeIn(now, node).Id);
+            NodeView view = await cluster.NodeAsync(node, cancellationToken);
+            SnapshotInventory.GuardLeftCopies(now, view.Id, isLost: !view.IsReachable);
             await SnapshotInventory.GuardAsync(
                 cluster, NodeIn(now, node).Id, _ => true, cancellationToken);
         }
@@ -163,7 +170,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         await CompleteAsync(
             new JobRecord(
                 volume.Name, $"rebuild of replica {replica} of volume {volume.Name} on another node",
-                [NewReplica(volume, gone, new ReplicaRequest())]),
+                [NewReplica(volume, gone, new ReplicaRequest()) with { IsLeavingLost = true }]),
             job => job.Steps.Any(step => step.Leaving == gone));
     }
 
@@ -175,9 +182,11 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             : new(JobStepKind.RemoveReplica, volume.Id)
             {
                 Leaving = step.Leaving, WriteQuorum = step.WriteQuorum,
+                Remaining = volume.WholeGroup.Replicas.Count - 1,
             };
         return new JobRecord(
-            volume.Name, $"{JobRecord.UpkeepTitle}{step.What} of volume {volume.Name}", [work]);
+            volume.Name, $"{JobRecord.UpkeepTitle}{step.What} of volume {volume.Name}",
+            [work with { IsLeavingLost = step.IsLeavingLost }]);
     }
 
     /// <summary>Finishes a change of the configuration that was interrupted.</summary>
@@ -218,9 +227,24 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     private async Task<JobView> BeginAsync(
         VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken)
     {
+        if (step.Leaving is { } leaving)
+        {
+            ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
+            step = step with { IsLeavingLost = observed.StatusOf(volume, leaving) is not { IsOpen: true } };
+        }
+
         var job = new JobRecord(volume.Name, $"{what} of volume {volume.Name}", [step]);
-        if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh) &&
-            !jobs.All.Any(running => running.Covers(job)))
+        if (step.Kind == JobStepKind.Scrub || jobs.All.Any(running => running.Covers(job)))
+        {
+            return await jobs.BeginAsync(job, cancellationToken);
+        }
+
+        if (ReplicaChangeRules.ObstacleOf(volume, step, jobs.All) is { } obstacle)
+        {
+            throw new CommandException(ExitCode.Busy, $"nothing was changed: {obstacle}");
+        }
+
+        if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh))
         {
             ReplicaSpecification place = await cluster.PlaceAsync(volume, step, cancellationToken);
             (_, CommandAnswer trial) = ClusterMachine.Apply(

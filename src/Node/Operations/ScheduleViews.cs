@@ -43,7 +43,10 @@ internal static class ScheduleViews
                 restore.Undo, restore.Problem),
             Snapshots = all.Length == 0 ? null : new SnapshotSummary(
                 all.Length, all.Count(one => !one.IsSafe(state, volume)) - lost, lost, all[^1].TakenAt,
-                volume.Replicas.Sum(replica => observed.StatusOf(volume, replica)?.SnapshotBytes ?? 0)),
+                volume.Replicas.Sum(replica => observed.StatusOf(volume, replica)?.SnapshotBytes ?? 0))
+            {
+                Damaged = Given(all.Count(volume.IsDamaged)),
+            },
         };
     }
 

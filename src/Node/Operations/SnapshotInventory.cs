@@ -99,11 +99,12 @@ internal sealed record SnapshotInventory(
             [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)], volume);
     }
 
-    /// <summary>Refuses to give up a node's disks while a replica has left a last copy there.</summary>
-    public static void GuardLeftCopies(ClusterState state, uint node)
+    /// <summary>Refuses to give up a node's disks while a replica has left a needed copy there.</summary>
+    /// <param name="isLost">Whether the node or the disk is out of order.</param>
+    public static void GuardLeftCopies(ClusterState state, uint node, bool isLost)
     {
         if (SnapshotCopies.ProblemOfLeaving(
-            state, node,
+            state, node, isLost,
             (volume, place) => volume.Replicas.All(one => one.Id != place.Replica)) is { } problem)
         {
             throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");

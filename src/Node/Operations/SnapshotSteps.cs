@@ -1,6 +1,8 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Operations;
 
@@ -19,8 +21,7 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
             if (volume.Restore is not { } restore)
             {
                 return first is null ? "it has the contents of its snapshot"
-                    : $"it has the contents of snapshot {first.Title}" + (first.Undo is null ? ""
-                        : $"; to undo that: qublk snapshot rollback {volume.Name}@{first.Undo}");
+                    : $"it has the contents of snapshot {first.Title}{WayBack(volume, first.Undo)}";
             }
 
             if (restore.Source != first!.Source)
@@ -38,6 +39,11 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
             try
             {
                 await ContinueAsync(volume, restore);
+            }
+            catch (CommandException shortage) when (shortage.Reason == Reasons.NoSpace)
+            {
+                work.Say($"waiting, because {shortage.Message}");
+                await work.PauseAsync(JobWork.GoneAfter);
             }
             catch (Exception failure) when (failure is CommandException or ConflictException)
             {
@@ -85,6 +91,35 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
                     .Where(pair => pair.Second is null)
                     .Select(pair => $"; the copies on node {pair.First.Name} were not verified"));
     }
+
+    /// <summary>Reads all data of a volume's only replica, which a scrub cannot compare.</summary>
+    /// <exception cref="CommandException">Some of it cannot be read.</exception>
+    public async Task ReadAllAsync()
+    {
+        NodeRecord? writer = null;
+        while (writer is null)
+        {
+            writer = await target.WriterAsync();
+        }
+
+        work.Say("reading the only replica");
+        VolumeRecord volume = await target.ReadAsync();
+        ReplicaRecord replica = ClusterAccess.ReplicaIn(volume, volume.WholeGroup.Replicas[0]);
+        StreamPoint point = await cluster.Node.Rpcs.AskAsync(
+            writer, SnapshotRpcs.Position, new(new(volume.Name, volume.Id), Holds: false), work.Ending);
+        await using RemoteReading cut = await cluster.CutAsync(volume, replica, point, work.Ending);
+        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
+        foreach (ByteRange piece in DataRanges.Pieces(await cut.DataAsync(work.Ending), buffer.Length))
+        {
+            await cut.ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), work.Ending);
+            work.ThrowIfEnded();
+        }
+    }
+
+    private static string WayBack(VolumeRecord volume, string? undo) => undo is null ? ""
+        : volume.Snapshot(undo) is { Copies.Count: > 0 }
+        ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}"
+        : $"; that cannot be undone, because snapshot {volume.Name}@{undo} is gone";
 
     private async Task<CopyScrubReport?> ScrubAsync(NodeRecord node, PeerCopyScrubRequest request)
     {

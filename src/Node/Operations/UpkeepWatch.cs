@@ -86,7 +86,7 @@ internal sealed class UpkeepWatch(
         VolumeRecord volume, ObservedCluster observed, uint[] lost, (uint, string)[] bad,
         CancellationToken ending)
     {
-        // After a scrub without a majority, nobody knows which replica has the right bytes.
+        // Beside a node of an older release, only the writer knows that a scrub has found no majority.
         if (observed.AttachmentOf(volume)?.Scrub is { BlocksNotRepaired: > 0 })
         {
             return null;

@@ -215,10 +215,13 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
 
         VolumeRecord record = NewestOf(plan.Volume, await cluster.Metadata.ReadAsync(cancellationToken));
         _ = await cluster.ExecuteAsync(
-            new AcceptLoss(volume, record.Version, [.. plan.Kept.Select(replica => replica.Id)]),
+            new AcceptLoss(volume, record.Version, [.. plan.Kept.Select(replica => replica.Id)])
+            {
+                Unfinished = plan.Unfinished,
+            },
             cancellationToken);
         events.Add("loss-accepted", volume, plan.View.Text);
-        if (before is { IsTemporary: false })
+        if (before is { IsTemporary: false } && plan.Unfinished is null)
         {
             NodeRecord to = observed.State.Node(
                 observed.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;

@@ -94,7 +94,10 @@ internal sealed class JoinPlanner(
         [
             .. JobStep.MovesFrom(state, old.Id),
             .. ByDanger(state, old.Id, whole).Select(
-                volume => JobStep.NewReplica(volume, volume.Replicas.First(one => one.Node == old.Id))),
+                volume => JobStep.NewReplica(volume, volume.Replicas.First(one => one.Node == old.Id)) with
+                {
+                    IsLeavingLost = true,
+                }),
         ];
     }
 

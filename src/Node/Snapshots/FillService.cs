@@ -128,6 +128,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         }
 
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
+        await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
         await _cluster.Node.Volumes.DetachAsync(new PeerDetachRequest(volume, false));
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None);

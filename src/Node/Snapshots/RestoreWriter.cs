@@ -63,6 +63,13 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             IReadOnlyList<ByteRange>[] answers =
                 await target.AskPresentAsync(present => restore.RangesAsync(present, ending), ending);
             await restore.RunAsync(answers.MinBy(ranges => ranges.Sum(range => range.LengthBytes))!, ending);
+            if (volume.Restore.IsFull || volume.ImageDamage().Any())
+            {
+                answers = await target.AskPresentAsync(cut => restore.DamageInAsync(cut, ending), ending);
+                await restore.RunAsync(answers.Aggregate(DataRanges.Union), ending, areDamaged: true);
+            }
+
+            await cluster.RecordSpanAsync(served, volume, ending);
         }
         catch (CommandException lost) when (lost.Code == ExitCode.BadImage)
         {

@@ -23,14 +23,20 @@ internal sealed class RestoredVolume(
 {
     // Far below what a volume takes at once.
     private readonly SemaphoreSlim _slots = new(64);
+    private readonly SerialQueue _grants = new();
+    private long _grantedBytes;
+    private string? _shortage;
 
     public int BlockBytes => volume.BlockBytes;
 
     public async Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer) =>
         await SubmitAsync(BlockOperation.Read, new(offsetBytes, buffer.Length), buffer) == BlockStatus.Ok;
 
-    public Task WriteAsync(long offsetBytes, Memory<byte> bytes) =>
-        RequireAsync(BlockOperation.Write, new(offsetBytes, bytes.Length), bytes);
+    public async Task WriteAsync(long offsetBytes, Memory<byte> bytes)
+    {
+        await _grants.RunAsync(() => TakeSpaceAsync(bytes.Length));
+        await RequireAsync(BlockOperation.Write, new(offsetBytes, bytes.Length), bytes);
+    }
 
     public Task ZeroAsync(long offsetBytes, int lengthBytes) =>
         RequireAsync(BlockOperation.WriteZeroes, new(offsetBytes, lengthBytes), default);
@@ -47,19 +53,38 @@ internal sealed class RestoredVolume(
                 replica => places.Any(one => one.Place == replica.Place && one.Stage == ReplicaStage.InSync))
             .Select(async replica =>
             {
-                NodeRecord node = cluster.Metadata.State.Node(replica.Node)!;
-                var request = new PeerCutRequest(
-                    HexIds.NextText(), volume.Name, new(volume.Id, replica.Id), point);
-                await using var present = new RemoteReading(
-                    cluster.Node.Rpcs, node,
-                    await cluster.Node.Rpcs.AskAsync(node, SnapshotRpcs.Cut, request, ended));
+                await using RemoteReading present = await cluster.CutAsync(volume, replica, point, ended);
                 return await ask(present);
             })];
         return asked.Length == 0 ? throw new CommandException(ExitCode.Busy, "no replica is in sync yet")
             : await Requests.SurvivorsAsync(asked);
     }
 
+    /// <summary>Why some writes do not fit; null if they do.</summary>
+    /// <param name="writtenBytes">All that they write.</param>
+    /// <param name="newBytes">What of that lies where the volume has no data.</param>
+    public async Task<string?> ShortageAsync(long writtenBytes, long newBytes)
+    {
+        VolumeRecord now = cluster.Metadata.State.VolumeWithId(volume.Id) ?? volume;
+        ReplicaSpace[] replicas = [.. (await cluster.SpaceOfAsync(now)).Select(
+            space => space with { Cost = new(space.SharesBlocks ? writtenBytes : newBytes) })];
+        string? problem = SpaceAdmission.ProblemOf(replicas, now.Configuration.Group.WriteQuorum, replicas);
+        _grantedBytes = problem is null ? SpaceAdmission.GrantOf(replicas) : 0;
+        return problem;
+    }
+
     public void Dispose() => _slots.Dispose();
+
+    // Others may take the space that was admitted. A write that meets a full disk could not be ended.
+    private async Task TakeSpaceAsync(int bytes)
+    {
+        if (_grantedBytes < bytes && (_shortage ??= await ShortageAsync(bytes, bytes)) is { } problem)
+        {
+            throw RestoreRequests.NoSpace(problem);
+        }
+
+        _grantedBytes -= bytes;
+    }
 
     private async Task RequireAsync(BlockOperation operation, ByteRange range, Memory<byte> bytes)
     {

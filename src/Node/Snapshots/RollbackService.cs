@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
@@ -19,19 +20,28 @@ internal sealed class RollbackService(
     private async Task<JobView> RollBackAsync(RollbackRequest request, CancellationToken cancellationToken)
     {
         await _cluster.NeedLevelAsync(
-            _cluster.Metadata.State, ClusterRules.SnapshotsLevel, cancellationToken);
+            _cluster.Metadata.State,
+            request.IsFull == true ? ClusterRules.SafeguardsLevel : ClusterRules.SnapshotsLevel,
+            cancellationToken);
         FoundSnapshot[] targets = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
             async one => (await SnapshotInventory.OfAsync(_cluster, one.Volume, cancellationToken))
                 .Required(one.Volume, one.Name)));
 
         // A command that is repeated finds its rollback under way.
-        Rollback[] parts = [.. targets
-            .Where(one => one.Volume.Restore is not { Problem: null } now || now.Source != one.Key)
-            .Select(one => new Rollback(one.NewRestore(), UndoEpoch: null))];
+        FoundSnapshot[] due = [.. targets
+            .Where(one => one.Volume.Restore is not { Problem: null } now || now.Source != one.Key)];
+        Rollback[] parts = await Task.WhenAll(due.Select(one => PlanAsync(one, request, cancellationToken)));
         if (ClusterMachine.Apply(_cluster.Metadata.State, new BeginRollback(parts)).Answer
             is { Status: not CommandStatus.Done } refusal)
         {
             throw AttachmentRules.Refusal(refusal);
+        }
+
+        if (await ShortageAsync(due, keepsPresent: !request.SkipsUndo) is { } shortage)
+        {
+            bool fitsWithout = !request.SkipsUndo && await ShortageAsync(due, keepsPresent: false) is null;
+            throw RestoreRequests.NoSpace($"nothing was rolled back, because {shortage}" +
+                (fitsWithout ? ". To roll back without keeping the present contents, add --no-undo" : ""));
         }
 
         // Scheduled snapshots make way for the undo snapshot, unless they are being read.
@@ -54,6 +64,41 @@ internal sealed class RollbackService(
         return await operations.Jobs.BeginAsync(
             JobRecord.Restore([.. targets.Select(one => ClusterAccess.NewestOf(one.Volume, state))]),
             CancellationToken.None);
+    }
+
+    private async Task<Rollback> PlanAsync(
+        FoundSnapshot source, RollbackRequest request, CancellationToken cancellationToken)
+    {
+        source.RequireSound();
+        VolumeRecord volume = source.Volume;
+        bool isDamaged = volume.ImageDamage().Any() ||
+            (await _cluster.ChangedVolumeAsync(volume.Name, cancellationToken)).Replicas
+                .Any(replica => replica.Damage is not null);
+        RestoreRecord restore = source.NewRestore() with
+        {
+            IsFull = (request.IsFull == true || isDamaged) &&
+                await _cluster.Node.Levels.AllowsAsync(ClusterRules.SafeguardsLevel, cancellationToken),
+            FirstEpoch = volume.Restore is { } begun ? begun.FirstEpoch
+                : volume.Attachment?.Epoch ?? volume.Epoch + 1,
+        };
+        return new Rollback(restore, UndoEpoch: null);
+    }
+
+    private async Task<string?> ShortageAsync(FoundSnapshot[] sources, bool keepsPresent)
+    {
+        ReplicaSpace[][] volumes = await Task.WhenAll(sources.Select(async one =>
+        {
+            ReplicaSpace[] replicas =
+                await _cluster.SpaceOfAsync(one.Volume, one.Key, keepsPresent && one.Volume.IsComplete);
+
+            // A replica without a copy of the snapshot cannot tell its cost.
+            SpaceCost? highest = replicas.Select(space => space.Cost).MaxBy(cost => cost?.NeededBytes);
+            return replicas.Select(space => space with { Cost = space.Cost ?? highest }).ToArray();
+        }));
+        ReplicaSpace[] all = [.. volumes.SelectMany(replicas => replicas)];
+        return sources.Zip(volumes, (one, replicas) =>
+                SpaceAdmission.ProblemOf(replicas, one.Volume.Configuration.Group.WriteQuorum, all))
+            .FirstOrDefault(problem => problem is not null);
     }
 
     private async Task<IReadOnlyList<SnapshotView>> KeepPresentAsync(

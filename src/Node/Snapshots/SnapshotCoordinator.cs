@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
@@ -29,7 +30,7 @@ internal sealed record CutMember(
 }
 
 /// <summary>The cut of one replica.</summary>
-internal sealed record SourceCut(NodeRecord Node, HoldFacts Facts);
+internal sealed record SourceCut(NodeRecord Node, uint Replica, HoldFacts Facts);
 
 /// <summary>
 /// Coordinates the cut of one volume, or of several at one moment. A replica that fails drops out, unless it
@@ -58,6 +59,9 @@ internal sealed class SnapshotCoordinator(
 
     /// <summary>For each member, one or more cuts at the same position.</summary>
     public IReadOnlyList<SourceCut[]> Cuts { get; private set; } = [];
+
+    /// <summary>The differences between replicas that the saved cuts have proven, by volume ID.</summary>
+    public ConcurrentDictionary<string, DamageRecord[]> Damage { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Cuts all volumes, and waits until the cuts are durable. A failure leaves none.</summary>
     public Task CutAsync(CancellationToken cancellationToken) => AllOrNothingAsync(async () =>
@@ -188,7 +192,7 @@ internal sealed class SnapshotCoordinator(
         return asked;
 
         async Task<SourceCut> AskAsync() =>
-            new(source.Node,
+            new(source.Node, source.Replica,
                 await nodes.AskAsync(source.Node, SnapshotRpcs.Cut, request, CancellationToken.None));
     }
 
@@ -240,11 +244,22 @@ internal sealed class SnapshotCoordinator(
         (SourceCut Cut, string Digest)[] digests = await SurvivorsAsync(cuts.Select(async cut =>
             (cut,
                 await nodes.AskAsync(cut.Node, SnapshotRpcs.Digest, cut.Facts.Id, CancellationToken.None))));
-        return CutAgreement.OfOneDigest(digests, one => one.Digest) is [_, ..] equal
-            ? [.. equal.Select(one => one.Cut)]
-            : throw new CommandException(ExitCode.BadImage,
+        SourceCut[] equal = [.. CutAgreement.OfOneDigest(digests, one => one.Digest).Select(one => one.Cut)];
+        if (equal.Length == 0)
+        {
+            Damage[member.Volume.Id] = [new(Replica: null, "a snapshot found that its replicas differ")];
+            throw new CommandException(ExitCode.BadImage,
                 $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none " +
                 $"has a majority; compare them: qublk volume scrub {member.Volume.Name}");
+        }
+
+        if (equal.Length < digests.Length)
+        {
+            Damage[member.Volume.Id] = [.. digests.Select(one => one.Cut).Except(equal).Select(
+                cut => new DamageRecord(cut.Replica, "a snapshot found that it differs from the others"))];
+        }
+
+        return equal;
     }
 
     // Goes on with only these cuts. A source replica that does not hear of it has its lease, so one that has

@@ -214,7 +214,7 @@ internal sealed class SnapshotPlanner(
                 AllocatedBytes = status?.AllocatedBytes ?? 0,
                 IsInSync = look.PlaceOf(volume, replica)?.Stage == ReplicaStage.InSync &&
                     status is { IsOpen: true, MissingRegions: 0 },
-                IsDamaged = status?.Damage is not null,
+                IsDamaged = (status?.Damage ?? volume.DamageOf(replica.Id)) is not null,
                 IsLeaving = node?.Standing == NodeStanding.Draining || look.State.Jobs.Any(job =>
                     job.Steps.Any(step => step.Kind != JobStepKind.StepAside && step.Leaving == replica)),
                 NewestAt = store?.Snapshots

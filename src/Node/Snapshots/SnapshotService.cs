@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots;
 
@@ -190,7 +191,17 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             throw new CommandException(ExitCode.Busy, $"volume {used.Volume.Name} was attached meanwhile");
         }
 
-        FoundCopy[][] kept = await cut.KeepAsync(isScheduled, request.Copies, cancellationToken);
+        FoundCopy[][] kept;
+        Dictionary<string, string> warnings;
+        try
+        {
+            kept = await cut.KeepAsync(isScheduled, request.Copies, cancellationToken);
+        }
+        finally
+        {
+            warnings = await ReportDamageAsync(cut);
+        }
+
         NewSnapshot[] made = [.. kept.Select(copies => new NewSnapshot(
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
@@ -205,7 +216,28 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         return [.. made.Zip(kept, (one, copies) => new FoundSnapshot(
             state.VolumeWithId(one.Volume) ??
                 throw new CommandException(ExitCode.NotFound, "the volume was deleted meanwhile"),
-            state.Snapshot(new(one.Volume, one.Snapshot.Id)) ?? one.Snapshot, copies).ViewIn(state))];
+            state.Snapshot(new(one.Volume, one.Snapshot.Id)) ?? one.Snapshot, copies).ViewIn(state) with
+        {
+            Warning = warnings.GetValueOrDefault(one.Volume),
+        })];
+    }
+
+    // Returns a warning for the ID of each volume whose replicas differ.
+    private async Task<Dictionary<string, string>> ReportDamageAsync(SnapshotCoordinator cut)
+    {
+        Dictionary<string, string> warnings = new(StringComparer.Ordinal);
+        foreach ((string id, DamageRecord[] found) in cut.Damage)
+        {
+            if (cluster.Metadata.State.VolumeWithId(id) is { } volume)
+            {
+                warnings[id] = $"the replicas of volume {volume.Name} differ, so reads may return wrong " +
+                    $"data; repair them: qublk volume scrub {volume.Name}";
+                cluster.Node.Services.Tell(volume.Name, "replicas-differ", warnings[id]);
+                await cluster.Node.Services.ReportDamageAsync(volume, found, []);
+            }
+        }
+
+        return warnings;
     }
 
     // Without a metadata leader, the nodes that have the copies record them later.

@@ -91,12 +91,22 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
             BlocksRequest.MaxBytes / DeltaCopy.CoarseBytes);
         var copy = new DeltaCopy(
             new DistantCut(source, request.Cut, limit), target, (int)pieces * DeltaCopy.CoarseBytes);
-        await copy.RunAsync(
-            await copy.RangesAsync(
-                volume.Common?.OtherMark, (await PresentAsync()).Changed,
-                async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))[0],
-                ended),
-            ended);
+        IReadOnlyList<ByteRange> ranges = await copy.RangesAsync(
+            volume.Common?.OtherMark, (await PresentAsync()).Changed,
+            async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))[0], ended);
+
+        // The ranges are whole regions. Only if these do not fit is it worth a comparison of their blocks.
+        long most = ranges.Sum(range => range.LengthBytes);
+        if (most > 0 && await target.ShortageAsync(most, most) is not null)
+        {
+            (long written, long added) = await copy.MeasureAsync(ranges, ended);
+            if (await target.ShortageAsync(written, added) is { } problem)
+            {
+                throw RestoreRequests.NoSpace(problem);
+            }
+        }
+
+        await copy.RunAsync(ranges, ended);
         (ChangeMark mark, IReadOnlyList<ByteRange>? changed) = await PresentAsync();
         return new PullResult($"{mark}", changed is not [], limit.ReceivedBytes);
 

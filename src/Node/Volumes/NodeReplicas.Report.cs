@@ -43,6 +43,14 @@ internal sealed partial class NodeReplicas
     public async Task<bool> IsWholeAsync(ReplicaName name) => FindServed(name) is var (seat, replica, _) &&
         await seat.Home.Loop.InvokeAsync(() => replica is { IsOpen: true, MissingRegions: 0 });
 
+    /// <summary>What reads have found in the replicas since they were opened.</summary>
+    public async Task<Dictionary<ReplicaName, string>> DamageAsync() =>
+        (await Task.WhenAll(ServedOf(only: null).GroupBy(pair => pair.Value.Seat.Home).Select(
+            group => group.Key.Loop.InvokeAsync(() => group
+                .Where(pair => pair.Value.Replica.Damage is not null)
+                .Select(pair => (pair.Key, pair.Value.Replica.Damage!)).ToArray()))))
+        .SelectMany(each => each).ToDictionary();
+
     /// <summary>The counters of the replicas that are served.</summary>
     public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>
     [

@@ -38,6 +38,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
     private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
     {
         ScrubState ended = begun with { IsRunning = false };
+        VolumeRecord? before = host.Metadata.State.Volume(Name);
         long? first = null;
         try
         {
@@ -56,6 +57,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
                 IsBrokenOff = report.IsBrokenOff,
                 FirstDifferenceBytes = first,
             };
+            await StoreAsync(before, ended, isComplete: ended.IsClean && report.Absent.IsEmpty);
         }
         catch (InvalidOperationException refused)
         {
@@ -69,6 +71,26 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
             attachment.Tell(ended.BlocksNotRepaired > 0 ? "scrub-not-repaired" : "scrub-repaired",
                 $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
                 $"{Name}'");
+        }
+    }
+
+    // A replica that was not compared may have the only correct data. A snapshot may have found damage behind
+    // the scrub; what checksums have found is reported again by its node for as long as it is true.
+    private async Task StoreAsync(VolumeRecord? before, ScrubState ended, bool isComplete)
+    {
+        if (before is null || host.Metadata.State.VolumeWithId(before.Id) is not { } now)
+        {
+            return;
+        }
+
+        if (ended.Finding() is { } found)
+        {
+            await host.ReportDamageAsync(now, [found], []);
+        }
+        else if (isComplete && before.Wanted is null && now.Wanted is null)
+        {
+            IEnumerable<DamageRecord> outdated = (now.HasChecksums ? now : before).Damage ?? [];
+            await host.ReportDamageAsync(now, [], outdated.Where(one => one.Snapshot is null));
         }
     }
 

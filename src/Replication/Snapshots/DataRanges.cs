@@ -40,6 +40,15 @@ public static class DataRanges
         return stored;
     }
 
+    /// <summary>The parts in which a write to a file takes space: holes, and shared blocks. Blocks.</summary>
+    public static List<ByteRange> Unowned(string path, IReadOnlyList<ByteRange> ranges)
+    {
+        using FileHandle file = FileHandle.Open(path, FileAccess.Read);
+        IEnumerable<ByteRange> shared =
+            FileExtents.Common(path, path).Select(run => new ByteRange(run.Start, run.End - run.Start));
+        return [.. Without(ranges, Without(Stored(file, ranges), shared))];
+    }
+
     /// <summary>
     /// Widens a read to the blocks of 4 KiB that checksums cover; a volume's may be smaller.
     /// </summary>

@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
+using static Ublk.Tests.Cluster.ImageFile;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
 namespace Ublk.Tests.Cluster.Snapshots;
@@ -82,7 +83,6 @@ public sealed class ReplicatedSnapshotTests
 
         // No copy has this block any more, so a rollback cannot end; its undo can.
         await Task.WhenAll(db.Nodes.Select(node => RotAsync(SnapshotCluster.ImageOf(node, "one")!, 0)));
-        (await alpha.AskAsync("volume", "scrub", "db")).Refused(7, "db@one on node alpha");
         (await alpha.FillAsync("db", 2, seed: 9)).CopyTo(db.Present, 0);
         await alpha.DoAsync("volume", "detach", "db");
         (await alpha.AskAsync("snapshot", "rollback", "db@one", "--yes")).Refused(7, "is damaged");
@@ -91,6 +91,8 @@ public sealed class ReplicatedSnapshotTests
         JsonElement finding = await alpha.FindingAsync("db", "restore-failed");
         await alpha.DoAsync([.. finding.GetProperty("command").GetString()!.Split(' ')[1..], "--yes"]);
         AreSame(db.Present, await alpha.BytesAsync("db"));
+        _ = await alpha.TellsAsync("db", "snapshots-damaged");
+        (await alpha.AskAsync("volume", "scrub", "db")).Refused(7, "db@one on node alpha");
     });
 
     [Fact]
@@ -122,11 +124,4 @@ public sealed class ReplicatedSnapshotTests
         db.Disks[2].MakeRoom();
         await db.AllCopiesAreRightAsync();
     });
-
-    private static async Task RotAsync(string path, long offsetBytes)
-    {
-        await using FileStream file = File.Open(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
-        file.Position = offsetBytes;
-        await file.WriteAsync("rot"u8.ToArray());
-    }
 }

@@ -65,6 +65,8 @@ internal static class ClusterScenarios
         new("restore-failed", "detached", Restoring("snapshot db@monday is damaged")),
         new("snapshots-few", "healthy",
             Healthy.View(view => view with { Snapshots = new(5, AtRisk: 2, Lost: 1, default, 0) })),
+        new("snapshots-damaged", "healthy", Healthy.View(
+            view => view with { Snapshots = new(5, AtRisk: 1, Lost: 0, default, 0) { Damaged = 1 } })),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),

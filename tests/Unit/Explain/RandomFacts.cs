@@ -49,10 +49,12 @@ internal sealed class RandomFacts(int[] choices)
                 Sharing = Since() is not { } since ? null : new SharingView(
                     since, new("alpha", IsWriter: true),
                     new("beta", IsWriter: false, Problem: Among(null, "no\nanswer"))),
-                Snapshots = Since() is { } newest ? new(5, Pick(3), Pick(3), newest, 0) : null,
+                Snapshots = Since() is { } newest
+                    ? new(5, Pick(3), Pick(3), newest, 0) { Damaged = Pick(2) } : null,
             },
             Record = facts.Record with
             {
+                Damage = Pick(8) > 0 ? null : [new(Among<uint?>(null, 1, 99), "it differs")],
                 Filling = Among(null, null, "/an  image"),
                 Restore = Among(0, 0, 0, 1) == 0 ? null : new("1", default, "db@monday")
                 {

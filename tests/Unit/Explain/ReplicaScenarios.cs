@@ -61,6 +61,8 @@ internal static class ReplicaScenarios
         {
             Scrub = new ScrubReport { RegionsCompared = 2048, BlocksNotRepaired = 1 },
         }).Record(record => record with { HasChecksums = false })),
+        new("scrub-not-repaired-detached", "degraded", Healthy.Detached()
+            .Record(record => record with { Damage = [new(null, "a scrub could not repair 4 KiB")] })),
         new("scrub-repaired", "healthy", Healthy.Writer(writer => writer with
         {
             Scrub = new ScrubReport { RegionsCompared = 2048, BlocksRepaired = 5 },

@@ -16,7 +16,7 @@ public sealed partial class ModuleTests
         "ControlPlane.Client", "ControlPlane.Control", "ControlPlane.Explain",
         "Node.Audit", "Node.Logging", "Node.Disks", "Node.Volumes", "Node.Peers", "Node.Snapshots.Storage",
         "Node.Admin", "Node.Hosting", "Node.Operations", "Node.Access", "Node.Snapshots", "Node.Standbys",
-        "Node.Drills", "Node.Monitoring",
+        "Node.Damage", "Node.Drills", "Node.Monitoring",
         "Node",
     ];
 

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
@@ -46,6 +47,10 @@ internal sealed record CopyRecord
 
     /// <inheritdoc cref="SnapshotRecord.WantedCopies"/>
     public int? WantedCopies { get; init; }
+
+    /// <summary>Whether a read has found damage that no scrub has repaired since.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsDamaged { get; init; }
 
     /// <summary>The record of a new copy.</summary>
     public static CopyRecord Of(

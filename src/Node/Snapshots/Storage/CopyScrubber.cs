@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
@@ -29,6 +30,14 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
         return work.IsCompleted ? await work : new CopyScrubReport(IsDone: false, 0, 0, []);
     }
 
+    /// <summary>Marks the copy if those blocks stay damaged.</summary>
+    public async Task<Nothing> VerifyOwnBlocksAsync(KeptCopy copy, CancellationToken ended)
+    {
+        (bool isSound, _) = await VerifyAsync(copy, host.Replicas.ImageOf(copy.Record.Replica), ended);
+        await store.MarkAsync(copy, copy.IsDamaged || !isSound);
+        return Nothing.Value;
+    }
+
     // Blocks that a copy shares with one that was just verified are not read again.
     private async Task<CopyScrubReport> ScrubAsync(string volume)
     {
@@ -37,8 +46,9 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
         foreach (KeptCopy copy in store.Copies.Where(one => one.Key.Volume == volume)
             .Where(one => one.Record.Digest is not null).OrderByDescending(one => one.Record.TakenAt))
         {
-            (bool isSound, bool wasDamaged) = await VerifyAsync(copy, verified);
-            (verified, copy.IsDamaged) = (isSound ? copy : verified, !isSound);
+            (bool isSound, bool wasDamaged) = await VerifyAsync(copy, verified?.Files.Image, default);
+            verified = isSound ? copy : verified;
+            await store.MarkAsync(copy, isDamaged: !isSound);
             if (store.Copies.Contains(copy))
             {
                 count++;
@@ -56,19 +66,21 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
         return new CopyScrubReport(IsDone: true, count, repaired, damaged);
     }
 
-    private async Task<(bool IsSound, bool WasDamaged)> VerifyAsync(KeptCopy copy, KeptCopy? verified)
+    private async Task<(bool IsSound, bool WasDamaged)> VerifyAsync(
+        KeptCopy copy, string? trustedFile, CancellationToken ended)
     {
         try
         {
             SavedImage own = copy.Open();
             await using var image = new RepairingImage(copy, own, nodes, host);
             bool hadDigest = own.Digest() == copy.Record.Digest;
-            await ReadAsync(image, own.DataBeyond(hadDigest ? verified?.Files.Image : null), copy);
+            await ReadAsync(image, own.DataBeyond(hadDigest ? trustedFile : null), copy, ended);
             bool isSound = !image.StaysDamaged && (hadDigest || own.Digest() == copy.Record.Digest);
             return (isSound, image.WasRepaired || !isSound);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
+            ended.ThrowIfCancellationRequested();
             return (false, true);
         }
     }
@@ -79,7 +91,7 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
         try
         {
             await using var others = new ReplicatedImage(nodes, host, copy.Key, copy.Record.Replica.Replica);
-            await ReadAsync(others, await others.DataAsync(CancellationToken.None), copy);
+            await ReadAsync(others, await others.DataAsync(CancellationToken.None), copy, default);
         }
         catch (CommandException)
         {
@@ -90,8 +102,8 @@ internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, Vol
         return true;
     }
 
-    private Task ReadAsync(IFrozenImage image, IEnumerable<ByteRange> ranges, KeptCopy copy) =>
+    private Task ReadAsync(
+        IFrozenImage image, IEnumerable<ByteRange> ranges, KeptCopy copy, CancellationToken ended) =>
         image.ReadEachAsync(
-            ranges, (_, _) => { }, host.Replicas.DiskOf(copy.Record.Replica).Background,
-            CancellationToken.None);
+            ranges, (_, _) => { }, host.Replicas.DiskOf(copy.Record.Replica).Background, ended);
 }

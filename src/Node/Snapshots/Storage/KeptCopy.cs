@@ -34,8 +34,7 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     /// <exception cref="IOException">A file is missing or damaged.</exception>
     public SavedImage Open() => SavedImage.Open(files.Image, files.Versions);
 
-    /// <summary>Whether the last scrub of this process could not repair it.</summary>
-    public bool IsDamaged { get; set; }
+    public bool IsDamaged => Record.IsDamaged;
 
     /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>
     public async Task<SavedImage?> TryOpenSoundAsync()

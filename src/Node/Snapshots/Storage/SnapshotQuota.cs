@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Control;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -32,6 +33,12 @@ internal readonly record struct SpaceUser(string Id, SpaceUse Use, DateTimeOffse
 {
     /// <summary>What has been saved from a cut so far, beside <see cref="Bytes"/>.</summary>
     public long SavingBytes { get; init; }
+
+    /// <summary>Whether its volume is a standby, whose rounds make it grow.</summary>
+    public bool IsOfStandby { get; init; }
+
+    /// <summary>Whether a round has taken it.</summary>
+    public bool IsPoint { get; init; }
 }
 
 /// <summary>
@@ -67,6 +74,11 @@ internal sealed record SnapshotQuota(
     public long SpareBytes => Math.Max(0, Math.Min(
         FreeBytes - (2 * ReserveBytes), LimitBytes - Users.Sum(user => user.Bytes + user.SavingBytes)));
 
+    /// <inheritdoc cref="ReplicaSpace.UnusedShareBytes"/>
+    public long? UnusedShareBytes =>
+        Users.Any(user => user.Use is SpaceUse.Scheduled or SpaceUse.ScheduledAndRead)
+            ? Math.Max(0, LimitBytes - Users.Sum(user => user.Bytes)) : null;
+
     /// <summary>Why cuts may take nothing, and what helps; null if they may.</summary>
     public string? Shortage => AvailableBytes > 0 ? null
         : FreeBytes <= ReserveBytes
@@ -80,7 +92,23 @@ internal sealed record SnapshotQuota(
         TimeSpan.FromSeconds(Math.Clamp((FreeBytes - (ReserveBytes / 2)) / BytesPerSecond, 0.02, 1));
 
     /// <summary>The next to go; null for none. A save that may still fail pushes nothing out.</summary>
-    public SpaceUser? Victim => !IsDiskFull && Users.Sum(user => user.Bytes) <= LimitBytes ? null : Users
-        .Where(user => IsDiskFull ? user.Use != SpaceUse.Indispensable : user.Use == SpaceUse.Scheduled)
+    public SpaceUser? Victim => Candidates()
         .OrderBy(user => user.Use).ThenBy(user => user.Since).Cast<SpaceUser?>().FirstOrDefault();
+
+    private IEnumerable<SpaceUser> Candidates()
+    {
+        if (IsDiskFull)
+        {
+            return Users.Where(user => user.Use != SpaceUse.Indispensable);
+        }
+
+        if (Users.Sum(user => user.Bytes) <= LimitBytes)
+        {
+            return [];
+        }
+
+        // The rounds of standbys push only their own older points out.
+        bool isByStandbys = Users.Where(user => !user.IsOfStandby).Sum(user => user.Bytes) <= LimitBytes;
+        return Users.Where(user => user.Use == SpaceUse.Scheduled && (user.IsPoint || !isByStandbys));
+    }
 }

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
 
@@ -82,6 +83,13 @@ internal static class SnapshotRpcs
     /// <summary>Begins to verify a node's copies, or waits a little for that.</summary>
     public static Rpc<PeerCopyScrubRequest, CopyScrubReport> Scrub { get; } =
         new("v1/snapshots/scrub", s_json.PeerCopyScrubRequest, s_json.CopyScrubReport);
+
+    /// <summary>Reads the blocks of a copy that its replica does not share, and repairs them.</summary>
+    public static Rpc<string, Nothing> Verify { get; } =
+        new("v1/snapshots/verify", s_json.String, s_json.Nothing) { Limit = 2 * s_long };
+
+    public static Rpc<PeerSpaceQuery, ReplicaSpace> Space { get; } =
+        new("v1/snapshots/space", s_json.PeerSpaceQuery, s_json.ReplicaSpace) { Limit = 4 * s_long };
 
     /// <summary>Has a writer begin its volume's restore, or waits a little; answers the part done.</summary>
     public static Rpc<VolumeName, double> Restore { get; } =
@@ -209,6 +217,8 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
 [JsonSerializable(typeof(PeerCopyRequest))]
 [JsonSerializable(typeof(PeerCopyScrubRequest))]
 [JsonSerializable(typeof(CopyScrubReport))]
+[JsonSerializable(typeof(PeerSpaceQuery))]
+[JsonSerializable(typeof(ReplicaSpace))]
 [JsonSerializable(typeof(double))]
 [JsonSerializable(typeof(BackupProbe))]
 [JsonSerializable(typeof(RangePage))]

@@ -151,9 +151,18 @@ internal sealed partial class SnapshotStore
                     $"within {sizeBytes} bytes");
             }
 
-            await lease.Disk.Background.RunAsync(
-                () => lease.Image.ReadAsync(offsetBytes, buffer, ended), ended);
-            return true;
+            try
+            {
+                await lease.Disk.Background.RunAsync(
+                    () => lease.Image.ReadAsync(offsetBytes, buffer, ended), ended);
+                return true;
+            }
+            catch (SnapshotException) when (
+                lease.End is null && Array.Find(Copies, one => one.Files == lease.Files) is { } copy)
+            {
+                await MarkAsync(copy, isDamaged: true);
+                throw;
+            }
         });
 
     private Task ReadVersionsAsync(

@@ -93,7 +93,11 @@ internal sealed partial class SnapshotStore(
         routes.Map(SnapshotRpcs.Ranges, RangesAsync);
         routes.MapBytes(SnapshotRpcs.Read, ReadAsync);
         routes.MapBytes(SnapshotRpcs.ReadVersions, ReadVersionsAsync);
-        routes.Map(SnapshotRpcs.Scrub, new CopyScrubber(this, nodes, host).ContinueAsync);
+        var scrubber = new CopyScrubber(this, nodes, host);
+        routes.Map(SnapshotRpcs.Scrub, scrubber.ContinueAsync);
+        routes.Map(SnapshotRpcs.Verify, (id, ended) => Task.Run(
+            () => scrubber.VerifyOwnBlocksAsync(Required(copy => copy.Files.Id == id), ended), ended));
+        routes.Map(SnapshotRpcs.Space, new SpaceSurvey(this, host).AnswerAsync);
         routes.Map(SnapshotRpcs.Pending, Reconciler.PendingAsync);
     }
 
@@ -136,6 +140,17 @@ internal sealed partial class SnapshotStore(
                 copy.Files.Write(copy.Record = record);
             }
         }));
+
+    /// <summary>Remembers the result of a check; only in memory, if the disk takes no writes.</summary>
+    public async Task MarkAsync(KeptCopy copy, bool isDamaged)
+    {
+        if (copy.IsDamaged != isDamaged)
+        {
+            CopyRecord record = copy.Record with { IsDamaged = isDamaged };
+            await AmendAsync(copy, record, host.Replicas.DiskOf(record.Replica))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     /// <summary>Deletes all snapshots of a closed replica; none if one of them needs its copy.</summary>
     /// <returns>The snapshots for whose sake all stay; empty if all are gone.</returns>

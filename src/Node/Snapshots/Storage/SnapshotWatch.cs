@@ -109,15 +109,37 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         var standbys = state.Standbys.SelectMany(
             standby => standby.Members, (standby, member) => (member.Volume, standby))
             .ToDictionary(StringComparer.Ordinal);
-        return [.. users.Select(user => user with { Use = UseOf(user) })];
+        return [.. users.Select(Rank)];
 
-        SpaceUse UseOf(SpaceUser user) => !copies.TryGetValue(user.Id, out KeptCopy? copy) ||
-                known.GetValueOrDefault(copy.Key) is not ({ } volume, { } snapshot) ? user.Use
-            : snapshot.IsIndispensable(volume, standbys.GetValueOrDefault(volume.Id)) ? SpaceUse.Indispensable
-            : sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ||
-                standbys.GetValueOrDefault(volume.Id)?.Diverged == snapshot.Name ? SpaceUse.ManualAndRead
-            : standbys.GetValueOrDefault(volume.Id)?.Point?.Name == snapshot.Name ? SpaceUse.Manual
-            : user.Use == SpaceUse.Manual && snapshot.IsSurplus(state, volume, copy.Record.Replica.Replica)
-            ? SpaceUse.Surplus : user.Use;
+        SpaceUser Rank(SpaceUser user)
+        {
+            if (!copies.TryGetValue(user.Id, out KeptCopy? copy) ||
+                known.GetValueOrDefault(copy.Key) is not ({ } volume, { } snapshot))
+            {
+                return user;
+            }
+
+            StandbyRecord? standby = standbys.GetValueOrDefault(volume.Id);
+            SpaceUse use = user.Use;
+            if (snapshot.IsIndispensable(volume, standby))
+            {
+                use = SpaceUse.Indispensable;
+            }
+            else if (sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ||
+                standby?.Diverged == snapshot.Name)
+            {
+                use = SpaceUse.ManualAndRead;
+            }
+            else if (standby?.Point?.Name == snapshot.Name)
+            {
+                use = SpaceUse.Manual;
+            }
+            else if (use == SpaceUse.Manual && snapshot.IsSurplus(state, volume, copy.Record.Replica.Replica))
+            {
+                use = SpaceUse.Surplus;
+            }
+
+            return user with { Use = use, IsOfStandby = standby is not null, IsPoint = snapshot.IsPoint() };
+        }
     }
 }

@@ -1,0 +1,34 @@
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Control;
+
+/// <summary>Decides whether an operator's change of a volume's replicas may begin. No I/O.</summary>
+internal static class ReplicaChangeRules
+{
+    /// <summary>Why it may not; null if it may.</summary>
+    public static string? ObstacleOf(VolumeRecord volume, JobStep step, IEnumerable<JobRecord> jobs)
+    {
+        // The removal of an unfinished replica is the way to end a job that waits for it.
+        if (step.Leaving is { } learner && !volume.IsWanted(learner.Id))
+        {
+            return step.Kind == JobStepKind.RemoveReplica ? null
+                : $"replica {learner.Id} does not vote yet; to give it up: " +
+                    $"qublk volume remove-replica {volume.Name} {learner.Id}";
+        }
+
+        if (jobs.FirstOrDefault(job => Conflicts(job, step)) is { } rival)
+        {
+            return $"job {rival.Id} ({rival.Title}) is changing the number of replicas; wait for its end: " +
+                $"qublk job {rival.Id}";
+        }
+
+        return step.IsLeavingLost ? null : volume.DamageObstacle(step.Leaving);
+    }
+
+    // An operator may be doing by hand what the cluster has just begun, and the two would add up.
+    private static bool Conflicts(JobRecord job, JobStep step) => job.IsUnasked && ChangesNumber(step) &&
+        job.Steps.Any(own => own.Volume == step.Volume && own.Kind == step.Kind && ChangesNumber(own));
+
+    private static bool ChangesNumber(JobStep step) =>
+        step is { Kind: JobStepKind.RemoveReplica } or { Kind: JobStepKind.AddReplica, Leaving: null };
+}

@@ -1,0 +1,51 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Node.Snapshots;
+
+/// <summary>The steps that rollbacks, clones, imports and the rounds of standbys share.</summary>
+internal static class RestoreRequests
+{
+    /// <summary>The space of those replicas that answer. A node of an older release does not.</summary>
+    public static async Task<ReplicaSpace[]> SpaceOfAsync(
+        this ClusterAccess cluster, VolumeRecord volume, SnapshotKey? source = null,
+        bool keepsPresent = false)
+    {
+        ObservedCluster observed = await cluster.ObserveAsync(
+            cluster.Metadata.State, cluster.Metadata.Leader,
+            node => volume.Replicas.Any(replica => replica.Node == node.Id), QueryTimeout.Long,
+            CancellationToken.None, new ReportScope(volume.Id));
+        Task<ReplicaSpace>[] asked =
+        [
+            .. from replica in volume.Replicas
+               where observed.ReportOf(replica.Node) is not null
+               select cluster.Node.Rpcs.AskAsync(
+                   observed.State.Node(replica.Node)!, SnapshotRpcs.Space,
+                   new(new(volume.Id, replica.Id), source, keepsPresent), CancellationToken.None),
+        ];
+        await ((Task)Task.WhenAll(asked)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
+    }
+
+    public static CommandException NoSpace(string problem) =>
+        new(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
+
+    /// <summary>Remembers where the writes have ended, because only a quorum is sure to have them.</summary>
+    public static async Task RecordSpanAsync(
+        this ClusterAccess cluster, ServedVolume served, VolumeRecord volume, CancellationToken ended)
+    {
+        if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, ended))
+        {
+            StreamPoint end = await served.Writer.PositionAsync(holds: false);
+            _ = await cluster.ExecuteAsync(
+                new RecordRestore(volume.Id, new(end.Epoch, end.Sequence, volume.Restore, volume.Filling)),
+                ended);
+        }
+    }
+}
