@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -88,6 +89,12 @@ public sealed class PolicyTests
                 : await alpha.GetAsync($"watch?after={revision}");
             Assert.Equal([true, false], seen.GetProperty("volumes").EnumerateArray().Select(
                 one => one.GetProperty("version").GetUInt64() > revision));
+            foreach (string word in new[] { "off", "on" })
+            {
+                Outcome set = await alpha.DoAsync("volume", "set", "db", "--protection", word, "--json");
+                Assert.Equal(word == "on", set.Json.Member("isProtected") is not null);
+            }
+
             await alpha.DoAsync("volume", "unprotect", "db");
             await alpha.DoAsync("volume", "delete", "db", "--yes");
         });

@@ -136,7 +136,8 @@ internal abstract partial class VolumeSetting
             IsNamed = IsExported = view => valueIn(view) is not null;
         }
 
-        public override Option NewOption() => new Option<T?>(OptionName)
+        // Not an Option<T?>: for a Boolean, the parser would pass on only "true" and "false".
+        public override Option NewOption() => new Option<object?>(OptionName)
         {
             Description = _help,
             HelpName = _form.HelpName,
@@ -168,7 +169,7 @@ internal abstract partial class VolumeSetting
             WordOf(wanted) == WordOf(volume) ? (VolumeSettings)_with(wanted, null) : wanted;
 
         protected override VolumeSettings Read(ParseResult parse, VolumeSettings wanted) =>
-            (VolumeSettings)_with(wanted, parse.GetValue<T?>(OptionName));
+            (VolumeSettings)_with(wanted, (T?)parse.GetValue<object?>(OptionName));
 
         protected override VolumeSettings Read(FileFields fields, VolumeSettings wanted)
         {
