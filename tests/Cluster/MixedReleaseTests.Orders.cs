@@ -79,7 +79,9 @@ public sealed partial class MixedReleaseTests
                     one.GetProperty("isSafe").GetBoolean()),
             () => $"a restart of {next.Name} does not become safe: {plan}");
         string[] old = [.. cluster.Nodes.Where(node => node.IsReleased()).Select(node => node.Name)];
-        int level = cluster.Nodes.Any(node => node.Program[^1].Contains(ReleasedProgram.First)) ? 0 : 8;
+        int level = ReleasedProgram.Names
+            .Where(release => cluster.Nodes.Any(node => node.Program[^1].Contains(release)))
+            .Select(ReleasedProgram.LevelOf).FirstOrDefault();
         Assert.All(plan.GetProperty("abilities").EnumerateArray(), ability => Assert.Equal(
             ability.GetProperty("level").GetInt32() > level ? old : [],
             ability.GetProperty("heldBackBy").EnumerateArray().Select(name => name.GetString()),

@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
@@ -55,12 +57,21 @@ public sealed partial class MixedReleaseTests
 
             await load.FinishAsync();
             await cluster.Beta.TellsAsync("db", "node-versions-differ");
-            await (release == ReleasedProgram.First
-                ? RefusesNewerCommandsAsync(cluster) : SharesNewerCommandsAsync(cluster));
+            if (release == ReleasedProgram.First)
+            {
+                await RefusesNewerCommandsAsync(cluster);
+            }
+            else
+            {
+                await SharesNewerCommandsAsync(cluster);
+            }
+
             TestNode first = await LeaderAsync(cluster, _ => true);
             await ChangeAsync(cluster, $"led-by-{first.Name}");
+            await RollsBackAsync(cluster, release, first);
             TestNode second = await LeaderAsync(cluster, node => node.IsReleased() != first.IsReleased());
             await ChangeAsync(cluster, $"led-by-{second.Name}");
+            await RollsBackAsync(cluster, release, second);
 
             await cluster.DetachAndCompareAsync(cluster.Beta, "db");
         });
@@ -83,6 +94,31 @@ public sealed partial class MixedReleaseTests
 
         await cluster.Gamma.DoAsync("login", "revoke", "of-beta");
         await cluster.Beta.DoAsync("login", "revoke", "of-gamma");
+    }
+
+    // The leader's program takes a snapshot on replicas of both programs, clones it and rolls back to it.
+    private static async Task RollsBackAsync(TestCluster cluster, string release, TestNode leader)
+    {
+        if (ReleasedProgram.LevelOf(release) < ClusterRules.SnapshotsLevel)
+        {
+            return;
+        }
+
+        string volume = $"of-{leader.Name}", clone = $"clone-{volume}";
+        TestNode host = leader.IsReleased() ? cluster.Beta : cluster.Gamma;
+        await host.ServeAsync(new VolumeRequest { Name = volume, SizeBytes = 4 * AdminRequests.Mebibyte });
+        byte[] written = await host.FillAsync(volume, 4, seed: 1);
+        await leader.TakeAsync(AdminRequests.Of(volume, "before"));
+        await host.FillAsync(volume, 2, seed: 2);
+        await host.DoAsync("volume", "detach", volume);
+        await leader.DoAsync("volume", "create", clone, "--from", $"{volume}@before");
+        await leader.DoAsync("snapshot", "rollback", $"{volume}@before", "--yes");
+        foreach (string name in new[] { volume, clone })
+        {
+            await host.DoAsync("volume", "attach", name, "--nbd");
+            Assert.Equal(StoredContent.Of(written), await StoredContent.OfAsync(host.SocketOf(name), name));
+            await cluster.DetachAndCompareAsync(host, name);
+        }
     }
 
     // Gamma has the first release's program, and beta the current one.

@@ -30,11 +30,22 @@ public sealed partial class ReleasedCommandTests
     [MemberData(nameof(Releases))]
     public async Task ReleasedCommandsKeepTheirBehavior(string release)
     {
+        Assert.SkipWhen(
+            s_isWriting && !(await Qublk.RunAsync(s_home, "--version")).Output.Contains($"+{release}"),
+            $"only the program of {release} may record its answers");
         string path = Path.Combine(s_home, $"{release}.txt");
         string[] lines = await File.ReadAllLinesAsync(path);
         var written = new List<string>();
         var problems = new List<string>();
-        await using TestCluster cluster = await TestCluster.PrepareAsync(3);
+
+        // Delta is a cluster of its own, which a standby follows.
+        await using TestCluster cluster = await TestCluster.PrepareAsync(4, node =>
+        {
+            if (node.Name == "delta")
+            {
+                node.Settings["remote"] = $"{node.Address}:7454";
+            }
+        });
         Know(cluster);
         await cluster.GuardAsync(async () =>
         {
@@ -112,11 +123,11 @@ public sealed partial class ReleasedCommandTests
     private void Know(TestCluster cluster)
     {
         _known["dir"] = Directory.GetParent(cluster.Alpha.Run)!.FullName;
-        _known["alpha-data"] = cluster.Alpha.Data;
         _known["capture"] = Path.Combine(Checkout.Root, "tests", "Fuzz", "corpus", "stream", "from-claim");
         foreach (TestNode node in cluster.Nodes)
         {
             _known[node.Name] = node.Address;
+            _known[$"{node.Name}-data"] = node.Data;
         }
     }
 
@@ -131,7 +142,7 @@ public sealed partial class ReleasedCommandTests
                 await node.TerminateAsync();
                 return [];
             case "voters":
-                await TestCluster.UntilVotersAsync(node, cluster.Nodes.Count);
+                await TestCluster.UntilVotersAsync(node, 3);
                 return [];
             case "in-sync":
                 await TestCluster.UntilInSyncAsync(node, arguments[1]);

@@ -17,6 +17,15 @@ internal static class ReleasedProgram
         Directory.EnumerateFiles(Path.Combine(Checkout.Root, "tests", "Cluster", "Released"))
             .Select(path => Path.GetFileNameWithoutExtension(path)).Order(StringComparer.Ordinal);
 
+    /// <summary>The highest command level that a release knows.</summary>
+    public static int LevelOf(string release) => release switch
+    {
+        First => 0,
+        "d390aba" => 8,
+        "788a804" => 13,
+        _ => throw new ArgumentException($"The level of release {release} is not listed.", nameof(release)),
+    };
+
     /// <summary>Whether a node runs another program than today's.</summary>
     public static bool IsReleased(this TestNode node) => node.Program != Qublk.Command;
 

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -6,8 +7,12 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>The current program opens and keeps using data that a release has stored.</summary>
-public sealed class StoredReleaseTests
+public sealed partial class StoredReleaseTests : IDisposable
 {
+    // The stored metadata has these addresses, and the paths of disks and repositories in this directory.
+    private const string Network = "127.40.0";
+    private const string Home = "/var/tmp/qublk-stored";
+
     private static readonly string[] s_ofNodes = ["id", "name", "address", "domain", "standing", "isVoter"];
 
     private static readonly string[] s_ofVolumes =
@@ -18,15 +23,19 @@ public sealed class StoredReleaseTests
 
     public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
 
+    public void Dispose() => File.Delete(Home);
+
     // Its host has booted since, and gamma had missed the last writes.
     [Theory]
     [MemberData(nameof(Releases))]
     public async Task AClusterStoredByAReleaseStartsWithItsData(string release)
     {
         string kept = "";
-        await using TestCluster cluster = await TestCluster.ReopenAsync("127.40.0", async directory =>
+        await using TestCluster cluster = await TestCluster.ReopenAsync(Network, async directory =>
         {
             kept = directory;
+            File.Delete(Home);
+            Directory.CreateSymbolicLink(Home, directory);
             await new StoredRelease(release).UnpackAsync(directory);
             foreach (string image in Directory.EnumerateFiles(
                 Path.Combine(kept, "gamma", "data", "replicas"), "*.img"))
@@ -41,9 +50,20 @@ public sealed class StoredReleaseTests
             await TestCluster.UntilServedAsync(cluster.Gamma, "sums", cluster.Beta);
             AssertKnown(kept, await cluster.Gamma.StatusAsync());
             IReadOnlyDictionary<string, StoredContent> content = StoredRelease.ContentIn(kept);
-            if (release != ReleasedProgram.First)
+            int level = ReleasedProgram.LevelOf(release);
+            if (level > 0)
             {
                 await AssertLaterFormatsAsync(cluster, kept, content);
+
+                // The adoption of d390aba's snapshots raises the level.
+                Assert.InRange(
+                    (await cluster.Alpha.StatusAsync()).GetProperty("level").GetInt32(),
+                    level, Math.Max(level, 10));
+            }
+
+            if (level >= ClusterRules.StandbyLevel)
+            {
+                await UsePoliciesAndStandbyAsync(cluster, kept, content);
             }
 
             foreach ((string volume, TestNode host) in
@@ -110,9 +130,6 @@ public sealed class StoredReleaseTests
         Assert.Contains(
             "\"weekly\": 3", (await alpha.DoAsync("snapshot", "schedule", "show", "pair", "--json")).Output);
         Assert.Equal("auto", (await alpha.VolumeAsync("pair"))!.Value.GetProperty("degrade").GetString());
-
-        // The adoption of its snapshots raises the level.
-        Assert.InRange((await alpha.StatusAsync()).GetProperty("level").GetInt32(), 8, 10);
     }
 
     // On the node that was behind.
