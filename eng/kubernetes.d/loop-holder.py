@@ -6,6 +6,7 @@ that itself: a process that waits for its own FUSE file does not end when it is 
 import errno
 import fcntl
 import os
+import socket
 import struct
 import sys
 
@@ -30,9 +31,14 @@ def take_loop(backing: int, block: int) -> tuple[int, int]:
 def main() -> None:
     backing = os.open(sys.argv[1], os.O_RDWR)
     number, loop = take_loop(backing, int(sys.argv[2]))
+    # The daemon would count an open descriptor as a user of the device. One in an unread message keeps it too.
+    ends = socket.socketpair()
+    socket.send_fds(ends[0], [b"loop"], [loop])
+    os.close(loop)
     for _ in sys.stdin:
         os.fstat(backing)
-        fcntl.ioctl(loop, LOOP_SET_CAPACITY)
+        with open(f"/dev/loop{number}", "rb") as device:
+            fcntl.ioctl(device, LOOP_SET_CAPACITY)
         print(number, flush=True)
 
 

@@ -19,9 +19,17 @@ public static class PathStatus
     public static string? DeviceOf(string path) =>
         Read(path, out FileStatus status) >= 0 ? $"{status.DeviceMajor}:{status.DeviceMinor}" : null;
 
-    /// <summary>The block device at a path, as MAJOR:MINOR; null if it is something else.</summary>
+    /// <summary>The number of the mount that a path lies on, as in mountinfo; null if unknown.</summary>
+    public static ulong? MountOf(string path) =>
+        Read(path, FileFacts.DoNotSync, FileStatus.MaskMount, out FileStatus status) >= 0 &&
+        (status.Mask & FileStatus.MaskMount) != 0 ? status.Mount : null;
+
+    /// <summary>
+    /// The block device at a path, as MAJOR:MINOR; null if it is something else. No file server is asked for
+    /// the file's attributes, because it might hang.
+    /// </summary>
     public static string? BlockDeviceAt(string path) =>
-        Read(path, out FileStatus status) >= 0 &&
+        Read(path, FileFacts.DoNotSync, FileStatus.MaskType, out FileStatus status) >= 0 &&
         (status.Mode & FileStatus.TypeMask) == FileStatus.TypeBlockDevice
             ? $"{status.DeviceMajorOfNode}:{status.DeviceMinorOfNode}" : null;
 
@@ -33,14 +41,16 @@ public static class PathStatus
     }
 
     /// <summary>statx(2); 0 or −errno.</summary>
-    internal static unsafe int Read(string path, out FileStatus status)
+    internal static int Read(string path, out FileStatus status) =>
+        Read(path, flags: 0, FileStatus.MaskBasic | FileStatus.MaskDirectAlign, out status);
+
+    private static unsafe int Read(string path, int flags, uint mask, out FileStatus status)
     {
         status = default;
         fixed (FileStatus* answer = &status)
         fixed (byte* name = System.Text.Encoding.UTF8.GetBytes(path + '\0'))
         {
-            return Libc.Result(Libc.Statx(
-                Libc.CurrentDirectory, name, 0, FileStatus.MaskBasic | FileStatus.MaskDirectAlign, answer));
+            return Libc.Result(Libc.Statx(Libc.CurrentDirectory, name, flags, mask, answer));
         }
     }
 }

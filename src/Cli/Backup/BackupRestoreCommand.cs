@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Ublk.Backups;
-using Ublk.Cli.Bench;
 using Ublk.Common;
+using Ublk.Frontend.Ublk;
 using Ublk.Uring;
 
 namespace Ublk.Cli.Backup;
@@ -54,7 +54,7 @@ internal sealed class BackupRestoreCommand
         }
 
         if (Directory.Exists($"/sys/class/block/{Path.GetFileName(path)}") &&
-            DeviceUsers.Find(path) is { } user)
+            DeviceOpeners.FindOther(path) is { } user)
         {
             throw new CommandException(ExitCode.Busy, $"{path} is in use by {user}; stop that first");
         }

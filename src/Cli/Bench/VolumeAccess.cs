@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Frontend.Ublk;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
@@ -61,7 +62,8 @@ internal sealed class VolumeAccess(string volume, AttachmentView attachment, Tim
 
     /// <summary>Who has opened the device in spite of the claim; null if nobody has.</summary>
     public async Task<string?> OtherUserAsync() => attachment.Device is { } path &&
-        await Polling.AskAsync(() => DeviceUsers.Find(path), found => found is not null, s_settleLimit, time)
+        await Polling.AskAsync(
+            () => DeviceOpeners.FindOther(path), found => found is not null, s_settleLimit, time)
             is { } user ? $"{user} has {path} open; end that use first" : null;
 
     /// <summary>Gives up any claim, and opens the volume for reading beside its users.</summary>

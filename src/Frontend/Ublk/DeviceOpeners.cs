@@ -1,51 +1,93 @@
+using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.Frontend.Ublk;
 
 /// <summary>
-/// Finds processes that have a disk open. Before Linux 7.0 the kernel tells only of exclusive opens, and a
-/// hypervisor's is not one. It sees the processes of its PID namespace, and needs CAP_SYS_PTRACE for most.
+/// Finds the users of a disk. Before Linux 7.0 the kernel tells only of exclusive opens, and a hypervisor's
+/// is not one. It sees the processes of its PID namespace, and needs CAP_SYS_PTRACE for most.
 /// </summary>
 public static class DeviceOpeners
 {
-    /// <summary>Whether the disk is mounted, or any process has it or a partition open.</summary>
+    /// <summary>Whether the disk or a partition is mounted, open in a process, or under a loop.</summary>
     /// <param name="disk">Its path, such as /dev/ublkb0.</param>
     public static bool Exist(string disk)
     {
         int result = FileHandle.TryOpen(disk, FileAccess.Read, OpenOptions.Exclusive, out FileHandle? file);
         file?.Dispose();
-        if (result == -Errno.EBUSY)
-        {
-            return true;
-        }
+        return result == -Errno.EBUSY || Find(disk, ignoredProcess: null) is not null;
+    }
 
+    /// <summary>Names another process or a loop device that has the disk or a partition open.</summary>
+    /// <returns>Null for none.</returns>
+    public static string? FindOther(string disk) => Find(disk, Environment.ProcessId);
+
+    // Numbers are compared, because a container opens a device under a name of its own.
+    private static string? Find(string disk, int? ignoredProcess)
+    {
+        HashSet<string> numbers = NumbersOf(disk);
         foreach (string process in Directory.EnumerateDirectories("/proc"))
         {
-            if (char.IsAsciiDigit(Path.GetFileName(process)[0]) && HasOpen(process, disk))
+            if (int.TryParse(Path.GetFileName(process), out int id) && id != ignoredProcess &&
+                HasOpen(process, numbers))
             {
-                return true;
+                return $"process {id}";
             }
         }
 
-        return false;
-    }
-
-    // Lists fdinfo, and only reads the links in fd. A listing of fd would look at each open file, and hang
-    // on a filesystem that hangs.
-    private static bool HasOpen(string process, string disk)
-    {
-        foreach (string info in UnlessGone(() => Directory.GetFiles($"{process}/fdinfo")) ?? [])
+        foreach (string loop in UnlessGone(() => Directory.GetDirectories("/sys/block", "loop*")) ?? [])
         {
-            var link = new FileInfo($"{process}/fd/{Path.GetFileName(info)}");
-            string? file = UnlessGone(() => link.LinkTarget);
-            if (file == disk || file?.StartsWith($"{disk}p", StringComparison.Ordinal) == true)
+            string name = Path.GetFileName(loop);
+            if (DeviceUnder(name) is { } number && numbers.Contains(number))
             {
-                return true;
+                return $"/dev/{name}";
             }
         }
 
-        return false;
+        return null;
     }
+
+    private static HashSet<string> NumbersOf(string disk)
+    {
+        if (PathStatus.BlockDeviceAt(disk) is not { } whole)
+        {
+            return [];
+        }
+
+        HashSet<string> numbers = [whole];
+        foreach (string part in UnlessGone(() => Directory.GetDirectories($"/sys/dev/block/{whole}")) ?? [])
+        {
+            if (File.Exists($"{part}/partition") && TextOf($"{part}/dev") is { } number)
+            {
+                _ = numbers.Add(number);
+            }
+        }
+
+        return numbers;
+    }
+
+    // Lists fdinfo, because a listing of fd would ask the filesystem of each open file, which may hang.
+    private static bool HasOpen(string process, HashSet<string> numbers) => Array.Exists(
+        UnlessGone(() => Directory.GetFiles($"{process}/fdinfo")) ?? [],
+        info => PathStatus.BlockDeviceAt($"{process}/fd/{Path.GetFileName(info)}") is { } number &&
+            numbers.Contains(number));
+
+    // The kubelet keeps a loop device on each raw block volume of a pod, at volumeDevices/NAME/dev/POD.
+    private static string? DeviceUnder(string loop)
+    {
+        // A file outside any directory "dev" is taken for an image, whose filesystem could make us hang.
+        if (TextOf($"/sys/block/{loop}/loop/backing_file") is not { } file ||
+            !file.Contains("/dev/", StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        // The chart's daemon does not see that path, and other containers may not open loop devices.
+        return LoopDevice.BackingDeviceOf($"/dev/{loop}") ?? PathStatus.BlockDeviceAt(file);
+    }
+
+    private static string? TextOf(string path) =>
+        File.Exists(path) ? UnlessGone(() => File.ReadAllText(path).Trim()) : null;
 
     private static T? UnlessGone<T>(Func<T?> read) where T : class
     {

@@ -14,7 +14,7 @@ public readonly record struct FileFacts(FileIdentity Identity, bool IsRegular, l
     // Type, inode, size, blocks and birth. Asking for the other times makes the next write update them.
     private const uint Wanted = 0x1 | 0x100 | 0x200 | 0x400 | Birth;
     private const uint Birth = 0x800;
-    private const int DoNotSync = 0x4000;
+    internal const int DoNotSync = 0x4000;
 
     /// <summary>The facts of an open file; null after an error.</summary>
     public static FileFacts? Of(FileHandle file) => Read(file.Fd, "\0"u8, FileStatus.EmptyPath);

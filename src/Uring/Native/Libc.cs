@@ -251,7 +251,9 @@ internal static unsafe partial class Libc
 [StructLayout(LayoutKind.Explicit, Size = 256)]
 internal struct FileStatus
 {
+    public const uint MaskType = 0x1;
     public const uint MaskBasic = 0x7FF;
+    public const uint MaskMount = 0x1000;
     public const uint MaskDirectAlign = 0x2000;
     public const int EmptyPath = 0x1000;
     public const ushort TypeMask = 0xF000;
@@ -269,6 +271,7 @@ internal struct FileStatus
     [FieldOffset(132)] public uint DeviceMinorOfNode;
     [FieldOffset(136)] public uint DeviceMajor;
     [FieldOffset(140)] public uint DeviceMinor;
+    [FieldOffset(144)] public ulong Mount;
     [FieldOffset(152)] public uint DirectMemoryAlign;
     [FieldOffset(156)] public uint DirectOffsetAlign;
 }

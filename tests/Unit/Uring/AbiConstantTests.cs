@@ -165,7 +165,9 @@ public sealed partial class AbiConstantTests
         SignalTimer part
           AbsoluteTime TIMER_ABSTIME
         FileStatus
+          MaskType STATX_TYPE
           MaskBasic STATX_BASIC_STATS
+          MaskMount STATX_MNT_ID
           MaskDirectAlign STATX_DIOALIGN
           EmptyPath AT_EMPTY_PATH
           TypeMask S_IFMT

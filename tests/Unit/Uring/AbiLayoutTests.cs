@@ -116,6 +116,7 @@ public sealed class AbiLayoutTests
           DeviceMinorOfNode stx_rdev_minor
           DeviceMajor stx_dev_major
           DeviceMinor stx_dev_minor
+          Mount stx_mnt_id
           DirectMemoryAlign stx_dio_mem_align
           DirectOffsetAlign stx_dio_offset_align
         UblkDeviceInfo ublksrv_ctrl_dev_info
