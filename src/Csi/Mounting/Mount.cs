@@ -40,8 +40,8 @@ internal sealed partial record Mount(
         }
     }
 
-    // Follows the links among the directories above a path.
-    private static string Resolved(string path)
+    /// <summary>Follows the links among the directories above a path.</summary>
+    public static string Resolved(string path)
     {
         if (Path.GetDirectoryName(path) is not { } parent)
         {

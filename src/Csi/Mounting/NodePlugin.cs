@@ -10,6 +10,7 @@ namespace Ublk.Csi.Mounting;
 internal static class NodePlugin
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_registrationLimit = TimeSpan.FromSeconds(5);
 
     /// <param name="endpoint">The socket of the CSI; null for one in the kubelet's directory.</param>
     /// <param name="kubelet">The directory of the kubelet to register with; null for none.</param>
@@ -19,7 +20,10 @@ internal static class NodePlugin
     {
         ILogger log = logs.CreateLogger("qublk");
         endpoint ??= $"{kubelet}/plugins/{DriverNames.Driver}/csi.sock";
-        var node = new NodeService(daemon, await OwnNodeAsync(daemon, log, time, ending), log, time);
+        var directory = new KubeletDirectory(kubelet);
+        directory.RequireKubelet();
+        var node = new NodeService(
+            daemon, await OwnNodeAsync(daemon, log, time, ending), directory, log, time);
         var registration = new RegistrationService(endpoint, log);
         string[] sockets =
             kubelet is null
@@ -29,6 +33,14 @@ internal static class NodePlugin
         log.Said($"the node service listens at {endpoint}");
         try
         {
+            // A directory that a former kubelet has left looks right, but nobody watches it.
+            await await Task.WhenAny(registration.Refused, Task.Delay(s_registrationLimit, time, ending));
+            if (kubelet is not null && !registration.IsRegistered && !registration.Refused.IsCompleted)
+            {
+                log.Failed("the driver is not registered yet",
+                    $"no kubelet has found it in {kubelet}; if that lasts, {KubeletDirectory.GeneralAdvice}");
+            }
+
             throw new CommandException(ExitCode.Failure,
                 $"the kubelet has refused the driver: {await registration.Refused.WaitAsync(ending)}");
         }

@@ -27,14 +27,17 @@ internal sealed class NodeService : Protocol.Node.NodeBase
     private readonly CallGate _gate = new();
     private readonly AdminClient _daemon;
     private readonly NodeView _node;
+    private readonly KubeletDirectory _kubelet;
     private readonly TimeProvider _time;
     private readonly SystemPrograms _programs;
     private readonly VolumeAttacher _attacher;
     private readonly VolumeStager _stager;
 
-    public NodeService(AdminClient daemon, NodeView node, ILogger log, TimeProvider time)
+    public NodeService(
+        AdminClient daemon, NodeView node, KubeletDirectory kubelet, ILogger log, TimeProvider time)
     {
         (_daemon, _node, _time, _programs) = (daemon, node, time, new SystemPrograms(time));
+        _kubelet = kubelet;
         _attacher = new VolumeAttacher(daemon, node.Name, time);
         _stager = new VolumeStager(daemon, _attacher, _programs, log);
     }
@@ -71,6 +74,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         var use = VolumeUse.Of(request.VolumeCapability);
         return _gate.RunAsync(CsiErrors.VolumeOf(request.VolumeId), async () =>
         {
+            _kubelet.RequireShared(path, _node.Name);
             _ = await _stager.StageAsync(
                 request.VolumeId, path, use, request.Secrets, context.CancellationToken);
             return new NodeStageVolumeResponse();
@@ -96,6 +100,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         {
             string staged = request.StagingTargetPath != "" ? PathOf(request.StagingTargetPath)
                 : throw CsiErrors.Fail(StatusCode.FailedPrecondition, "the request lacks a staging path");
+            _kubelet.RequireShared(target, _node.Name);
 
             // The kubelet skips the staging if it believes in a mount from before a boot or a failover.
             string device = await _stager.StageAsync(
@@ -211,8 +216,15 @@ internal sealed class NodeService : Protocol.Node.NodeBase
                 $"the volume is for one pod at a time, and {first.Target} has it");
         }
 
-        _ = Directory.CreateDirectory(use.Filesystem is null ? Path.GetDirectoryName(target)! : target);
-        await (use.Filesystem is null ? File.AppendAllTextAsync(target, "") : Task.CompletedTask);
+        if (use.Filesystem is null)
+        {
+            await File.AppendAllTextAsync(target, "");
+        }
+        else
+        {
+            _ = Directory.CreateDirectory(target);
+        }
+
         string source = use.Filesystem is null ? device : staged;
         await _programs.RunAsync(["mount", "-o", isReadOnly ? "bind,ro" : "bind", source, target]);
     }

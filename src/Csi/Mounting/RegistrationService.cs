@@ -13,6 +13,8 @@ internal sealed class RegistrationService(string socket, ILogger log) : Registra
     /// <summary>Completes with the kubelet's reason if it refuses the driver.</summary>
     public Task<string> Refused => _refused.Task;
 
+    public bool IsRegistered { get; private set; }
+
     public override Task<PluginInfo> GetInfo(InfoRequest request, ServerCallContext context) =>
         Task.FromResult(new PluginInfo
         {
@@ -24,6 +26,7 @@ internal sealed class RegistrationService(string socket, ILogger log) : Registra
     {
         if (request.PluginRegistered)
         {
+            IsRegistered = true;
             log.Said("the kubelet has registered the driver");
         }
         else

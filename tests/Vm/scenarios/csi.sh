@@ -71,6 +71,7 @@ despite_kills() {
 
 start_plugin() {
     rm -f "$cluster/$1/Node.sock"
+    mkdir -p "/mnt/$1"
     PATH=/tmp/fatal:$PATH cluster_spawn "$1" plugin csi node --endpoint "$cluster/$1/Node.sock"
     within 60 test -S "$cluster/$1/Node.sock"
 }
