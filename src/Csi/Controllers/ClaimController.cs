@@ -33,15 +33,20 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
            },
     ];
 
+    /// <summary>
+    /// Whether a PersistentVolume asks the driver to delete its volume. Several may name one volume, which is
+    /// deleted only if they all ask for that.
+    /// </summary>
+    public static bool DeletesVolume(PersistentVolume volume) =>
+        volume.Annotation(ClaimTranslation.ProvisionedBy) == DriverNames.Driver &&
+        volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
+
     // A PersistentVolume that is deleted before its claim stays bound until that has gone too.
     private static bool IsDue(PersistentVolume volume) =>
         volume.Handle is not null &&
         volume.Annotation(ClaimTranslation.ProvisionedBy) == DriverNames.Driver &&
         (DeletesVolume(volume) || (volume.IsDeleted && volume.Status?.Phase is not ("Bound" or "Pending"))) &&
         (!volume.IsDeleted || volume.HasFinalizer(ClaimTranslation.VolumeFinalizer));
-
-    private static bool DeletesVolume(PersistentVolume volume) =>
-        volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
 
     // Another kind of source is filled by its populator.
     private static bool Waits(Claim claim) =>
@@ -68,7 +73,7 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
             }
             else if (claim.HasFinalizer(ClaimFinalizer))
             {
-                _ = await volumes.DeleteAsync(new() { VolumeId = name }, ended);
+                await DeleteUnlessKeptAsync(name, ended);
             }
         }
 
@@ -132,12 +137,29 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
 
         if (DeletesVolume(volume))
         {
-            _ = await volumes.DeleteAsync(new() { VolumeId = volume.Handle }, ended);
-            context.Log.Said($"volume {volume.Handle} is deleted");
+            await DeleteUnlessKeptAsync(volume.Handle!, ended);
         }
 
+        // It goes even if another one keeps its volume. If it waited, it would delete the volume as soon as
+        // the other had gone, against that one's policy.
         _ = await _api.SetFinalizerAsync(
             KubeKind.Volumes, volume, ClaimTranslation.VolumeFinalizer, isSet: false, ended);
         await _api.DeleteAsync(KubeKind.Volumes, volume, ended);
+    }
+
+    private async Task DeleteUnlessKeptAsync(string handle, CancellationToken ended)
+    {
+        // The watch may lag, so the API server is asked.
+        (List<PersistentVolume> all, _) = await _api.ListAsync(KubeKind.Volumes, null, ended);
+        if (all.Find(one => one.Handle == handle && !DeletesVolume(one)) is { } owner)
+        {
+            await context.Events.TellAsync(KubeKind.Volumes, owner, "VolumeKept",
+                $"volume {handle} is not deleted with its former claim, because PersistentVolume " +
+                $"{owner.Name} names it", ended, isWarning: false);
+            return;
+        }
+
+        _ = await volumes.DeleteAsync(new() { VolumeId = handle }, ended);
+        context.Log.Said($"volume {handle} is deleted");
     }
 }

@@ -43,7 +43,8 @@ internal sealed class FailoverPlan
         if (cluster.Leader is not null)
         {
             Evictions = [.. state.Pods.Values.Select(EvictionOf).OfType<Eviction>()];
-            Detachments = [.. state.Volumes.Values.Select(DetachmentOf).OfType<Detachment>()];
+            Detachments = [.. state.Volumes.Values.GroupBy(one => one.Handle ?? "", StringComparer.Ordinal)
+                .Select(DetachmentOf).OfType<Detachment>()];
             ToTaint = [.. state.Nodes.Values.Where(node => !node.HasTaint(Taint) && Evictions.Any(
                 one => one is { IsForced: true, Obstacle: null } && one.Pod.Spec.NodeName == node.Name))];
             ToUntaint = [.. state.Nodes.Values.Where(node => node.HasTaint(Taint) && !IsSilent(node) &&
@@ -114,30 +115,29 @@ internal sealed class FailoverPlan
         (pod.Spec.Volumes ?? [])
             .Any(volume => (volume.Csi ?? volume.Nfs ?? volume.Iscsi ?? volume.Fc) is { ReadOnly: not true });
 
-    private Detachment? DetachmentOf(PersistentVolume volume)
+    // Takes all the PersistentVolumes that name one volume.
+    private Detachment? DetachmentOf(IGrouping<string, PersistentVolume> volume)
     {
-        if (_volumes.GetValueOrDefault(volume.Handle ?? "") is not
+        if (_volumes.GetValueOrDefault(volume.Key) is not
             { Attachment: { Requested.Ublk: true, Node: var node }, Sharing: var both })
         {
             return null;
         }
 
         // An operator's attachment stays for as long as nobody else wants the volume.
-        string claim = KubeObject.KeyOf(volume.Spec.ClaimRef?.Namespace, volume.Spec.ClaimRef?.Name ?? "");
-        Pod[] users = [.. _state.Users[claim].Where(pod => pod.Spec.NodeName is not null)];
-        bool isWanted = users.Length > 0 ||
-            volume is { Status.Phase: "Released", Spec.PersistentVolumeReclaimPolicy: "Delete" };
+        Pod[] users = [.. volume.SelectMany(_state.UsersOf).Where(pod => pod.Spec.NodeName is not null)];
+        bool isWanted = users.Length > 0 || volume.All(ClaimController.DeletesVolume);
         foreach (string holder in both is null ? [node] : (string[])[both.Source.Node, both.Destination.Node])
         {
             if (HostOf(holder)?.HasTaint(OutOfService) ?? (isWanted && _dead.Contains(holder)))
             {
-                return new(volume.Handle!, holder, HostOf(holder), IsForced: true, both is not null);
+                return new(volume.Key, holder, HostOf(holder), IsForced: true, both is not null);
             }
         }
 
         // A kubelet forgets to unstage if its pod went while the host was down.
         return both is null && HostOf(node) is { } host && !IsSilent(host) && isWanted &&
             users.All(pod => pod.Spec.NodeName != host.Name)
-            ? new Detachment(volume.Handle!, node, host, IsForced: false) : null;
+            ? new Detachment(volume.Key, node, host, IsForced: false) : null;
     }
 }

@@ -15,6 +15,15 @@ internal sealed record KubeState(
         .SelectMany(pod => pod.Claims(), (pod, claim) => (claim.Key, pod))
         .ToLookup(use => use.Key, use => use.pod, StringComparer.Ordinal);
 
+    /// <summary>The pods that use a volume's claim, and not a later claim of the same name.</summary>
+    public IEnumerable<Pod> UsersOf(PersistentVolume volume)
+    {
+        Reference? bound = volume.Spec.ClaimRef;
+        string key = KubeObject.KeyOf(bound?.Namespace, bound?.Name ?? "");
+        return Claims.TryGetValue(key, out Claim? claim) && claim.Metadata.Uid != bound?.Uid
+            ? [] : Users[key];
+    }
+
     /// <summary>The volume of a claim; null if it has none.</summary>
     public PersistentVolume? VolumeOf(string claim) =>
         Claims.GetValueOrDefault(claim)?.Spec.VolumeName is { } name ? Volumes.GetValueOrDefault(name) : null;

@@ -37,6 +37,9 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
     private static bool IsToDelete(SnapshotContent content) => content.IsDeleted &&
         (content.Annotation(BeingDeleted) == "yes" || content.Spec.VolumeSnapshotRef.Uid is null or "");
 
+    private static bool DeletesSnapshot(SnapshotContent content) =>
+        IsToDelete(content) && content.Spec.DeletionPolicy == "Delete";
+
     private static string NameOf(SnapshotContent content) => $"snapshot-{content.Spec.VolumeSnapshotRef.Uid}";
 
     private async Task TakeAsync(SnapshotContent content, CancellationToken ended)
@@ -81,13 +84,29 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
             return;
         }
 
-        if (content.Spec.DeletionPolicy == "Delete" && content.HasFinalizer(Finalizer))
+        if (DeletesSnapshot(content) && content.HasFinalizer(Finalizer))
         {
             string id = content.Handle ?? $"{content.Spec.Source.VolumeHandle}@{NameOf(content)}";
-            _ = await snapshots.DeleteAsync(new() { SnapshotId = id }, ended);
+            await DeleteUnlessKeptAsync(id, ended);
         }
 
         _ = await _api.SetFinalizerAsync(KubeKind.Contents, content, Finalizer, isSet: false, ended);
+    }
+
+    // A second content is the way to bring a snapshot into another namespace.
+    private async Task DeleteUnlessKeptAsync(string id, CancellationToken ended)
+    {
+        (List<SnapshotContent> all, _) = await _api.ListAsync(KubeKind.Contents, null, ended);
+        if (all.Find(one => one.Spec.Driver == DriverNames.Driver && one.Handle == id &&
+            !DeletesSnapshot(one)) is { } owner)
+        {
+            await context.Events.TellAsync(KubeKind.Contents, owner, "SnapshotKept",
+                $"snapshot {id} is not deleted, because VolumeSnapshotContent {owner.Name} names it", ended,
+                isWarning: false);
+            return;
+        }
+
+        _ = await snapshots.DeleteAsync(new() { SnapshotId = id }, ended);
     }
 
     // A snapshot can be lost with its disks, or be deleted by hand.

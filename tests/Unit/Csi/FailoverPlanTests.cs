@@ -18,6 +18,7 @@ public sealed class FailoverPlanTests
     private readonly List<KubeNode> _hosts = [Host("a"), Host("b")];
     private readonly List<VolumeView> _volumes = [VolumeOf("v") with { Released = new("a", s_released) }];
     private readonly HashSet<string> _dead = [];
+    private readonly List<PersistentVolume> _former = [];
     private bool _isReachable;
     private string? _leader = "b";
 
@@ -115,6 +116,29 @@ public sealed class FailoverPlanTests
         Assert.Equal(expected, Plan().SingleOrDefault());
     }
 
+    [Theory]
+    [InlineData("a", null)]
+    [InlineData("b", "detach v")]
+    [InlineData(null, null)]
+    public void ARescuedVolumeFollowsOnlyItsNewClaim(string? podNode, string? expected)
+    {
+        (_volumes[0], _isReachable) = (On("a", VolumeOf("v")), true);
+        _former.Add(Released("v", claim: "gone", "Delete"));
+        _pods.Clear();
+        _pods.AddRange(podNode is null ? [] : [PodOn(podNode)]);
+        Assert.Equal(expected, Plan().SingleOrDefault());
+    }
+
+    [Theory]
+    [InlineData("b", "Retain", null)]
+    [InlineData("a", "Delete", "detach old")]
+    public void ALaterClaimOfTheSameNameDoesNotUseTheVolume(string podNode, string policy, string? expected)
+    {
+        (_volumes[0], _pods[0], _isReachable) = (On("a", VolumeOf("old")), PodOn(podNode), true);
+        _former.Add(Released("old", claim: "v", policy));
+        Assert.Equal(expected, Plan().SingleOrDefault());
+    }
+
     [Fact]
     public void ASharerThatIsOutOfServiceLeavesTheVolumeToTheOther()
     {
@@ -152,6 +176,12 @@ public sealed class FailoverPlanTests
         Attachment = new() { Node = node, Epoch = 1, Stage = null, Requested = new() { Ublk = true } },
     };
 
+    private static PersistentVolume Released(string handle, string claim, string policy) => new(
+        new("former",
+            Annotations: new(StringComparer.Ordinal) { [ClaimTranslation.ProvisionedBy] = "qublk.csi" }),
+        new(new(), new(DriverNames.Driver, handle), new(claim, "space", Uid: "former"), policy),
+        new("Released", null));
+
     private static KubeNode Host(string name, string taint = "other") => new(
         new(name, Labels: new(StringComparer.Ordinal) { [DriverNames.NodeKey] = name }),
         new([new(taint, "NoSchedule")]),
@@ -177,7 +207,7 @@ public sealed class FailoverPlanTests
                 ByKey(names.Select(name => new PersistentVolume(
                     new(name), new(new(), new(name == "foreign" ? "other" : DriverNames.Driver, name),
                         new(name, "space"), null),
-                    null)))),
+                    null)).Concat(_former))),
             ClusterOf([NodeOf("a", _isReachable), NodeOf("b", true)]) with
             {
                 Leader = _leader, Volumes = _volumes,
