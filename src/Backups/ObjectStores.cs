@@ -29,4 +29,13 @@ internal static class ObjectStores
             : throw new CommandException(ExitCode.Usage,
                 $"{address} is a directory, and needs no credentials file; a bucket is s3://BUCKET/PREFIX");
     }
+
+    /// <summary>Refuses a store in which new backups would be lost with this container.</summary>
+    public static void RequireLasting(IObjectStore store)
+    {
+        if (store is DirectoryStore)
+        {
+            ContainerLayer.RequireOutside(store.Address, "the repository");
+        }
+    }
 }

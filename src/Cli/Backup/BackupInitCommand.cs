@@ -54,6 +54,10 @@ internal sealed class BackupInitCommand
             $"{path} is inside the repository, where it would protect nothing; keep the keys elsewhere");
         RefuseIf(!Directory.Exists(Path.GetDirectoryName(full)),
             $"there is no directory {Path.GetDirectoryName(full)} for the key; make it first");
+        if (!Path.Exists(full))
+        {
+            ContainerLayer.RequireOutside(full, "the new key");
+        }
     }
 
     private static int Answer(
@@ -81,6 +85,7 @@ internal sealed class BackupInitCommand
             "the restore key and the naming key need a file each");
         using IObjectStore store = session.OpenStore();
         RefuseIf(File.Exists(store.Address), $"{store.Address} is a file; name a new or empty directory");
+        ObjectStores.RequireLasting(store);
         RequirePlace(keyFile, store);
         RequirePlace(namingFile, store);
 

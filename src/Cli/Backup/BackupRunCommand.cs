@@ -82,6 +82,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
         {
             IObjectStore store = session.OpenStore();
             outcome = outcome with { Repository = store.Address };
+            ObjectStores.RequireLasting(store);
             using BackupRepository repository = await session.OpenAsync(store);
             report = await BackUpAsync(session, repository, cluster, request);
         }

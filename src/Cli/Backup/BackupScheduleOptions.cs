@@ -99,6 +99,7 @@ internal sealed class BackupScheduleOptions
             NamingKeyFile = PathOf(RepositoryOptions.NamingKeyFile),
             CredentialsFile = PathOf(RepositoryOptions.CredentialsFile),
         });
+        ObjectStores.RequireLasting(store);
         using BackupRepository repository = await BackupRepository.OpenAsync(store, session.Ended);
         repository.UnlockWriting(schedule.NamingKeyFile);
         if (schedule.TrialRestore)

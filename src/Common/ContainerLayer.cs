@@ -1,0 +1,42 @@
+using Ublk.Uring;
+
+namespace Ublk.Common;
+
+/// <summary>Keeps lasting data off the filesystems that are deleted with a container.</summary>
+public static class ContainerLayer
+{
+    // Our images set it. Nothing else tells a container that each upgrade replaces from one that is kept like
+    // a host, and not every engine makes its layers with overlayfs.
+    private const string Variable = "QUBLK_CONTAINER";
+
+    /// <summary>Refuses a path that would be lost with this container.</summary>
+    /// <param name="path">It need not exist yet.</param>
+    /// <param name="what">What it is for, such as "the repository".</param>
+    /// <exception cref="CommandException">It would be lost.</exception>
+    public static void RequireOutside(string path, string what)
+    {
+        if (Environment.GetEnvironmentVariable(Variable) == "1" && Holds(path))
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{what} {path} is on this container's own filesystem, and would be lost when the " +
+                "container is replaced. Use a directory of the host: mount it with --volume, or list it in " +
+                "the Helm chart's value daemon.disks");
+        }
+    }
+
+    private static bool Holds(string path)
+    {
+        ulong? mount = null;
+        for (string? at = Path.GetFullPath(path); at is not null; at = Path.GetDirectoryName(at))
+        {
+            mount ??= PathStatus.MountOf(at);
+        }
+
+        // A line begins with the mount's number, its parent, its device, its source directory and its target.
+        // A whole tmpfs is the container's too: Podman gives a read-only container such a /tmp.
+        string line = File.ReadLines("/proc/self/mountinfo")
+            .FirstOrDefault(one => one.StartsWith($"{mount} ", StringComparison.Ordinal), "");
+        return line.Split(' ') is [_, _, _, var source, var target, ..] &&
+            (target == "/" || (source == "/" && line.Contains(" - tmpfs ", StringComparison.Ordinal)));
+    }
+}
