@@ -23,6 +23,12 @@ exists() { ask alpha volume list --json | jq -e --arg name "$1" 'any(.[]; .name 
 is_deleted() { ask alpha volume list --json | jq -e --arg name "$1" 'all(.[]; .name != $name)'; }
 is_empty() { ask alpha volume list --json | jq -e 'length == 0' && [[ -z $(kubectl get pv --output name) ]]; }
 
+# is_refused TEXT COMMAND...
+is_refused() {
+    local said
+    if said=$(trap - ERR && "${@:2}" 2>&1) || [[ $said != *"$1"* ]]; then fail "not refused: ${*:2}: $said"; fi
+}
+
 # megabytes_in POD: the size of its filesystem.
 megabytes_in() { in_pod "$1" 'df -Pm /data' | awk 'NR == 2 { print $2 }'; }
 is_larger() { (($(megabytes_in "$1") > $2)); }
