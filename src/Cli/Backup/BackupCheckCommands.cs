@@ -53,6 +53,14 @@ internal sealed class BackupCheckCommands
             Description = "Name of the volume (default: all volumes)", Arity = ArgumentArity.ZeroOrOne,
         };
         volume.CompletionSources.Add(_ => names.Volumes);
+        volume.Validators.Add(result =>
+        {
+            // It would match nothing, and say that these volumes have no backups.
+            if (result.Tokens.Any(token => token.Value.Contains(',', StringComparison.Ordinal)))
+            {
+                result.AddError("name one volume, or none for all");
+            }
+        });
         return RepositorySession.Of(new Command("list", "List backups") { volume }, "nothing was changed",
             async session =>
             {

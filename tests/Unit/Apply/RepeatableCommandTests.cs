@@ -50,6 +50,20 @@ public sealed class RepeatableCommandTests
                 .Except(OptionsOf(command), StringComparer.Ordinal)));
     }
 
+    [Fact]
+    public void NoCommandDropsASecondValue()
+    {
+        Assert.NotEmpty(QublkCommand.Instance.Check(["backup", "list", "/backups", "db,log"]));
+        Assert.All(s_commands.Values, command =>
+        {
+            Assert.True(command.TreatUnmatchedTokensAsErrors);
+
+            // The parser refuses a repeated option with one value, unless this lets the last one win.
+            Assert.DoesNotContain(command.Options,
+                option => option is { Arity.MaximumNumberOfValues: 1, AllowMultipleArgumentsPerToken: true });
+        });
+    }
+
     [Theory]
     [InlineData("volume attach web --wait --no-wait", "--wait and --no-wait exclude each other")]
     [InlineData("volume attach web --timeout 5", "'5' is not a valid duration")]
