@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Standby;
 
@@ -15,15 +16,27 @@ internal sealed class StandbyCommands(CompletionNames names)
 
     private static string[]? NamesOf(string? list) => list?.Split(',', StringSplitOptions.TrimEntries);
 
-    // Any volume of a group names all of it, so the name that 'list' prints works too.
-    private static string FirstOf(string list) => RequestRules.Volume(NamesOf(list)![0]);
+    private static string[] VolumesOf(string list) =>
+        [.. NamesOf(list)!.Select(RequestRules.Volume).Distinct(StringComparer.Ordinal)];
 
-    private static async Task<StandbyView?> FindAsync(AdminSession session, string volume) =>
-        (await session.Cluster.CallAsync(StandbyApi.Standbys, session.Ended))
-            .FirstOrDefault(standby => standby.Volumes.Contains(volume, StringComparer.Ordinal));
+    // Any volumes of a group name all of it, so the name that 'list' prints works too.
+    private static async Task<StandbyView?> FindAsync(AdminSession session, params string[] volumes)
+    {
+        StandbyView? standby = (await session.Cluster.CallAsync(StandbyApi.Standbys, session.Ended))
+            .FirstOrDefault(one => one.Volumes.Intersect(volumes, StringComparer.Ordinal).Any());
+        if (standby is not null &&
+            volumes.Except(standby.Volumes, StringComparer.Ordinal).FirstOrDefault() is { } other)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"nothing was changed: {other} does not belong to standby {StandbyTables.NameOf(standby)}; " +
+                "use one command for each standby, see 'qublk standby list'");
+        }
 
-    private static async Task<StandbyView> RequiredAsync(AdminSession session, string volume) =>
-        await FindAsync(session, volume) ?? throw StandbyApi.NotFound(volume);
+        return standby;
+    }
+
+    private static async Task<StandbyView> RequiredAsync(AdminSession session, params string[] volumes) =>
+        await FindAsync(session, volumes) ?? throw StandbyApi.NotFound(string.Join(',', volumes));
 
     private static Command Create()
     {
@@ -79,10 +92,36 @@ internal sealed class StandbyCommands(CompletionNames names)
         }
 
         using var wait = new CommandWait(session);
-        standby = !wait.IsFull ? standby : await wait.UntilAsync(
-            standby, _ => RequiredAsync(session, name), now => now.Point is not null ? null
-                : $"standby {name} has no whole point yet{Phrase.InParentheses(now.Problem)}");
+        if (wait.IsFull)
+        {
+            standby = await FirstRoundAsync(session, wait, standby, isNew: known is null);
+        }
+
         return session.Answer(known is null, standby, AdminJson.Default.StandbyView, Show);
+    }
+
+    // A way back may begin with the common point, which is not the one to wait for.
+    private static Task<StandbyView> FirstRoundAsync(
+        AdminSession session, CommandWait wait, StandbyView begun, bool isNew)
+    {
+        string name = begun.Volumes[0];
+        bool HasArrived(StandbyView now) => now.Point is not null && (!isNew || now.PointAt != begun.PointAt);
+        return wait.UntilAsync(begun, _ => LookAsync(), now => HasArrived(now) ? null
+            : $"standby {name} has received no whole point yet{Phrase.InParentheses(now.Problem)}");
+
+        // Other failures may pass by themselves. One from before this command may have been mended.
+        async Task<StandbyView> LookAsync()
+        {
+            StandbyView now = await RequiredAsync(session, name);
+            if (!HasArrived(now) && now.Problem != begun.Problem && StandbyRules.IsLackOfSpace(now.Problem))
+            {
+                throw new CommandException(ExitCode.Failure,
+                    $"standby {name} exists, but cannot receive its first point: {now.Problem}. It goes on " +
+                    $"by itself when there is space; see 'qublk volume explain {name}'");
+            }
+
+            return now;
+        }
     }
 
     private static void Show(StandbyView standby, Output output) => output.Say(
@@ -102,9 +141,10 @@ internal sealed class StandbyCommands(CompletionNames names)
         var command = new Command("set", "Change how a standby follows, or give it a new access") { volume };
         return options.AddTo(command, needsAccess: false).Changes(async session =>
         {
-            string name = FirstOf(session.Value(volume));
+            string[] volumes = VolumesOf(session.Value(volume));
+            string name = volumes[0];
             StandbySettings settings = StandbySettings.Checked(options.Given(session, new StandbySettings()));
-            StandbyView before = settings != new StandbySettings() ? await RequiredAsync(session, name)
+            StandbyView before = settings != new StandbySettings() ? await RequiredAsync(session, volumes)
                 : throw new CommandException(
                     ExitCode.Usage, "name a setting to change; see 'qublk standby set --help'");
             return session.Answer(
@@ -126,27 +166,51 @@ internal sealed class StandbyCommands(CompletionNames names)
             "last writes are fetched")
         {
             volume, force, AdminVerb.Yes,
-        }.Changes(session => PromoteAsync(session, FirstOf(session.Value(volume)), session.Value(force)));
+        }.Changes(async session =>
+        {
+            string[] volumes = VolumesOf(session.Value(volume));
+            return await FindAsync(session, volumes) is { } standby
+                ? await PromoteAsync(session, standby, volumes[0], session.Value(force))
+                : await MakeWritableAsync(session, volumes, session.Value(force));
+        });
     }
 
-    private static async Task<int> PromoteAsync(AdminSession session, string name, bool isForced)
+    // A source knows no groups, so each of its volumes is asked for, after all names have been checked.
+    private static async Task<int> MakeWritableAsync(AdminSession session, string[] volumes, bool isForced)
     {
-        StandbyView? standby = await FindAsync(session, name);
-        if (standby is null &&
-            (await session.Cluster.CallAsync(VolumeApi.Volume.For(name), session.Ended)).IsDemoted != true)
-        {
-            return session.Answer(
-                isChanged: false, new PromotionView([name]), AdminJson.Default.PromotionView,
-                (_, output) => output.Say($"volume {name} is an ordinary volume already"));
-        }
-
-        if (isForced && standby is not { Point: null })
+        VolumeView[] found = await Task.WhenAll(
+            volumes.Select(name => session.Cluster.CallAsync(VolumeApi.Volume.For(name), session.Ended)));
+        string[] demoted = [.. found.Where(one => one.IsDemoted == true).Select(one => one.Name)];
+        if (isForced && demoted.Length > 0)
         {
             session.Confirm(
-                standby is null
-                    ? $"volume {name} will be writable again; if its standby was promoted, the two diverge"
-                    : $"standby {StandbyTables.NameOf(standby)} has {StandbyTables.DataOf(standby)}; what " +
-                    "its source has written since will be missing, and the source is not stopped",
+                $"{Phrase.And(demoted)} will be writable again; a switch that is under way fails, and if " +
+                "the standby was promoted, the two diverge",
+                "volume", volumes[0]);
+        }
+
+        foreach (string name in demoted)
+        {
+            _ = await session.Cluster.CallAsync(
+                StandbyApi.PromoteStandby.For(name), new(isForced), session.Ended);
+        }
+
+        return session.Answer(
+            demoted.Length > 0, new PromotionView(volumes), AdminJson.Default.PromotionView,
+            (_, output) => Array.ForEach(found, one => output.Say(one.IsDemoted == true
+                ? $"{one.Name} is writable again" : $"volume {one.Name} is an ordinary volume already")));
+    }
+
+    private static async Task<int> PromoteAsync(
+        AdminSession session, StandbyView standby, string name, bool isForced)
+    {
+        if (isForced && (standby.Point ?? standby.Fallback) is not null)
+        {
+            string effect = standby.Fallback is null ? "what its source has written since will be missing"
+                : "it returns to what it held before it began to follow, volumes that were new are deleted";
+            session.Confirm(
+                $"standby {StandbyTables.NameOf(standby)} has {StandbyTables.DataOf(standby)}; {effect}, " +
+                "and the source is not stopped",
                 "volume", name);
         }
 
@@ -157,9 +221,15 @@ internal sealed class StandbyCommands(CompletionNames names)
         result = result.Job is not { } begun || wait.IsWaived ? result
             : result with { Job = await session.WatchAsync(wait, begun) };
         string volumes = Phrase.And(result.Volumes);
-        string text = result.PointAt is not { } at ? $"{volumes} is writable again"
+        string text = result.PointAt is not { } at
+            ? $"promoted {volumes}, with the contents from before the standby began"
             : isForced ? $"promoted {volumes}, with all that the source had acknowledged before {at:u}"
             : $"promoted {volumes}; nothing is lost, and the source is read-only";
+        if (standby.Volumes.Except(result.Volumes, StringComparer.Ordinal).ToArray() is [_, ..] empty)
+        {
+            text += $"; gave up {Phrase.And(empty)}, which had none";
+        }
+
         text += result.Job is { Stage: JobStage.Running } job ? $"; wait for it: qublk job {job.Id}" : "";
         return result.Job is { Stage: JobStage.Failed } failed
             ? throw new CommandException(JobWatch.CodeOf(failed), failed.Step)
@@ -175,12 +245,14 @@ internal sealed class StandbyCommands(CompletionNames names)
             volume, Idempotency.IfExists, AdminVerb.Yes,
         }.Changes(async session =>
         {
-            string name = FirstOf(session.Value(volume));
+            string[] volumes = VolumesOf(session.Value(volume));
+            string name = volumes[0];
             StandbyView? standby = session.Value(Idempotency.IfExists)
-                ? await FindAsync(session, name) : await RequiredAsync(session, name);
+                ? await FindAsync(session, volumes) : await RequiredAsync(session, volumes);
             if (standby is null)
             {
-                return session.Answer(isChanged: false, name, $"there is no standby {name}");
+                return session.Answer(
+                    isChanged: false, name, $"there is no standby {string.Join(',', volumes)}");
             }
 
             session.Confirm(

@@ -25,8 +25,8 @@ internal static class StandbyTables
             standbys.Select(standby => new[]
             {
                 NameOf(standby),
-                standby.Problem is not null ? "failing" : standby.Point is null ? "first copy"
-                    : standby.IsBehind ? "behind" : "following",
+                standby.IsSwitching == true ? "switching" : standby.Problem is not null ? "failing"
+                    : standby.Point is null ? "first copy" : standby.IsBehind ? "behind" : "following",
                 standby.AgeSeconds is { } age ? Durations.Format((long)age) : "-",
                 standby.PointAt is { } at ? $"{at:u}" : "-", Durations.Format(standby.EverySeconds),
                 standby.ReceivedBytes is { } bytes ? Sizes.Format(bytes) : "-",

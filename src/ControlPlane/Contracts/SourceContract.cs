@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
 using static Ublk.ControlPlane.Contracts.RequestRules;
@@ -23,22 +24,57 @@ internal sealed record SourceView(
     /// <summary>The last point that it has received as a standby; absent if it never was one.</summary>
     public CommonPoint? Common { get; init; }
 
+    /// <summary>Whether it is read-only for the sake of a standby; older programs do not tell.</summary>
+    public bool? IsDemoted { get; init; }
+
+    /// <summary>
+    /// The ID of the volume for which it is demoted, or 'unnamed'; absent if none was recorded.
+    /// </summary>
+    public string? Successor { get; init; }
+
     public static SourceView Of(VolumeRecord volume) => new(
         volume.Name, volume.Id, volume.Configuration.SizeBytes, volume.BlockBytes, volume.HasChecksums,
         volume.Acknowledges, volume.OnQuorumLoss, volume.Failover)
     {
         Problem = volume.Unavailability, Common = volume.Common,
+        IsDemoted = volume.Role == SiteRole.Demoted, Successor = volume.Successor,
     };
+
+    /// <summary>Refuses a source whose writes go elsewhere now: its copy would only seem current.</summary>
+    /// <param name="follower">The ID of the standby's volume; null for a new one.</param>
+    public void RequireNoSuccessorBut(string? follower)
+    {
+        if (Successor is not null && Successor != follower)
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"in the source cluster: {StandbyRules.DemotedForAnother(Name)}");
+        }
+    }
 }
 
 /// <summary>A request about the volumes that a standby follows.</summary>
 /// <param name="Ids">The IDs of 1 to 16 volumes.</param>
 internal sealed record SourceRequest(IReadOnlyList<string> Ids)
 {
-    public static SourceRequest Checked(SourceRequest request) =>
-        request.Ids.Count is > 0 and <= SnapshotRequest.MaxVolumes && request.Ids.All(ClusterRules.IsId) &&
-        request.Ids.Distinct(StringComparer.Ordinal).Count() == request.Ids.Count ? request
-            : throw Wrong($"ids: give the IDs of 1 to {SnapshotRequest.MaxVolumes} volumes, each once");
+    /// <summary>For a demotion, the IDs of the volumes that take their places, in the same order.</summary>
+    public IReadOnlyList<string>? Successors { get; init; }
+
+    public static SourceRequest Checked(SourceRequest request)
+    {
+        IReadOnlyList<string> ids = request.Ids;
+        if (ids.Count is 0 or > SnapshotRequest.MaxVolumes || !ids.All(ClusterRules.IsId) ||
+            ids.Distinct(StringComparer.Ordinal).Count() < ids.Count)
+        {
+            throw Wrong($"ids: give the IDs of 1 to {SnapshotRequest.MaxVolumes} volumes, each once");
+        }
+
+        if (request.Successors is { } others && (others.Count != ids.Count || !others.All(ClusterRules.IsId)))
+        {
+            throw Wrong("successors: give one ID for each volume");
+        }
+
+        return request;
+    }
 }
 
 /// <summary>A request for the bytes of some ranges.</summary>
@@ -56,7 +92,7 @@ internal sealed record BlocksRequest(IReadOnlyList<long> Ranges)
     public static long[] NumbersOf(IEnumerable<ByteRange> ranges) =>
         [.. ranges.SelectMany(range => (long[])[range.OffsetBytes, range.LengthBytes])];
 
-    /// <exception cref="Common.CommandException">They are not valid.</exception>
+    /// <exception cref="CommandException">They are not valid.</exception>
     public static ByteRange[] RangesOf(IReadOnlyList<long> numbers, int mostBytes)
     {
         Refuse("ranges", numbers.Count % 2 == 0 ? null : "give an offset and a length for each");

@@ -108,6 +108,15 @@ internal sealed record StandbyView
     /// <summary>Whether a round has begun to write since that point.</summary>
     public required bool IsReceiving { get; init; }
 
+    /// <summary>True while a planned switch is under way; otherwise absent.</summary>
+    public bool? IsSwitching { get; init; }
+
+    /// <summary>
+    /// Until its first point, the snapshots with what its volumes held before, to which a forced promotion
+    /// returns; absent for none.
+    /// </summary>
+    public string? Fallback { get; init; }
+
     /// <summary>The snapshots with what was written here before it followed; absent for none.</summary>
     public string? Diverged { get; init; }
 
@@ -130,7 +139,8 @@ internal sealed record StandbyView
             Point = point?.Name, PointAt = at, AgeSeconds = age, ReceivedBytes = point?.ReceivedBytes,
             IsBehind = standby.Policy.IsBehind(age), IsReceiving = standby.IsReceiving,
             Diverged = volumes.Select(one => one.Readable(standby.Diverged, state)).Max(one => one?.Name),
-            Problem = standby.Problem,
+            Fallback = standby.WholeStateIn(state) is { IsFallback: true } own ? own.Name : null,
+            IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Problem,
         };
     }
 }
@@ -145,7 +155,8 @@ internal sealed record PromotionRequest(bool IsForced = false);
 /// <summary>The result of a promotion.</summary>
 /// <param name="Volumes">The volumes that were promoted.</param>
 /// <param name="PointAt">
-/// They have every write that the source had acknowledged before this time; absent for a demoted volume.
+/// They have every write that the source had acknowledged before this time; absent for a demoted volume,
+/// and after a return to the fallback.
 /// </param>
 /// <param name="Job">The job that takes an unfinished round out of them; absent for none.</param>
 internal sealed record PromotionView(

@@ -25,7 +25,13 @@ internal interface IStandbySites
     /// <summary>Deletes a snapshot, unless it is in use.</summary>
     Task ExpireAsync(VolumeRecord volume, string name);
 
-    Task DemoteSourcesAsync();
+    /// <summary>The volumes that the source cluster offers now.</summary>
+    Task<IReadOnlyList<SourceView>> SourcesAsync();
+
+    Task DemoteSourcesAsync(SourceRequest request);
+
+    /// <summary>Whether the sources are known to hold just what they held at some cuts.</summary>
+    Task<bool> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts);
 
     /// <summary>Cuts the sources at one moment, and keeps the cuts while they are used.</summary>
     Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use);
@@ -47,13 +53,23 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
     public async Task RunAsync()
     {
         await KeepPointAsync();
-        await (standby.IsSwitching ? sites.DemoteSourcesAsync() : Task.CompletedTask);
+        SourceView[] sources = await SourcesAsync();
+        if (standby.IsSwitching)
+        {
+            await DemoteAsync(sources);
+        }
 
         // Before the cut is asked for, so that the age is never too low, and no two clocks are compared.
         long atMs = sites.NowMs;
         await sites.WithCutsAsync(cuts => ReceiveAsync(cuts, atMs));
-        await (standby.IsSwitching ? Task.CompletedTask : KeepPointAsync());
+        if (!standby.IsSwitching)
+        {
+            await KeepPointAsync();
+        }
     }
+
+    // An older program does not say whether a volume is demoted, and refuses a request with successors.
+    private static bool IsOlder(SourceView[] sources) => sources.All(source => source.IsDemoted is null);
 
     private async Task ReceiveAsync(IReadOnlyList<ReadingView> cuts, long atMs)
     {
@@ -70,7 +86,12 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
             results.Add(await sites.PullAsync(volume, cut, Version));
         }
 
-        string name = standby.Point is { } former && !results.Exists(one => one.IsChanged) ? former.Name
+        if (standby.IsSwitching)
+        {
+            await ConfirmAsync(cuts);
+        }
+
+        string name = !standby.IsFirstCopy() && !results.Exists(one => one.IsChanged) ? standby.Point!.Name
             : StandbyRules.PointName(atMs, Volumes(), standby.Point?.Name);
         Version = await sites.ExecuteAsync(new EndRound(
             standby.Id, Version, new StandbyPoint(name, atMs, results.Sum(one => one.ReceivedBytes)),
@@ -80,6 +101,65 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
             _ = await sites.ExecuteAsync(new PromoteStandby(standby.Id, Version, []));
         }
     }
+
+    // The source's operator can make it writable again at any time, and the last round may have been long.
+    private async Task ConfirmAsync(IReadOnlyList<ReadingView> cuts)
+    {
+        SourceView[] sources = await StillDemotedAsync();
+        if (IsOlder(sources))
+        {
+            // Only a second demotion makes sure there. A source that is in use again is spared it.
+            await RequireUnchangedAsync(cuts);
+            await DemoteAsync(sources);
+        }
+
+        await RequireUnchangedAsync(cuts);
+
+        // That has taken a cut, which may last for seconds.
+        _ = await StillDemotedAsync();
+    }
+
+    private async Task<SourceView[]> StillDemotedAsync()
+    {
+        SourceView[] sources = await SourcesAsync();
+        if (Array.Find(sources, source => source.IsDemoted == false) is { } writable)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"in the source cluster: volume {writable.Name} was made writable again during the switch");
+        }
+
+        return sources;
+    }
+
+    private async Task RequireUnchangedAsync(IReadOnlyList<ReadingView> cuts)
+    {
+        if (!await sites.AreUnchangedAsync(cuts))
+        {
+            throw new CommandException(ExitCode.Busy, "its source may have been written during the switch");
+        }
+    }
+
+    // A source that is missing here is refused by the cut.
+    private async Task<SourceView[]> SourcesAsync()
+    {
+        List<SourceView> sources = [];
+        foreach (SourceView source in await sites.SourcesAsync())
+        {
+            if (standby.Members.FirstOrDefault(one => one.Source == source.Id) is { } member)
+            {
+                source.RequireNoSuccessorBut(member.Volume);
+                sources.Add(source);
+            }
+        }
+
+        return [.. sources];
+    }
+
+    private Task DemoteAsync(SourceView[] sources) =>
+        sites.DemoteSourcesAsync(new([.. standby.Members.Select(member => member.Source)])
+        {
+            Successors = IsOlder(sources) ? null : [.. standby.Members.Select(member => member.Volume)],
+        });
 
     // Old points go first, because a new one may need their room.
     private async Task KeepPointAsync()

@@ -23,6 +23,12 @@ internal static class StandbyCauses
             ? $"Its last round failed{Phrase.InParentheses(problem)}, and is tried again."
             : standby.Point is null ? "It is receiving all data of its source."
             : "Its rounds take longer than that, or this cluster's metadata has no leader.";
+        if (standby.Fallback is not null)
+        {
+            why += $" If its source is lost, 'qublk standby promote {s.Volume} --force' returns to what it " +
+                "held before it began to follow.";
+        }
+
         string every = $"every {Durations.Format(standby.EverySeconds)}";
         yield return standby.IsBehind
             ? Findings.Of(FindingCode.StandbyBehind, Severity.Warning,
@@ -38,11 +44,13 @@ internal static class StandbyCauses
 
     private static IEnumerable<Finding> Diverged(VolumeSituation s)
     {
-        if (s.Facts.View.Standby?.Diverged is { } name)
+        if (s.Facts.View.Standby is { Diverged: { } name } standby)
         {
             yield return Findings.Of(FindingCode.StandbyDiverged, Severity.Note,
                 $"snapshot {name} keeps what standby {s.Volume} had before it began to follow, with " +
-                "writes that its source may lack. Delete it when you have saved what you need.",
+                "writes that its source may lack. " + (standby.Point is null
+                    ? "It is the only whole state until a point has arrived."
+                    : "Delete it when you have saved what you need."),
                 OperatorCommand.ListSnapshots(s.Volume));
         }
     }
@@ -53,9 +61,10 @@ internal static class StandbyCauses
         {
             yield return Findings.Of(FindingCode.Demoted, Severity.Warning,
                 $"volume {s.Volume} is read-only, because its standby in another cluster was to take its " +
-                $"place. To follow that one, use 'qublk standby create {s.Volume} --from ACCESS'. If it " +
-                $"was not promoted, 'qublk standby promote {s.Volume} --force' makes this one writable " +
-                "again.", null);
+                $"place. To follow that one, use 'qublk standby create {s.Volume} --from ACCESS'. Only if " +
+                "none of its standbys was promoted or is switching (see 'qublk standby list' in their " +
+                $"clusters), make this one writable again with 'qublk standby promote {s.Volume} --force'.",
+                null);
         }
     }
 }

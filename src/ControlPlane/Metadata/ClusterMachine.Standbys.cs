@@ -34,8 +34,10 @@ internal static partial class ClusterMachine
                     : volume is { Standing: VolumeStanding.Ready } and
                         ({ Role: SiteRole.Demoted } or { Filling: StandbyRules.Filling }) ? null
                     : Change.Not(CommandStatus.Refused, $"volume {volume.Name} has changed meanwhile"),
-                (volume, index) =>
-                    volume with { Role = SiteRole.Standby, Filling = null, Common = begin.Common[index] });
+                (volume, index) => volume with
+                {
+                    Role = SiteRole.Standby, Successor = null, Filling = null, Common = begin.Common[index],
+                });
     }
 
     private static Change Apply(ClusterState state, ChangeStandby change) =>
@@ -99,22 +101,26 @@ internal static partial class ClusterMachine
     private static Change Apply(ClusterState state, DemoteVolumes demote) =>
         ApplyAll(state, demote.Volumes, (now, id) => FindById(now, id, out VolumeRecord volume) ??
             (volume.Unavailability is { } why ? Change.Not(CommandStatus.Refused, why)
-            : demote.IsDemoted && volume.Attachment is { IsTemporary: false, IsReadOnly: false }
-                ? StillAttached(volume)
-            : To(now, volume with { Role = demote.IsDemoted ? SiteRole.Demoted : SiteRole.Primary })));
+            : !demote.IsDemoted ? To(now, volume with { Role = SiteRole.Primary, Successor = null })
+            : Demote(now, volume, demote.SuccessorOf(id))));
+
+    private static Change Demote(ClusterState state, VolumeRecord volume, string? successor) =>
+        volume.Attachment is { IsTemporary: false, IsReadOnly: false } ? StillAttached(volume)
+        : volume.Role == SiteRole.Demoted && volume.Successor != successor
+        ? Change.Not(CommandStatus.Refused, StandbyRules.DemotedForAnother(volume.Name))
+        : To(state, volume with { Role = SiteRole.Demoted, Successor = successor });
 
     private static Change? RefusalToLosePoint(ClusterState state, VolumeRecord volume, SnapshotKey key) =>
         state.StandbyOf(volume.Id)?.Point is { } point &&
         volume.Readable(point.Name, state)?.Id == key.Snapshot
         ? Change.Not(CommandStatus.Refused,
-            $"snapshot {volume.Name}@{point.Name} is the newest point of a standby, and stays until that " +
-            "has a newer one")
+            $"snapshot {volume.Name}@{point.Name} " + (point.IsFallback
+                ? "is the only whole state of a standby, and stays until that has received a point"
+                : "is the newest point of a standby, and stays until that has a newer one"))
         : null;
 
-    private static Change NoPoint(ClusterState state, StandbyRecord standby) => Change.Not(
-        CommandStatus.Refused,
-        $"standby {standby.VolumesIn(state)[0].Name} has no whole point in time; see 'qublk volume explain " +
-        $"{standby.VolumesIn(state)[0].Name}'");
+    private static Change NoPoint(ClusterState state, StandbyRecord standby) =>
+        Change.Not(CommandStatus.Refused, StandbyRules.NoPoint(standby.VolumesIn(state)[0].Name));
 
     // Changes all of a standby's volumes and its record, or nothing.
     private static Change WithMembers(

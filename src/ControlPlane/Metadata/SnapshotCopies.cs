@@ -50,7 +50,8 @@ internal static class SnapshotCopies
     public static bool IsIndispensable(
         this SnapshotRecord snapshot, VolumeRecord volume, StandbyRecord? standby) => volume.Restore switch
     {
-        null => standby is { IsReceiving: true } && standby.Point?.Name == snapshot.Name,
+        null => standby is { IsReceiving: true } &&
+            (standby.Point?.Name ?? standby.Diverged) == snapshot.Name,
         { Problem: null } restore => restore.Source == new SnapshotKey(volume.Id, snapshot.Id),
         var failed => failed.Undo == snapshot.Name,
     };

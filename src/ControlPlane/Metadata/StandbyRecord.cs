@@ -35,13 +35,24 @@ internal sealed record StandbyMember(string Volume, string Source, string Source
 internal sealed record StandbyPolicy(
     long EverySeconds = 60, int Keep = 5, int KeepHourly = 24, long BytesPerSecond = 0);
 
-/// <summary>A moment of the source that a standby has received whole.</summary>
+/// <summary>A moment of the source that a standby has received whole, or its fallback.</summary>
 /// <param name="Name">The name of the snapshots that keep it.</param>
 /// <param name="AtMs">
 /// It has all writes that were acknowledged before this time: Unix milliseconds, by this cluster's clock.
 /// </param>
 /// <param name="ReceivedBytes">What its round has received.</param>
-internal sealed record StandbyPoint(string Name, long AtMs, long ReceivedBytes = 0);
+internal sealed record StandbyPoint(string Name, long AtMs, long ReceivedBytes = 0)
+{
+    /// <summary>Whether it is no moment of the source, but what the volumes held before.</summary>
+    [JsonIgnore]
+    public bool IsFallback => AtMs == 0;
+
+    /// <summary>
+    /// What the volumes hold when they begin to follow. It is stored as a point that promises no write of the
+    /// source, so that all guards of a point cover it, also those of older programs.
+    /// </summary>
+    public static StandbyPoint Fallback(string name) => new(name, AtMs: 0);
+}
 
 /// <summary>
 /// Volumes that follow those of another cluster together (docs/internals/STANDBY_DESIGN.md). Requires
@@ -62,7 +73,7 @@ internal sealed record StandbyRecord
 
     public required StandbyPolicy Policy { get; init; }
 
-    /// <summary>The newest point; null before the first.</summary>
+    /// <summary>The newest point; null while all volumes are new, and have nothing to lose.</summary>
     public StandbyPoint? Point { get; init; }
 
     /// <summary>Whether a round has begun since that point, so that only its snapshots are whole.</summary>
@@ -119,4 +130,14 @@ internal sealed record AbandonStandby(string Standby, ulong Version) : ClusterCo
 
 /// <summary>Demotes all of some volumes, or none; or makes them writable again.</summary>
 /// <param name="Volumes">Their IDs.</param>
-internal sealed record DemoteVolumes(IReadOnlyList<string> Volumes, bool IsDemoted = true) : ClusterCommand;
+internal sealed record DemoteVolumes(IReadOnlyList<string> Volumes, bool IsDemoted = true) : ClusterCommand
+{
+    /// <summary>
+    /// For each volume, its <see cref="VolumeRecord.Successor"/>; null for none. Requires
+    /// <see cref="ClusterRules.SafeguardsLevel"/>.
+    /// </summary>
+    public IReadOnlyList<string>? Successors { get; init; }
+
+    public string? SuccessorOf(string volume) =>
+        Volumes.Zip(Successors ?? []).FirstOrDefault(pair => pair.First == volume).Second;
+}

@@ -8,7 +8,10 @@ internal static class StandbyRules
     /// <summary>The <see cref="VolumeRecord.Filling"/> of a volume before and after its standby.</summary>
     public const string Filling = "a standby's source";
 
-    private const string PointPrefix = "point";
+    /// <summary>The <see cref="VolumeRecord.Successor"/> if an older program does not name it.</summary>
+    public const string UnnamedSuccessor = "unnamed";
+
+    private const string PointPrefix = "point", FallbackPrefix = "point-before";
     private const int MostKept = 200;
     private const long MostSeconds = 7 * 86_400, LeastBytesPerSecond = 64 << 10;
 
@@ -30,9 +33,33 @@ internal static class StandbyRules
     public static SnapshotRecord? Readable(this VolumeRecord volume, string? name, ClusterState state) =>
         volume.Snapshot(name ?? "") is { } snapshot && snapshot.CopiesIn(state).Any() ? snapshot : null;
 
-    /// <summary>The point that a promotion would give; null if there is none.</summary>
-    public static StandbyPoint? WholePointIn(this StandbyRecord standby, ClusterState state) =>
+    /// <summary>Whether it has never held a moment of its source.</summary>
+    public static bool IsFirstCopy(this StandbyRecord standby) => standby.Point is not { IsFallback: false };
+
+    /// <summary>The point or fallback that a promotion would give; null if there is none.</summary>
+    public static StandbyPoint? WholeStateIn(this StandbyRecord standby, ClusterState state) =>
         standby.IsReceiving && standby.SnapshotsIn(state).Contains(null) ? null : standby.Point;
+
+    /// <summary>The moment of the source that a promotion would give; null if there is none.</summary>
+    public static StandbyPoint? WholePointIn(this StandbyRecord standby, ClusterState state) =>
+        standby.IsFirstCopy() ? null : standby.WholeStateIn(state);
+
+    /// <summary>What a new standby must keep until its first round has ended; null for nothing.</summary>
+    /// <param name="old">Its volumes that were there before.</param>
+    /// <param name="common">For each member, what it has in common with its source.</param>
+    /// <param name="diverged">The snapshot that has their own writes; null if they have none.</param>
+    public static StandbyPoint? FirstPoint(
+        IReadOnlyList<VolumeRecord> old, IEnumerable<CommonPoint?> common, string? diverged,
+        DateTimeOffset now)
+    {
+        if (diverged is null && common.Select(one => one?.AtMs).Distinct().ToArray() is [{ } atMs])
+        {
+            return new StandbyPoint(PointName(atMs, old), atMs);
+        }
+
+        return old.Count == 0 ? null : StandbyPoint.Fallback(diverged ?? SnapshotRecord.FreeName(
+            FallbackPrefix, now, name => old.Any(volume => volume.Snapshot(name) is not null)));
+    }
 
     /// <summary>The command that promotes it without its source.</summary>
     /// <remarks>
@@ -66,11 +93,15 @@ internal static class StandbyRules
         SnapshotRecord[] points = [.. volume.Snapshots.Where(
             one => one.IsScheduled && one.Name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal))];
 
+        // A fallback is no moment of the source, so it goes as soon as there is one.
+        SnapshotRecord[] moments =
+            [.. points.Where(one => !one.Name.StartsWith(FallbackPrefix, StringComparison.Ordinal))];
+
         // By the name, which has the same time in all volumes of a group.
         int hourLength = PointPrefix.Length + "-yyyyMMdd-HH".Length;
         IEnumerable<SnapshotRecord> hourly =
-            points.DistinctBy(one => string.Concat(one.Name.Take(hourLength)), StringComparer.Ordinal);
-        return points.Except(points.TakeLast(standby.Policy.Keep))
+            moments.DistinctBy(one => string.Concat(one.Name.Take(hourLength)), StringComparer.Ordinal);
+        return points.Except(moments.TakeLast(standby.Policy.Keep))
             .Except(hourly.TakeLast(standby.Policy.KeepHourly))
             .Where(one => one.Name != standby.Point?.Name)
             .Union(points.Where(one => !one.CopiesIn(state).Any()));
@@ -86,6 +117,18 @@ internal static class StandbyRules
             $"limit-bandwidth: use at least {Sizes.Format(LeastBytesPerSecond)}, or none",
         _ => null,
     };
+
+    /// <summary>Whether a round has failed for lack of space. The metadata keeps only the text.</summary>
+    public static bool IsLackOfSpace(string? problem) => problem is not null &&
+        (problem.Contains("not enough space", StringComparison.OrdinalIgnoreCase) ||
+            problem.Contains("no room", StringComparison.Ordinal));
+
+    public static string NoPoint(string volume) =>
+        $"standby {volume} has no whole point in time; see 'qublk volume explain {volume}'";
+
+    public static string DemotedForAnother(string volume) =>
+        $"volume {volume} was demoted for another standby, which may have taken its place and have newer " +
+        $"writes; see 'qublk volume explain {volume}' there";
 
     public static string Following(string volume) =>
         $"volume {volume} is a standby of another cluster's volume; see 'qublk standby list'";

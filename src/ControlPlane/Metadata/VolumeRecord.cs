@@ -187,6 +187,9 @@ internal sealed record VolumeRecord
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public SiteRole Role { get; init; }
 
+    /// <summary>The ID of the other cluster's volume for which it is demoted; null if unknown.</summary>
+    public string? Successor { get; init; }
+
     /// <summary>The last point that it has received as a standby; null if it never was one.</summary>
     public CommonPoint? Common { get; init; }
 

@@ -57,13 +57,22 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
     private async Task<IReadOnlyList<SourceView>> DemoteAsync(AdminCall call, SourceRequest request)
     {
         VolumeRecord[] volumes = await NamedAsync(call, request);
-        _ = await cluster.ExecuteAsync(new DemoteVolumes(request.Ids), call.Ended);
+        var demote = new DemoteVolumes(request.Ids);
+        if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, call.Ended))
+        {
+            demote = demote with
+            {
+                Successors = request.Successors ?? [.. volumes.Select(_ => StandbyRules.UnnamedSuccessor)],
+            };
+        }
+
+        _ = await cluster.ExecuteAsync(demote, call.Ended);
         foreach (VolumeRecord volume in volumes.Where(one => one.Role != SiteRole.Demoted))
         {
             cluster.Node.Services.Tell(volume.Name, "volume-demoted", StandbyRules.Demoted(volume.Name));
         }
 
-        return ViewsOf(volumes);
+        return ViewsOf(volumes.Select(volume => cluster.Metadata.State.VolumeWithId(volume.Id) ?? volume));
     }
 
     private async Task DigestsAsync(AdminCall call, DigestsRequest request)

@@ -26,6 +26,7 @@ internal sealed class StandbyCreation(
         IReadOnlyList<SourceView> offered = await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
         Member[] members = [.. request.Volumes.Zip(
             request.Sources ?? request.Volumes, (name, other) => MemberOf(name, SourceIn(offered, other)))];
+        Array.ForEach(members, member => member.Source.RequireNoSuccessorBut(member.Old?.Id));
         VolumeRecord[] old = [.. members.Select(member => member.Old).OfType<VolumeRecord>()];
         string[] writable = [.. old.Where(one => one.Role == SiteRole.Primary).Select(one => one.Id)];
 
@@ -97,15 +98,15 @@ internal sealed class StandbyCreation(
         }
 
         bool hasDiverged = (await Task.WhenAll(members.Select(HasDivergedAsync))).Contains(true);
+        string? diverged = hasDiverged ? await KeepAsync(old) : null;
+        CommonPoint?[] common = [.. members.Select(member => member.Common)];
         var standby = new StandbyRecord
         {
             Id = HexIds.NextText(), Members = made, Access = request.Access!, SourceCluster = cluster,
-            Policy = request.ApplyTo(new()), Diverged = hasDiverged ? await KeepAsync(old) : null,
-            Point = !hasDiverged && members.Select(one => one.Common?.AtMs).Distinct().ToArray() is [{ } atMs]
-                ? new StandbyPoint(StandbyRules.PointName(atMs, old), atMs) : null,
+            Policy = request.ApplyTo(new()), Diverged = diverged,
+            Point = StandbyRules.FirstPoint(old, common, diverged, time.GetUtcNow()),
         };
-        _ = await _cluster.ExecuteAsync(
-            new BeginStandby(standby, [.. members.Select(member => member.Common)]), CancellationToken.None);
+        _ = await _cluster.ExecuteAsync(new BeginStandby(standby, common), CancellationToken.None);
         return standby;
     }
 

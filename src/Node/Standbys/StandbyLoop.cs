@@ -63,9 +63,9 @@ internal sealed partial class StandbyLoop(
         foreach (StandbyRecord standby in standbys.Where(one => one.IsDue(state, nowMs) && IsRested(one))
             .OrderBy(one => _attempts.GetValueOrDefault(one.Id)?.BeganAt).ToArray())
         {
-            bool isFirst = standby.Point is null;
+            bool isFirst = standby.IsFirstCopy();
             if (standby.IsSwitching || (isFirst ? MostFirstRounds : MostRounds) > _attempts.Values.Count(
-                other => !other.Work.IsCompleted && other.Standby.Point is null == isFirst))
+                other => !other.Work.IsCompleted && other.Standby.IsFirstCopy() == isFirst))
             {
                 _attempts.GetValueOrDefault(standby.Id)?.Over.Dispose();
                 var over = CancellationTokenSource.CreateLinkedTokenSource(ending);

@@ -27,6 +27,16 @@ internal sealed class StandbyService(
     public static StandbyRecord StandbyIn(ClusterState state, string volume) =>
         state.StandbyOf(state.Volume(volume)?.Id) ?? throw StandbyApi.NotFound(volume);
 
+    private static ChangeStandby? SwitchOf(StandbyRecord standby, string volume)
+    {
+        if (standby.IsFirstCopy())
+        {
+            throw new CommandException(ExitCode.Busy, StandbyRules.NoPoint(volume));
+        }
+
+        return standby.IsSwitching ? null : new(standby.Id, standby.Version) { Switches = true };
+    }
+
     private async Task<IReadOnlyList<StandbyView>> ListAsync(CancellationToken ended)
     {
         (ClusterState state, _) = await _cluster.NewestAsync(ended);
@@ -46,7 +56,8 @@ internal sealed class StandbyService(
                 $"standby {name} may have had writes that its source lacks; snapshot {kept} keeps them");
         }
 
-        return ViewOf(name);
+        // As it began, so that a client can wait for what the first round changes.
+        return StandbyView.Of(standby, _cluster.Metadata.State, time.GetUtcNow());
     }
 
     private async Task<StandbyView> SetAsync(string volume, StandbySettings settings, CancellationToken ended)
@@ -91,12 +102,14 @@ internal sealed class StandbyService(
         }
 
         StandbyRecord standby = await UpdateAsync(
-            volume,
-            (now, state) => request.IsForced ? now.Promotion(state) : now.IsSwitching ? null
-                : new ChangeStandby(now.Id, now.Version) { Switches = true },
-            ended);
+            volume, (now, state) => request.IsForced ? now.Promotion(state) : SwitchOf(now, volume), ended);
+        if (standby.Point!.IsFallback)
+        {
+            return await FallBackAsync(volume, standby, ended);
+        }
+
         VolumeRecord[] volumes = await PromotedAsync(volume, standby, ended);
-        if (!request.IsForced && volumes[0].Common!.AtMs == standby.Point!.AtMs)
+        if (!request.IsForced && volumes[0].Common!.AtMs == standby.Point.AtMs)
         {
             throw new CommandException(ExitCode.Busy,
                 $"standby {volume} was promoted by force meanwhile, without the last writes of its source");
@@ -108,6 +121,39 @@ internal sealed class StandbyService(
         Tell(volume, "standby-promoted",
             $"standby {volume} was promoted{(request.IsForced ? " by force" : "")}, with the data of " +
             $"{view.PointAt:u}");
+        return await FinishAsync(view, volumes, ended);
+    }
+
+    // The volumes that were made for this standby never had whole contents, and must not seem to have them.
+    private async Task<PromotionView> FallBackAsync(
+        string volume, StandbyRecord standby, CancellationToken ended)
+    {
+        VolumeRecord[] all = [.. standby.VolumesIn(_cluster.Metadata.State).OfType<VolumeRecord>()];
+        VolumeRecord[] old = [.. all.Where(one => one.Common is not null)];
+        Tell(volume, "standby-promoted",
+            $"standby {volume} was promoted by force, with what it held before it began to follow");
+        PromotionView view = await FinishAsync(new([.. old.Select(one => one.Name)]), old, ended);
+        foreach (VolumeRecord empty in all.Except(old))
+        {
+            try
+            {
+                await _cluster.ReleaseAsync(empty.Name, isOwn: true, CancellationToken.None);
+                await operations.Volumes.DeleteVolumeAsync(empty, CancellationToken.None);
+            }
+            catch (CommandException failure)
+            {
+                // The other volumes are promoted, and their operator must learn that.
+                Tell(empty.Name, "standby-failed",
+                    $"volume {empty.Name} has no contents, but is not deleted yet: {failure.Message}");
+            }
+        }
+
+        return view;
+    }
+
+    private async Task<PromotionView> FinishAsync(
+        PromotionView view, VolumeRecord[] volumes, CancellationToken ended)
+    {
         if (volumes.Any(one => one.Restore is not null))
         {
             return view with

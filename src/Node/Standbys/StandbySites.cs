@@ -65,7 +65,25 @@ internal sealed class StandbySites(
         }
     }
 
-    public Task DemoteSourcesAsync() => _source.CallAsync(SourceApi.DemoteSources, _sources, ended);
+    public Task<IReadOnlyList<SourceView>> SourcesAsync() =>
+        _source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
+
+    public Task DemoteSourcesAsync(SourceRequest request) =>
+        _source.CallAsync(SourceApi.DemoteSources, request, ended);
+
+    public async Task<bool> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts)
+    {
+        IReadOnlyList<ReadingView> present = await _source.CallAsync(SourceApi.CutSources, _sources, ended);
+        return !(await Task.WhenAll(cuts.Zip(present, IsUnchangedAsync))).Contains(false);
+
+        async Task<bool> IsUnchangedAsync(ReadingView before, ReadingView now)
+        {
+            await using var reading = new SnapshotReading(_source.Client, now, time);
+            RangePage changed = await _source.CallAsync(
+                DataApi.ReadingRanges.For(now.Id), new RangeRequest(before.Mark), ended);
+            return now.SizeBytes == before.SizeBytes && changed is { IsKnown: true, Ranges: [] };
+        }
+    }
 
     public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
     {

@@ -7,7 +7,8 @@ namespace Ublk.Tests.Control.Standbys;
 
 /// <summary>
 /// A group of two volumes follows a source that is being written. Rounds overlap, as those of several leaders
-/// do, and any step may fail before or after its effect. A promotion ends the history.
+/// do, and any step may fail before or after its effect. A promotion ends the history. In some, the first
+/// volume has contents of its own, the source runs an older program, or is made writable during a switch.
 /// </summary>
 internal sealed class StandbyHistory : IStandbySites
 {
@@ -21,6 +22,8 @@ internal sealed class StandbyHistory : IStandbySites
 
     // The hashes of what the source held, and until when.
     private readonly Dictionary<int, long> _past = [];
+    private readonly int _ownHash;
+    private readonly bool _isWayBack, _isSourceOlder;
     private bool _isDemoted, _isTorn;
 
     private StandbyHistory(int seed)
@@ -40,18 +43,29 @@ internal sealed class StandbyHistory : IStandbySites
             _ = Apply(new ChangeVolume(name, State.Revision) { Standing = VolumeStanding.Ready });
         }
 
+        (_isWayBack, _isSourceOlder) = (_random.Next(3) == 0, _random.Next(2) == 0);
+        CommonPoint?[] common = [null, null];
+        if (_isWayBack)
+        {
+            common[0] = new(NowMs, _own[0].Mark, _sources[0].Mark);
+            _own[0].Write(0, "its own write"u8);
+        }
+
+        _ownHash = HashOf(_own);
         _ = Apply(new BeginStandby(
             new()
             {
                 Id = IdOf(5), Access = "", SourceCluster = "", Policy = new(Keep: 1, KeepHourly: 0),
                 Members = [.. _own.Zip(_sources, (own, source) => new StandbyMember(own.Id, source.Id, ""))],
+                Point = StandbyRules.FirstPoint(
+                    _isWayBack ? [State.Volume("db")!] : [], common, diverged: null, default),
             },
-            [null, null]));
+            common));
     }
 
     public ClusterState State { get; private set; }
 
-    public long NowMs { get; private set; }
+    public long NowMs { get; private set; } = 1;
 
     public static void Run(int seed)
     {
@@ -84,10 +98,30 @@ internal sealed class StandbyHistory : IStandbySites
     public Task ExpireAsync(VolumeRecord volume, string name) =>
         ExecuteAsync(new DeleteSnapshot(new(volume.Id, volume.Snapshot(name)!.Id)));
 
-    public async Task DemoteSourcesAsync()
+    public async Task<IReadOnlyList<SourceView>> SourcesAsync()
     {
         await StepAsync();
+        return [.. _sources.Select(one => new SourceView("", one.Id, 0, 0, false, default, default, default)
+        {
+            IsDemoted = _isSourceOlder ? null : _isDemoted,
+        })];
+    }
+
+    public async Task DemoteSourcesAsync(SourceRequest request)
+    {
+        await StepAsync();
+        if (_isSourceOlder && request.Successors is not null)
+        {
+            throw Failure();
+        }
+
         _isDemoted = true;
+    }
+
+    public async Task<bool> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts)
+    {
+        await StepAsync();
+        return cuts.Zip(_sources).All(pair => pair.First.Mark == pair.Second.Mark);
     }
 
     public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
@@ -111,6 +145,12 @@ internal sealed class StandbyHistory : IStandbySites
 
         try
         {
+            if (State.Standbys is [{ IsSwitching: true } last] && last.Version == round &&
+                _random.Next(4) == 0)
+            {
+                _isDemoted = false;
+            }
+
             SimulatedImage own = Array.Find(_own, image => image.Id == volume.Id)!;
             CommonPoint? common = State.VolumeWithId(own.Id)!.Common;
             var copy = new DeltaCopy(
@@ -138,13 +178,17 @@ internal sealed class StandbyHistory : IStandbySites
     private void Run()
     {
         (bool isPlanned, int steps) = (_random.Next(2) == 0, _random.Next(200, 2000));
+        StandbyPoint? point = null;
         for (List<Task> rounds = []; State.Standbys is [var standby]; Advance())
         {
             Require(NowMs < 100_000, "the standby does not get a point, or is not promoted");
-            Require(standby.WholePointIn(State) == standby.Point, "the standby has lost its point");
+            point = standby.Point;
+            Require(standby.WholeStateIn(State) == point, "the standby has lost its point");
+            Require(!_isWayBack || point is not null, "nothing keeps what the volumes held");
             Require(!_isTorn, "the volumes have held no moment since their point");
             _ = rounds.RemoveAll(round => round.IsCompleted);
-            if (NowMs > steps && standby is { Point: not null, IsSwitching: false })
+            if (NowMs > steps && standby is { Point: not null, IsSwitching: false } &&
+                !(isPlanned && standby.IsFirstCopy()))
             {
                 _ = Apply(isPlanned ? new ChangeStandby(standby.Id, standby.Version) { Switches = true }
                     : standby.Promotion(State));
@@ -160,7 +204,7 @@ internal sealed class StandbyHistory : IStandbySites
             Advance();
         }
 
-        Judge(isPlanned);
+        Judge(isPlanned, point!);
     }
 
     private void Advance()
@@ -183,18 +227,20 @@ internal sealed class StandbyHistory : IStandbySites
         NowMs++;
     }
 
-    private void Judge(bool isPlanned)
+    private void Judge(bool isPlanned, StandbyPoint point)
     {
         VolumeRecord[] volumes = [.. _own.Select(image => State.VolumeWithId(image.Id)!)];
         SimulatedImage[] served = [.. volumes.Zip(
             _own, (volume, image) => volume.Restore is { } back ? _images[back.Source.Snapshot] : image)];
+        Require(!isPlanned || _isDemoted, "a planned switch has left its source writable");
         Require(
-            IsMoment(served, isPlanned ? long.MaxValue : volumes[0].Common!.AtMs),
+            IsMoment(served, isPlanned ? long.MaxValue : point.IsFallback ? 0 : volumes[0].Common!.AtMs),
             isPlanned ? "a planned switch has lost a write" : "the promoted volumes hold no such moment");
     }
 
-    private bool IsMoment(SimulatedImage[] images, long sinceMs) =>
-        HashOf(images) == HashOf(_sources) || _past.GetValueOrDefault(HashOf(images), -1) >= sinceMs;
+    // The time 0 is that of a fallback.
+    private bool IsMoment(SimulatedImage[] images, long sinceMs) => sinceMs == 0 ? HashOf(images) == _ownHash
+        : HashOf(images) == HashOf(_sources) || _past.GetValueOrDefault(HashOf(images), -1) >= sinceMs;
 
     private static int HashOf(SimulatedImage[] images)
     {

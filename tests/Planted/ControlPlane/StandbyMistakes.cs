@@ -7,6 +7,7 @@ internal enum StandbyMistake
     VersionIgnored,
     HalfIsPromoted,
     SourceNotDemoted,
+    SwitchNotConfirmed,
     AgeFromTheEnd,
     DataNotCompared,
 }

@@ -21,6 +21,7 @@ internal static class StandbyScenarios
         new("standby-diverged", "degraded", With(Following with
         {
             Point = null, PointAt = null, AgeSeconds = null, IsBehind = true, Diverged = "diverged-1",
+            Fallback = "diverged-1",
         })),
         new("demoted", "detached", Healthy.Detached()
             .Record(record => record with { Role = SiteRole.Demoted })

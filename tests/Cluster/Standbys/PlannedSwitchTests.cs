@@ -1,0 +1,94 @@
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
+
+namespace Ublk.Tests.Cluster.Standbys;
+
+/// <summary>A planned switch leaves one writable volume, which has every write.</summary>
+public sealed class PlannedSwitchTests
+{
+    [Fact]
+    public Task ASwitchFailsIfItsSourceIsTakenBack() => SmallSites.RunAsync(TakeBackAsync);
+
+    [Fact]
+    public Task ASwitchFailsIfAnOlderSourceIsTakenBack() => SmallSites.RunAsync(
+        TakeBackAsync, async both => both.Alpha.Program = await ReleasedProgram.CommandAsync("788a804"));
+
+    [Fact]
+    public Task ASourceHasOnlyOneSuccessor() => SmallSites.RunAsync(async (a, b) =>
+    {
+        byte[] bytes = await a.CreateFullAsync("db", 1, seed: 1);
+        string[] from = ["--source", "db", "--from", await TwoSites.AccessAsync(a, "both", "db"), "--wait"];
+        await b.DoAsync(["standby", "create", "first", .. from]);
+        await b.DoAsync(["standby", "create", "second", "--every", "1h", .. from]);
+        await b.DoAsync("standby", "promote", "first");
+        AreSame(bytes, await b.BytesAsync("first"));
+
+        (await b.AskAsync("standby", "promote", "second")).Refused(1, "demoted for another standby");
+        (await b.AskAsync(["standby", "create", "third", .. from])).Refused(6, "demoted for another standby");
+
+        // The source is taken back, and the second standby follows again, until the first succeeds it anew.
+        await b.DoAsync("standby", "set", "second", "--every", "1s");
+        await a.DoAsync("standby", "promote", "db", "--force", "--yes");
+        bytes = await a.RewriteAsync("db", 1, seed: 2);
+        await TwoSites.CaughtUpAsync(b, "second");
+        await b.DoAsync("standby", "set", "second", "--every", "1h");
+        await b.DoAsync(["standby", "create", "first", .. from]);
+        Assert.True((await TwoSites.StandbyAsync(b, "first")).GetProperty("receivedBytes").GetInt64() > 0);
+        await b.DoAsync("standby", "promote", "first");
+        AreSame(bytes, await b.BytesAsync("first"));
+        await b.DoAsync("standby", "set", "second", "--every", "1s");
+        await TwoSites.UntilAsync(
+            b, standby => $"{standby.Member("problem")}".Contains("another standby"), "fails", "second");
+    });
+
+    [Fact]
+    public Task NoNameIsIgnored() => SmallSites.RunAsync(async (a, b) =>
+    {
+        string[] volumes = ["db", "log", "other"];
+        byte[][] bytes = await Task.WhenAll(volumes.Select((name, seed) => a.CreateFullAsync(name, 1, seed)));
+        (await b.FollowAsync(a, "db,log", "--wait")).Done();
+        (await b.FollowAsync(a, "other", "--wait")).Done();
+        string[][] refused =
+        [
+            ["promote", "db,other", "--force", "--yes"], ["promote", "other,nonsense"],
+            ["set", "db,other", "--keep", "1"], ["delete", "db,other", "--yes"],
+            ["delete", "nonsense,other", "--yes", "--if-exists"],
+        ];
+        foreach (string[] words in refused)
+        {
+            (await b.AskAsync(["standby", .. words])).Refused(2, "does not belong to standby");
+        }
+
+        await b.DoAsync("standby", "promote", "log,db");
+        AreSame(bytes[1], await b.BytesAsync("log"));
+        (await a.AskAsync("standby", "promote", "db,nonsense", "--force", "--yes")).Refused(5, "nonsense");
+        Assert.NotNull((await a.VolumeAsync("db"))!.Value.Member("isDemoted"));
+        await a.DoAsync("standby", "promote", "other,db,log", "--force", "--yes");
+        await Task.WhenAll(volumes.Select(name => a.DoAsync("volume", "attach", name, "--nbd")));
+    });
+
+    private static async Task TakeBackAsync(TestNode a, TestNode b)
+    {
+        _ = await a.CreateFullAsync("db", 4, seed: 1);
+        (await b.FollowAsync(a, "db", "--wait")).Done();
+        await b.DoAsync("standby", "set", "db", "--limit-bandwidth", "512K");
+        _ = await a.RewriteAsync("db", 4, seed: 2);
+        Task<Outcome> switching = b.AskAsync("standby", "promote", "db");
+        await b.UntilHalfWrittenAsync();
+        Outcome list = await b.DoAsync("standby", "list");
+
+        // The last round stands still, however long these commands take.
+        b.Freeze();
+        await a.DoAsync("standby", "promote", "db", "--force", "--yes");
+        byte[] newest = await a.RewriteAsync("db", 1, seed: 3);
+        b.Thaw();
+        (await switching).Refused(1, "goes on following", "during the switch");
+        Assert.Contains("switching", list.Output);
+        Assert.Null((await a.VolumeAsync("db"))!.Value.Member("isDemoted"));
+
+        await b.DoAsync("standby", "promote", "db");
+        AreSame(newest, await b.BytesAsync("db"));
+    }
+}
