@@ -168,6 +168,9 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             {
                 HoldFacts hold = await cluster.Node.Rpcs.AskAsync(
                     node, SnapshotRpcs.Open, stored.Id, cancellationToken);
+
+                // After an upgrade only some copies may have a tag, but a chain of diffs needs one name.
+                hold = hold with { Mark = found.Record.Mark };
                 return ViewOf(request, node, hold, stored.Record.TakenAt, stored.Record.Consistency);
             }
             catch (CommandException refusal)

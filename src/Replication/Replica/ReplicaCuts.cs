@@ -109,6 +109,9 @@ internal sealed class ReplicaCuts(
 
         return new ChangeTable(
             context.Options.Volume, state.SizeBytes, context.Options.BlockBytes, sequence,
-            state.History.Points.ToArray(), versions);
+            state.History.Points.ToArray(), versions)
+        {
+            Tags = state.History.Tags.ToArray(),
+        };
     }
 }

@@ -134,7 +134,7 @@ internal sealed class ReplicaStart
         ulong epoch = _start.Epoch.Value, position = Position;
         ulong durable = IsReconciled ? position : Math.Min(old.Sequence, _start.Common.Value);
         _context.Log.AddToBatch(new EpochStartEntry(epoch, _start.First.Value, durable));
-        _context.Log.AddToBatch(new EpochEntry(epoch, _start.First.Value));
+        _context.Log.AddToBatch(new EpochEntry(epoch, _start.First.Value) { Tag = Tag() });
         _context.Log.AddToBatch(new AppliedFloorEntry(new HistoryPoint(epoch, position)));
         _context.Log.AddToBatch(new DurableEntry(new HistoryPoint(epoch, durable)));
         if (IsReconciled && State.Missing.Count > 0)
@@ -175,6 +175,14 @@ internal sealed class ReplicaStart
         Session = -1;
         _missing.Clear();
         _stamps.Clear();
+    }
+
+    // A replica that joins its last epoch again has that one in its history already.
+    private EpochTag Tag()
+    {
+        int at = State.History.IndexFrom(_start.Epoch.Value);
+        bool followsAbsence = at > 0 && State.History.Points[at - 1].Epoch != _start.HistoryEpoch.Value;
+        return EpochTag.Of(_start.Writer.Nonce, followsAbsence);
     }
 
     // The image's durable content: everything up to A of the previous history.

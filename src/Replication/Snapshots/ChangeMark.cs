@@ -6,7 +6,9 @@ namespace Ublk.Replication.Snapshots;
 /// <summary>
 /// Names one moment in a volume's history, so that a later snapshot can tell what has changed since.
 /// </summary>
-/// <param name="First">The epoch's first sequence, which tells histories with equal epochs apart.</param>
+/// <param name="First">
+/// Tells histories with equal epochs apart: the epoch's first sequence, mixed with its tag.
+/// </param>
 /// <param name="Sequence">The last operation before that moment.</param>
 public readonly record struct ChangeMark(VolumeId Volume, ulong Epoch, ulong First, ulong Sequence)
 {

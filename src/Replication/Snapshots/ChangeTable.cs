@@ -15,8 +15,17 @@ internal sealed record ChangeTable(
     VolumeId Volume, long SizeBytes, int BlockBytes, ulong Sequence, HistoryPoint[] History,
     RegionVersions Versions)
 {
+    // No sequence has this bit.
+    private const ulong TaggedBit = 1ul << 63;
+
+    /// <summary>The tag of each epoch; empty if an older program has saved the table.</summary>
+    public EpochTag[] Tags { get; init; } = [];
+
     /// <summary>The moment.</summary>
-    public ChangeMark Mark => new(Volume, History[^1].Epoch, History[^1].Sequence, Sequence);
+    public ChangeMark Mark => UntaggedMark with { First = TaggedFirst(History.Length - 1) };
+
+    /// <summary>The moment as programs without tags name it.</summary>
+    public ChangeMark UntaggedMark => new(Volume, History[^1].Epoch, History[^1].Sequence, Sequence);
 
     /// <summary>The regions that were ever written; all others read as zeros.</summary>
     public List<ByteRange> Written() => NewerThan(0);
@@ -29,10 +38,28 @@ internal sealed record ChangeTable(
     // An import begins epochs anew, and a loss ends an epoch before what was once durable.
     private bool IsInPast(ChangeMark mark)
     {
-        int at = Array.IndexOf(History, new HistoryPoint(mark.Epoch, mark.First));
+        int at = Array.FindIndex(History, point => point.Epoch == mark.Epoch);
         return mark.Volume == Volume && at >= 0 && !MayHaveLostSince(at) &&
-            mark.Sequence <= (at == History.Length - 1 ? Sequence : EpochHistory.EndBefore(History[at + 1]));
+            IsNamedBy(at, mark.First) && mark.Sequence <= KnownEndOf(at);
     }
+
+    // Tags are compared only if both have one, so that an upgrade costs no full copy.
+    private bool IsNamedBy(int at, ulong first) =>
+        first < TaggedBit ? first == History[at].Sequence
+        : TagAt(at).Writer == 0 ? (uint)first == (uint)History[at].Sequence
+        : first == TaggedFirst(at);
+
+    // Only the very next epoch tells where one has ended. A later one begins so much higher that operations
+    // which were lost would seem to be there.
+    private ulong KnownEndOf(int at) =>
+        at == History.Length - 1 ? Sequence
+        : TagAt(at + 1).FollowsAbsence ? History[at].Sequence - 1
+        : EpochHistory.EndBefore(History[at + 1]);
+
+    private ulong TaggedFirst(int at) => TagAt(at).Writer == 0 ? History[at].Sequence
+        : TaggedBit | (History[at].Sequence ^ ((ulong)TagAt(at).Writer << 32));
+
+    private EpochTag TagAt(int at) => Tags is [] ? default : Tags[at];
 
     // Half, because the cluster counts the skip from the last epoch that its recovered metadata remembers.
     private bool MayHaveLostSince(int at) => History.Skip(at).Zip(History.Skip(at + 1))

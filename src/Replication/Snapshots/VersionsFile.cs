@@ -39,6 +39,12 @@ internal static class VersionsFile
             writer.Write(versions[first]);
         }
 
+        // They come last, where older programs do not read.
+        foreach (EpochTag tag in table.Tags)
+        {
+            writer.Write(tag.Bits);
+        }
+
         writer.Write(Crc32C.Compute(bytes.GetBuffer().AsSpan(0, (int)bytes.Length)));
         return bytes.ToArray();
     }
@@ -102,8 +108,14 @@ internal static class VersionsFile
             versions.Fill(first, count, reader.ReadUInt64());
         }
 
+        var tags = new EpochTag[reader.BaseStream.Position < reader.BaseStream.Length ? epochs : 0];
+        for (int at = 0; at < tags.Length; at++)
+        {
+            tags[at] = new EpochTag(reader.ReadUInt32());
+        }
+
         var volume = new VolumeId(new UInt128(high, low));
-        return new ChangeTable(volume, sizeBytes, blockBytes, sequence, history, versions);
+        return new ChangeTable(volume, sizeBytes, blockBytes, sequence, history, versions) { Tags = tags };
     }
 
     private static SnapshotException Damaged(string path) =>

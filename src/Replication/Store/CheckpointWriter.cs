@@ -164,7 +164,8 @@ internal sealed class CheckpointWriter(MetadataState state)
             return true;
         }
 
-        if (!Put(room, new EpochEntry(points[at].Epoch, points[at].Sequence)))
+        var entry = new EpochEntry(points[at].Epoch, points[at].Sequence) { Tag = state.History.Tags[at] };
+        if (!Put(room, entry))
         {
             return false;
         }

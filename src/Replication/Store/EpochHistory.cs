@@ -10,6 +10,7 @@ public sealed class EpochHistory
     public const ulong SkippedAtLoss = 1000;
 
     private HistoryPoint[] _points = new HistoryPoint[8];
+    private EpochTag[] _tags = new EpochTag[8];
     private int _count;
 
     /// <summary>
@@ -21,6 +22,9 @@ public sealed class EpochHistory
     /// <summary>The epochs, ascending; the sequence of each is its first one.</summary>
     public ReadOnlySpan<HistoryPoint> Points => _points.AsSpan(0, _count);
 
+    /// <summary>The tag of each of them.</summary>
+    internal ReadOnlySpan<EpochTag> Tags => _tags.AsSpan(0, _count);
+
     /// <summary>The newest; all zero when there is none.</summary>
     public HistoryPoint Last => _count > 0 ? _points[_count - 1] : default;
 
@@ -28,13 +32,14 @@ public sealed class EpochHistory
     /// <param name="next">The epoch, with its first sequence.</param>
     internal static ulong EndBefore(HistoryPoint next) => next.Sequence > Gap ? next.Sequence - 1 - Gap : 0;
 
-    /// <summary>Adds an epoch, or sets the first sequence of one that is known.</summary>
-    public void Set(ulong epoch, ulong firstSequence)
+    /// <summary>Adds an epoch, or sets the first sequence and the tag of one that is known.</summary>
+    internal void Set(ulong epoch, ulong firstSequence, EpochTag tag = default)
     {
         int at = IndexFrom(epoch);
         if (at < _count && _points[at].Epoch == epoch)
         {
             _points[at] = new HistoryPoint(epoch, firstSequence);
+            _tags[at] = tag;
             return;
         }
 
@@ -46,6 +51,7 @@ public sealed class EpochHistory
             }
 
             _points.AsSpan(1, _count - 1).CopyTo(_points);
+            _tags.AsSpan(1, _count - 1).CopyTo(_tags);
             _count--;
             at--;
         }
@@ -53,10 +59,13 @@ public sealed class EpochHistory
         if (_count == _points.Length)
         {
             Array.Resize(ref _points, 2 * _count);
+            Array.Resize(ref _tags, 2 * _count);
         }
 
         _points.AsSpan(at, _count - at).CopyTo(_points.AsSpan(at + 1));
+        _tags.AsSpan(at, _count - at).CopyTo(_tags.AsSpan(at + 1));
         _points[at] = new HistoryPoint(epoch, firstSequence);
+        _tags[at] = tag;
         _count++;
     }
 

@@ -154,7 +154,7 @@ public sealed class MetadataState
                 break;
             case MetadataEntryType.History:
                 EpochEntry epoch = EpochEntry.Decode(entry);
-                History.Set(epoch.Epoch, epoch.FirstSequence);
+                History.Set(epoch.Epoch, epoch.FirstSequence, epoch.Tag);
                 break;
             case MetadataEntryType.Durable:
                 Durable = DurableEntry.Decode(entry).Point;

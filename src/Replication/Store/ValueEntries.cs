@@ -82,7 +82,7 @@ public readonly record struct EpochStartEntry(ulong Epoch, ulong FirstSequence, 
 /// <summary>
 /// An entry of the epoch history, which tells where two histories diverge.
 /// <code>
-///  0  2  type 4;  2  2  length 24;  4  4  zero
+///  0  2  type 4;  2  2  length 24;  4  4  tag
 ///  8  8  epoch
 /// 16  8  first sequence of the epoch
 /// </code>
@@ -90,6 +90,8 @@ public readonly record struct EpochStartEntry(ulong Epoch, ulong FirstSequence, 
 /// <param name="Epoch">Epoch, 1 or more.</param>
 public readonly record struct EpochEntry(ulong Epoch, ulong FirstSequence) : IMetadataEntry
 {
+    internal EpochTag Tag { get; init; }
+
     /// <inheritdoc/>
     public EntryRoom Room => EntryRoom.Reserved;
 
@@ -99,12 +101,13 @@ public readonly record struct EpochEntry(ulong Epoch, ulong FirstSequence) : IMe
     /// <inheritdoc/>
     public void Encode(Span<byte> bytes)
     {
-        bytes.PutHead(MetadataEntryType.History);
+        bytes.PutHead(MetadataEntryType.History, Tag.Bits);
         bytes.PutU64(8, Epoch);
         bytes.PutU64(16, FirstSequence);
     }
 
-    internal static EpochEntry Decode(ReadOnlySpan<byte> bytes) => new(bytes.U64(8), bytes.U64(16));
+    internal static EpochEntry Decode(ReadOnlySpan<byte> bytes) =>
+        new(bytes.U64(8), bytes.U64(16)) { Tag = new EpochTag(bytes.U32(4)) };
 }
 
 /// <summary>

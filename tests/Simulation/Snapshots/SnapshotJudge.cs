@@ -34,6 +34,9 @@ internal sealed class SnapshotJudge(ClusterWorld world)
         ClusterHistory.Expect(
             cut.Table.ChangedSince(mark with { First = mark.First - 1 }) is null,
             "a mark of another history with the same epoch is refused");
+        ClusterHistory.Expect(
+            cut.Table.ChangedSince(mark with { First = mark.First ^ 1ul << 62 }) is null,
+            "a mark of another writer of the same epoch is refused");
         _confirmed.Add(cut);
     }
 

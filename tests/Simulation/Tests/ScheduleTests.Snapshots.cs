@@ -23,6 +23,7 @@ public sealed partial class ScheduleTests
             new("section 11", AWriterWithoutALeaseNamesNoPosition),
             new("section 11", AMarkSurvivesAWriterChange),
             new("section 11", AMarkSurvivesAReplacement),
+            new("section 11", AMissedEpochHidesNoLoss),
             new("section 11", AResyncGoesThroughTheOverlay),
             new("section 11", AReconcileGoesThroughTheOverlay),
             new("section 11", ADiscardIsSavedFirst),
@@ -137,6 +138,24 @@ public sealed partial class ScheduleTests
         history.WriteDone(Three);
         history.LoseDisk(2);
         ExpectOnlyThreeChanged(history.Snapshot(3), mark);
+    }
+
+    private static void AMissedEpochHidesNoLoss(ClusterHistory history)
+    {
+        ServeWritten(history);
+        history.Rest();
+        ChangeMark mark = history.Snapshot(2).Table.Mark;
+        history.Kill(2);
+        history.Serve(1);
+        history.Serve(0);
+        history.WriteDone(Three);
+        history.Restart(2);
+        history.Pass(5000);
+        history.Rest();
+        ExpectOnlyThreeChanged(history.Snapshot(1), mark);
+        Expect(
+            history.Snapshot(2).Table.ChangedSince(mark with { Sequence = mark.Sequence + 1 }) is null,
+            "a mark beyond the end of its epoch is refused");
     }
 
     private static void ExpectOnlyThreeChanged(SimulatedCut cut, ChangeMark since) => Expect(

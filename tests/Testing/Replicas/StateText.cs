@@ -18,7 +18,8 @@ public static class StateText
         text.AppendLine($"boot {state.Boot} cursor {state.Cursor} view {state.View}");
         foreach (HistoryPoint point in state.History.Points)
         {
-            text.AppendLine($"history {point.Epoch} {point.Sequence}");
+            uint tag = state.History.Tags[state.History.IndexFrom(point.Epoch)].Bits;
+            text.AppendLine($"history {point.Epoch} {point.Sequence}{(tag == 0 ? "" : $" tag {tag}")}");
         }
 
         GrainMap intents = state.Intents;

@@ -47,6 +47,31 @@ public sealed class ChangeTableTests
     }
 
     [Fact]
+    public void AMarkOfAnotherWriterOfTheSameEpochIsRefused()
+    {
+        ChangeTable saved = VersionsFile.Decode(VersionsFile.Encode(Tagged(nonce: 7)), "file");
+        Assert.NotNull(saved.ChangedSince(Tagged(nonce: 7).Mark));
+        Assert.Null(saved.ChangedSince(Tagged(nonce: 8).Mark));
+    }
+
+    [Fact]
+    public void MarksAndEpochsOfOlderProgramsStayUsable()
+    {
+        Assert.Equal(Table().Mark, Tagged(nonce: 7).UntaggedMark);
+        Assert.NotNull(Tagged(nonce: 7).ChangedSince(Table().Mark));
+        Assert.NotNull(Table().ChangedSince(Tagged(nonce: 7).Mark));
+    }
+
+    [Fact]
+    public void AReplicaThatMissedTheNextEpochKnowsOnlyTheStartOfOne()
+    {
+        ChangeTable table = Tagged(nonce: 7, followsAbsence: true);
+        Assert.NotNull(table.ChangedSince(new ChangeMark(s_volume, 3, 100, 99)));
+        Assert.Null(table.ChangedSince(new ChangeMark(s_volume, 3, 100, 100)));
+        Assert.NotNull(table.ChangedSince(Tagged(nonce: 7).Mark));
+    }
+
+    [Fact]
     public void AMarkOfAnotherVolumeIsRefused() =>
         Assert.Null(Table().ChangedSince(Table().Mark with { Volume = new VolumeId(5) }));
 
@@ -108,6 +133,9 @@ public sealed class ChangeTableTests
 
     private static List<ByteRange>? Since(ulong epoch, ulong first, ulong sequence) =>
         Table().ChangedSince(new ChangeMark(s_volume, epoch, first, sequence));
+
+    private static ChangeTable Tagged(ulong nonce, bool followsAbsence = false) =>
+        Table() with { Tags = [default, EpochTag.Of(nonce, followsAbsence)] };
 
     private static ChangeTable Table() => new(
         s_volume, 5 * MiB + MiB / 2, 4096, 2_000_000, s_history,

@@ -30,7 +30,7 @@ internal sealed class EntryMaker(Random random, long sizeBytes, ulong promisedEp
         0 => Bytes(new PromiseEntry(++_promised, new Writer(new NodeId(Small()), Number()), Number())),
         1 => Bytes(Configuration()),
         2 => Bytes(new EpochStartEntry(Number(), Number(), Number())),
-        3 => Bytes(new EpochEntry(Number(200), Number())),
+        3 => Bytes(new EpochEntry(Number(200), Number()) { Tag = new EpochTag(Small()) }),
         4 or 5 => Bytes(new DurableEntry(Point())),
         6 => Bytes(new AppliedFloorEntry(Point())),
         7 => Bytes(Condition()),

@@ -43,6 +43,7 @@ public sealed class MetadataStateTests
             },
             { $"03002000 00000000 {Point} 0400000000000000", EntryMaker.Bytes(new EpochStartEntry(2, 3, 4)) },
             { $"04001800 00000000 {Point}", EntryMaker.Bytes(new EpochEntry(2, 3)) },
+            { $"04001800 07000000 {Point}", EntryMaker.Bytes(new EpochEntry(2, 3) { Tag = new(7) }) },
             { $"05001800 00000000 {Point}", EntryMaker.Bytes(new DurableEntry(point)) },
             { $"06001800 00000000 {Point}", EntryMaker.Bytes(new AppliedFloorEntry(point)) },
             { "07001000 02000000 0000000000000000", Condition(ReplicaCondition.Failed, 0) },
