@@ -4,6 +4,7 @@ using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 
@@ -251,10 +252,15 @@ internal static class AdminTables
         output.Row("block", $"{volume.BlockBytes} bytes{(volume.HasChecksums ? ", checksums" : "")}");
         foreach (VolumeSetting setting in VolumeSetting.All)
         {
-            if (setting.Row(volume) is var (label, text))
+            if (setting.Row(volume.InForce()) is var (label, text))
             {
                 output.Row(label, text);
             }
+        }
+
+        if (PendingSettings.Describe(volume) is { } pending)
+        {
+            output.Row("pending", pending);
         }
 
         if (volume.WantedReplicas is { } wanted)

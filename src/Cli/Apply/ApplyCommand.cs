@@ -69,6 +69,11 @@ internal sealed class ApplyCommand
 
         ApplyPlan left = steps.Length == 0 ? plan : await run.CheckAsync(now => now.IsEmpty);
         await run.SettleAsync();
+        foreach (string note in left.Notes.Except(plan.Notes, StringComparer.Ordinal))
+        {
+            session.Output.Say($"note: {note}");
+        }
+
         return Answer(session, done, left, plan.IsEmpty ? null : left.IsEmpty ? "the volumes are as described"
             : "changes are under way; run the command again for the rest");
 

@@ -1,5 +1,6 @@
 using Ublk.Cli.Volume;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Wire.Blocks;
 using Key = Ublk.Cli.Apply.VolumeKeys;
@@ -148,6 +149,11 @@ internal sealed partial class ApplyPlanner
         if (settings.Length > 0)
         {
             Add(StepKind.Set, $"change {string.Join(", ", settings)}");
+        }
+
+        if (settings.Length == 0 && PendingSettings.Describe(found) is { } pending)
+        {
+            _notes.Add(pending);
         }
 
         string[] labels =

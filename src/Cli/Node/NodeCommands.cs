@@ -70,12 +70,15 @@ internal sealed class NodeCommands(CompletionNames names)
             done.Add(node.Domain.Length == 0 ? "in no failure domain" : $"in failure domain {node.Domain}");
         }
 
+        string pending = addresses is (null, null) ? ""
+            : "\nnote: volumes in use keep their connections to its former address, until that fails or " +
+                "its daemon is restarted; 'qublk upgrade plan' says whether a restart is safe";
         return session.Answer(
             Differ(before, node),
             node ?? throw new CommandException(
                 ExitCode.Usage, "--domain, --address or --data-address is required"),
             AdminJson.Default.NodeView,
-            (view, output) => output.Say($"{view.Name} is {string.Join(", ", done)}"));
+            (view, output) => output.Say($"{view.Name} is {string.Join(", ", done)}{pending}"));
     }
 
     private Command Clean()

@@ -4,6 +4,7 @@ using Ublk.Cli.Import;
 using Ublk.Cli.Node;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 
 namespace Ublk.Cli.Volume;
 
@@ -205,7 +206,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         var command = new Command("set",
             "Change a volume's settings; omitted settings stay. " +
             Phrase.And(VolumeSetting.All.Where(one => one.NeedsAttach).Select(one => one.OptionName)) +
-            " take effect at the next attach, the others immediately")
+            " take effect at the next attach. Replicas are added, removed and moved in the background; " +
+            "'volume explain' shows what is still to come")
         {
             name,
         };
@@ -231,7 +233,20 @@ internal sealed class VolumeCommands(CompletionNames names)
             session, volume,
             () => session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended),
             view => (SettingsOf(view), view.GoalQuorum(), view.WantedReplicas),
-            view => $"{AdminTables.Summary(view)}; it has {SettingsOf(view)}{LatchOf(view)}");
+            view => $"{AdminTables.Summary(view)}; it has {SettingsOf(view.InForce())}{LatchOf(view)}" +
+                PendingOf(view, settings));
+
+    // A node that is older, or does not answer, does not tell what its writer began with.
+    private static string PendingOf(VolumeView volume, VolumeSettings given)
+    {
+        string[] unconfirmed = [.. VolumeSetting.All
+            .Where(one => one.NeedsAttach && one.WordOf(given) is not null).Select(one => one.OptionName)];
+        return PendingSettings.Describe(volume) is { } pending ? $"\nnote: {pending}"
+            : volume.Attachment is { Acknowledges: null } && unconfirmed is not []
+                ? $"\nnote: a change of {Phrase.Or(unconfirmed)} does not apply to volume {volume.Name} " +
+                    $"until you {PendingSettings.Remedy}"
+            : "";
+    }
 
     private Command Rename()
     {

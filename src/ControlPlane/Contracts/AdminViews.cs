@@ -97,6 +97,12 @@ internal sealed record AttachmentView
     /// omit it.
     /// </summary>
     public AttachRequest? Requested { get; init; }
+
+    /// <summary>When its writer acknowledges a write now; absent if its node does not tell.</summary>
+    public Acknowledgement? Acknowledges { get; init; }
+
+    /// <summary>What its writer does now without a quorum; absent if its node does not tell.</summary>
+    public QuorumLossPolicy? OnQuorumLoss { get; init; }
 }
 
 /// <summary>That the cluster has detached a volume from a silent node.</summary>
@@ -122,10 +128,10 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Whether replicas keep checksums.</summary>
     public required bool HasChecksums { get; init; }
 
-    /// <summary>When a write is acknowledged.</summary>
+    /// <summary>When a write is acknowledged, as it is set; its attachment tells what holds now.</summary>
     public required Acknowledgement Acknowledges { get; init; }
 
-    /// <summary>What happens while fewer than W replicas are available.</summary>
+    /// <summary>What happens while fewer than W replicas are available, as it is set.</summary>
     public required QuorumLossPolicy OnQuorumLoss { get; init; }
 
     /// <summary>How the volume moves if its attached node fails.</summary>

@@ -209,6 +209,12 @@ internal sealed record AttachmentReport
 
     /// <summary>What the daemon itself has written in this attachment; null for nothing.</summary>
     public long? FilledBytes { get; init; }
+
+    /// <inheritdoc cref="AttachmentView.Acknowledges"/>
+    public Acknowledgement? Acknowledges { get; init; }
+
+    /// <inheritdoc cref="AttachmentView.OnQuorumLoss"/>
+    public QuorumLossPolicy? OnQuorumLoss { get; init; }
 }
 
 /// <summary>A volume that a node lost without detaching it: its device may still exist.</summary>

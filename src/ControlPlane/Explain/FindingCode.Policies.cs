@@ -27,6 +27,13 @@ internal static partial class FindingCode
     /// </remarks>
     public const string ScrubOverdue = "scheduled-scrub-overdue";
 
+    /// <summary>
+    /// <c>--ack</c> or <c>--on-quorum-loss</c> was changed while the volume was attached, and the former
+    /// value still holds.
+    /// </summary>
+    /// <remarks>Stop the volume's users, detach it and attach it again.</remarks>
+    public const string SettingPending = "setting-pending";
+
     /// <summary>Requests wait because the volume has reached its limit.</summary>
     /// <remarks>
     /// No action is needed. To lift it, run

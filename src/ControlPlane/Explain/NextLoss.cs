@@ -51,7 +51,7 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
             LossOutcome.GoesOnSlower =>
                 $"the loss of {who} slows writes down but does not stop them",
             LossOutcome.StandsStill => $"the loss of {who} " +
-                (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
+                (s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend
                     ? "suspends writes" : "makes writes fail"),
             _ when s.Lone is { } lone => Outlook.Alone(s, lone),
             _ => $"the loss of the disk of {who} can lose acknowledged writes",

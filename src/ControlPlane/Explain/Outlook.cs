@@ -31,7 +31,7 @@ internal static class Outlook
     public static string Meanwhile(VolumeSituation s)
     {
         string stands = s.CanServe ? ""
-            : (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend ? "writes wait" : "writes fail") +
+            : (s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend ? "writes wait" : "writes fail") +
                 " because too few replicas are in sync";
         return s.NextLoss is { } next && (s.CanServe || next.Outcome == LossOutcome.LosesData)
             ? $"{stands}{(s.CanServe ? "" : ", and ")}{next.Describe(s)}" : stands;
@@ -39,7 +39,7 @@ internal static class Outlook
 
     /// <summary>What a volume risks while one replica is all that it has, as a clause.</summary>
     public static string Alone(VolumeSituation s, ReplicaStanding lone) =>
-        s.Facts.Record.Acknowledges == Acknowledgement.Durable || s.Phase == VolumePhase.Detached
+        s.Facts.Acknowledges == Acknowledgement.Durable || s.Phase == VolumePhase.Detached
         ? $"the loss of the disk of node {lone.Node} loses the volume"
         : $"a power cut of node {lone.Node} loses the writes that were not flushed, and the loss of its " +
             "disk loses the volume";

@@ -9,7 +9,8 @@ namespace Ublk.ControlPlane.Explain;
 internal static class PolicyCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Replicas, ScrubOverdue, LocalPending, LimitReached];
+    public static IReadOnlyList<Cause> All { get; } =
+        [Replicas, ScrubOverdue, SettingPending, LocalPending, LimitReached];
 
     /// <summary>Limits in words; null if there is none.</summary>
     public static string? Describe(long iops, long bytesPerSecond) => (iops, bytesPerSecond) switch
@@ -52,6 +53,20 @@ internal static class PolicyCauses
                 $"the scheduled scrub of volume {s.Volume} was due " +
                 $"{Durations.Format((nowMs - scrub.DueMs(id, nowMs)) / 1000)} ago. {why}.",
                 OperatorCommand.Status);
+        }
+    }
+
+    // The advice is not the detach, which would cut NBD clients off.
+    private static IEnumerable<Finding> SettingPending(VolumeSituation s)
+    {
+        if (s.Phase == VolumePhase.Serving && PendingSettings.Describe(s.Facts.View) is { } pending)
+        {
+            yield return PendingSettings.IsNotYetDurable(s.Facts.View)
+                ? Findings.Of(FindingCode.SettingPending, Severity.Warning,
+                    $"{pending}. Until then, a power cut can lose writes that were not flushed.",
+                    OperatorCommand.Show(s.Volume))
+                : Findings.Of(
+                    FindingCode.SettingPending, Severity.Note, $"{pending}.", OperatorCommand.Show(s.Volume));
         }
     }
 

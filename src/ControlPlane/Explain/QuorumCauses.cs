@@ -24,7 +24,7 @@ internal static class QuorumCauses
         (string mend, Advice command) = Shortfall.BringBack(s);
         string what = $"{Shortfall.ToWrite(s)}. No acknowledged write is lost by waiting; {mend}." +
             Shortfall.WayOut(s);
-        yield return s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
+        yield return s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend
             ? Findings.Of(FindingCode.QuorumLostSuspended, Severity.Critical,
                 $"volume {s.Volume} has suspended writes, and suspends reads too when its lease ends: {what}",
                 command)
@@ -100,7 +100,7 @@ internal static class QuorumCauses
         if (IsSteady(s, out GroupStanding group) && group.Replicas > 1 &&
             group.WriteQuorum == group.Replicas && ExclusionCauses.WhyNoLoss(s) is var (why, instead))
         {
-            string then = s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend
+            string then = s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend
                 ? "suspends its writes" : "makes its writes fail";
             int majority = group.Replicas / 2 + 1;
             (string mend, Advice command) = majority < group.Replicas
@@ -129,7 +129,7 @@ internal static class QuorumCauses
     private static IEnumerable<Finding> SingleVolatile(VolumeSituation s)
     {
         if (IsSteady(s, out GroupStanding group) && group.WriteQuorum == 1 &&
-            s.Facts.Record.Acknowledges == Acknowledgement.Applied)
+            s.Facts.Acknowledges == Acknowledgement.Applied)
         {
             yield return Findings.Of(FindingCode.SingleVolatile, Severity.Note,
                 $"a write to volume {s.Volume} is acknowledged when one replica has applied it, before it " +

@@ -67,7 +67,7 @@ internal sealed class UpgradePlanner(
     // No wait would remove it, so it must not block the upgrade for ever; unless writes would fail.
     private static bool IsOnlyAPause(Stop stop, NodeView node) => stop.IsUnavoidable &&
         (stop.Volume is not { } volume || volume.AttachedNode == node.Name ||
-            volume.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend);
+            volume.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend);
 
     private IEnumerable<Obstacle> OfCluster(NodeView node)
     {
@@ -150,7 +150,7 @@ internal sealed class UpgradePlanner(
             else if (stops.Any(stop => stop.Volume == s))
             {
                 yield return $"writes to volume {s.Volume} " +
-                    (s.Facts.Record.OnQuorumLoss == QuorumLossPolicy.Suspend ? "wait" : "fail") +
+                    (s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend ? "wait" : "fail") +
                     " until the daemon is back";
             }
             else if (NodeAbsence.CanExclude(s, node) && s.Groups[0] is { Spare: 0 } group &&

@@ -92,6 +92,12 @@ internal sealed record VolumeFacts
     /// </summary>
     public WriterFacts? Writer { get; init; }
 
+    /// <summary>The value in force, which is the writer's if it reports one.</summary>
+    public Acknowledgement Acknowledges => View.Attachment?.Acknowledges ?? Record.Acknowledges;
+
+    /// <inheritdoc cref="Acknowledges"/>
+    public QuorumLossPolicy OnQuorumLoss => View.Attachment?.OnQuorumLoss ?? Record.OnQuorumLoss;
+
     /// <summary>Whether the queried node has lost its attachment of the volume.</summary>
     public bool HasLostIt { get; init; }
 

@@ -169,8 +169,12 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
 
     private bool GetsErrors(VolumeRecord volume) => IsServedByTarget(volume) &&
         (_scenario.Harm == Harm.Fence || FailsOver(volume) ||
-            (_scenario.Silences && volume.OnQuorumLoss == QuorumLossPolicy.Error) ||
+            (_scenario.Silences && OnQuorumLossOf(volume) == QuorumLossPolicy.Error) ||
             (_scenario.EndsDaemon && volume.Attachment!.NbdAddress is not null));
+
+    private QuorumLossPolicy OnQuorumLossOf(VolumeRecord volume) =>
+        facts.View.Volumes.FirstOrDefault(one => one.Id == volume.Id)?.Attachment?.OnQuorumLoss ??
+        volume.OnQuorumLoss;
 
     private string EffectOn(VolumeRecord volume)
     {

@@ -373,6 +373,7 @@ internal sealed class ObservedCluster
             DeviceSizeBytes = report?.DeviceSizeBytes,
             Nbd = report?.Nbd,
             VhostUser = report?.VhostUser,
+            Acknowledges = report?.Acknowledges, OnQuorumLoss = report?.OnQuorumLoss,
             Problem = report is null
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
                     "its daemon has not started the volume yet, or has stopped it"

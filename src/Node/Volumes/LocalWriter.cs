@@ -46,6 +46,12 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     /// <summary>Why the volume was lost (cleanup may still be running); null if it was not.</summary>
     public string? Loss => attachment.Loss ?? (_volume is { HasLostWrites: true } ? LostWrites : null);
 
+    /// <summary>The setting that its last writer began with, and keeps; null before the first.</summary>
+    public Acknowledgement? Acknowledges { get; private set; }
+
+    /// <inheritdoc cref="Acknowledges"/>
+    public QuorumLossPolicy? OnQuorumLoss { get; private set; }
+
     public long TurnBeganAt { get; private set; }
 
     /// <summary>The epoch in which its last turn has ended; 0 before the first.</summary>
@@ -106,6 +112,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             ClusterVolumeOptions options = OptionsOf(
                 volume, VolumePlaces.Of(volume, _local, state, host, _seat!.Home));
             Replicas = volume.Replicas;
+            Acknowledges = options.AcknowledgesDurable ? Acknowledgement.Durable : Acknowledgement.Applied;
+            OnQuorumLoss = volume.OnQuorumLoss;
             _volume = await Loop.InvokeAsync(
                 () => ClusterVolumeTarget.Create(options, Loop, _pool!, host.Time));
         });

@@ -179,6 +179,8 @@ internal sealed partial class ServedVolume : IDisposable
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },
+            Acknowledges = _local.Acknowledges,
+            OnQuorumLoss = _local.OnQuorumLoss,
             FilledBytes = FilledBytes > 0 ? FilledBytes : null,
         };
     }

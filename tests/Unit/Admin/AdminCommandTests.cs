@@ -114,7 +114,9 @@ public sealed class AdminCommandTests
     [InlineData("volume attach --nbd 127.0.0.1:1 --ublk web", Attached,
         "attach web {'ublk':true,'nbd':'127.0.0.1:1','takesOver':false}")]
     [InlineData("volume set web --ack durable --on-quorum-loss suspend --failover auto --quorum 1",
-        Made + "; it has --ack durable --on-quorum-loss error --failover auto --degrade never",
+        Made + "; it has --ack durable --on-quorum-loss error --failover auto --degrade never\n" +
+        "note: a change of --ack or --on-quorum-loss does not apply to volume web until you stop its " +
+        "users, detach it and attach it again",
         "set web {'acknowledges':'durable','onQuorumLoss':'suspend','failover':'auto','writeQuorum':1}")]
     [InlineData("volume scrub web", "scrub of web: all is well", "scrub web")]
     [InlineData("volume add-replica web --node b --quorum 2", "scrub of web: all is well",

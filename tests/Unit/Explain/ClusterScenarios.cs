@@ -56,6 +56,13 @@ internal static class ClusterScenarios
             Policies(new() { Scrub = new(86_400, Now.AddDays(-5).ToUnixTimeMilliseconds(), null) })),
         new("limit-reached", "healthy", Policies(new() { Limits = new(500, 100 << 20, 0) })
             .Writer(writer => writer with { IsLimited = true })),
+        new("setting-pending", "healthy", Healthy
+            .Record(record => record with { Acknowledges = Acknowledgement.Durable })
+            .View(view => view with
+            {
+                Acknowledges = Acknowledgement.Durable,
+                Attachment = view.Attachment! with { Acknowledges = Acknowledgement.Applied },
+            })),
         new("local-pending", "healthy", Policies(new() { Local = LocalPolicy.Follow }).Joined("delta", 4)
             .Record(record => record with { Attachment = record.Attachment! with { Node = 4 } })
             .View(view => view with { Attachment = view.Attachment! with { Node = "delta" } })),

@@ -128,6 +128,7 @@ internal sealed class RandomFacts(int[] choices)
         {
             Node = Among("alpha", "alpha", "beta", "nobody"), Device = Among("/dev/ublkb0", null),
             Nbd = Among(null, "nbd"), Problem = Among(null, "no driver"),
+            OnQuorumLoss = Among<QuorumLossPolicy?>(null, QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         },
     };
 

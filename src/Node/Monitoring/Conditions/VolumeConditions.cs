@@ -79,7 +79,8 @@ internal static class VolumeConditions
                 : place is { Stage: not ReplicaStage.Closed });
             if (usable < needed)
             {
-                string writes = isServing && volume.OnQuorumLoss == QuorumLossPolicy.Error ? "fail" : "wait";
+                QuorumLossPolicy policy = writer.OnQuorumLoss ?? volume.OnQuorumLoss;
+                string writes = isServing && policy == QuorumLossPolicy.Error ? "fail" : "wait";
                 return new ConditionObservation(condition, true,
                     $"volume {volume.Name} has lost its quorum: it needs {needed} of its {count} replicas " +
                     $"and has {usable}, so writes {writes}; {Advice(volume)}");

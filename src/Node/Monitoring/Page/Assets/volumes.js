@@ -127,12 +127,18 @@ function place(volume, replica, isHost, isSilent) {
     ]);
 }
 
+function inForce(volume, setting) {
+  const now = volume.attachment?.[setting] ?? volume[setting];
+  return now === volume[setting] ? now : `${now}; ${volume[setting]} from the next attach`;
+}
+
 function details(volume, findings) {
   const { attachment, replicas, snapshots, lastBackup, standby } = volume;
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd], ['vhost-user', attachment?.vhostUser],
     ['Access', attachment?.requested?.isReadOnly && 'read-only'],
     ['Write quorum', `${volume.writeQuorum} of ${replicas.filter(replica => replica.decides).length}`],
+    ['Acknowledgement', inForce(volume, 'acknowledges')], ['On quorum loss', inForce(volume, 'onQuorumLoss')],
     ['Failover', volume.failover], ['Degrade', volume.degrade],
     ['Checksums', volume.hasChecksums ? 'on' : 'off'],
     ['Wanted replicas', volume.wantedReplicas && `${volume.wantedReplicas}`], ['Local replica', volume.local],
