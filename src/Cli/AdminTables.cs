@@ -4,7 +4,6 @@ using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 
@@ -250,19 +249,7 @@ internal static class AdminTables
 
         output.Row("size", $"{Sizes.Format(volume.SizeBytes)} ({volume.SizeBytes} bytes)");
         output.Row("block", $"{volume.BlockBytes} bytes{(volume.HasChecksums ? ", checksums" : "")}");
-        foreach (VolumeSetting setting in VolumeSetting.All)
-        {
-            if (setting.Row(volume.InForce()) is var (label, text))
-            {
-                output.Row(label, text);
-            }
-        }
-
-        if (PendingSettings.Describe(volume) is { } pending)
-        {
-            output.Row("pending", pending);
-        }
-
+        VolumeSetting.Show(volume, output);
         if (volume.WantedReplicas is { } wanted)
         {
             output.Row("replicas", $"the cluster keeps {wanted}");

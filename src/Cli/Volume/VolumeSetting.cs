@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Apply;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Volume;
@@ -104,6 +105,23 @@ internal abstract partial class VolumeSetting(string key)
     /// <summary>The settings that a volume of a file gives.</summary>
     public static VolumeSettings Given(FileFields fields) =>
         All.Aggregate(new VolumeSettings(), (wanted, setting) => setting.Read(fields, wanted));
+
+    /// <summary>Prints the settings that hold now, and those that wait for the next attach.</summary>
+    public static void Show(VolumeView volume, Output output)
+    {
+        foreach (VolumeSetting setting in All)
+        {
+            if (setting.Row(volume.InForce()) is var (label, text))
+            {
+                output.Row(label, text);
+            }
+        }
+
+        if (PendingSettings.Describe(volume) is { } pending)
+        {
+            output.Row("pending", pending);
+        }
+    }
 
     public abstract Option NewOption();
 
