@@ -192,6 +192,24 @@ tests:
           - {labels: '{alertname="QublkBackupOverdue", volume="old"}', value: 1}
           - {labels: '{alertname="QublkBackupFailed", volume="web"}', value: 1}
 
+  - name: missing snapshots raise one alert, and the wait for the first one none
+    interval: 1m
+    input_series:
+      - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x70}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="a"}', values: 1x70}
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="db", code="snapshots-too-few",
+          severity="warning"}
+        values: 1x70
+      - series: >-
+          qublk_volume_finding{job="qublk", instance="a", volume="new", code="snapshot-overdue",
+          severity="warning"}
+        values: _x40 1x30
+    promql_expr_test:
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="QublkSnapshotsMissing", volume="db"}', value: 1}]
+
   - name: a standby that stays behind raises one alert, and a short delay none
     interval: 1m
     input_series:

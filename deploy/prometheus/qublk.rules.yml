@@ -109,6 +109,15 @@ groups:
           description: The command prints the age, and why the last round has failed.
           command: qublk volume explain {{ $labels.volume }}
 
+      # Longer than the first snapshot of a new schedule usually takes.
+      - alert: QublkSnapshotsMissing
+        expr: job:qublk_volume_finding:max{code=~"snapshot-overdue|snapshots-too-few"}
+        for: 1h
+        annotations:
+          summary: Volume {{ $labels.volume }} lacks scheduled snapshots ({{ $labels.code }}).
+          description: The command says whether they fail, or do not fit.
+          command: qublk volume explain {{ $labels.volume }}
+
       - alert: QublkBackupOverdue
         expr: job:qublk_volume_finding:max{code="backup-overdue"}
         for: 10m
@@ -133,6 +142,7 @@ groups:
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
             code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
             code!~"metadata-no-leader|node-disk-(nearly-full|unwritable)|node-certificate-expire[sd]",
+            code!~"snapshot-overdue|snapshots-too-few",
             code!~"backup-overdue|backup-failed|trial-restore-failed|standby-behind"}
         for: 1h
         annotations:

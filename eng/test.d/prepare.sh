@@ -10,7 +10,8 @@ need_test_tools() {
     need_packages ip:iproute2 /usr/lib/python3/dist-packages/msgpack:python3-msgpack \
         /usr/lib/python3/dist-packages/nbd.py:python3-libnbd xz:xz-utils zstd:zstd bzip2:bzip2 lz4:lz4 zip:zip \
         unzip:unzip curl:curl pgrep:procps chromium:chromium node:nodejs npm:npm tmux:tmux age:age s3cmd:s3cmd \
-        /usr/lib/python3/dist-packages/swift/proxy:python3-swift /usr/include/linux:linux-libc-dev lintian:lintian
+        /usr/lib/python3/dist-packages/swift/proxy:python3-swift /usr/include/linux:linux-libc-dev lintian:lintian \
+        faketime:faketime
     if ! prereq_present promtool; then
         need_packages promtool:prometheus
         # Debian starts it on all addresses; the tests run their own.

@@ -19,6 +19,9 @@ internal readonly record struct ChunkEntry(long Number, ChunkName Name)
 internal sealed record BackupSource(
     string Volume, DateTimeOffset TakenAt, bool IsFrozen = false, string? Snapshot = null)
 {
+    /// <summary>The schedule that has made it; null if an operator or an older release has.</summary>
+    public BackupOwner? Owner { get; init; }
+
     public string Consistency => IsFrozen ? "frozen" : "crash";
 }
 
@@ -92,7 +95,10 @@ internal sealed record Manifest(
 
         var source = new BackupSource(
             Field("volume"), BackupNames.ParseTime(Field("taken")) ?? throw Bad("taken"),
-            Field("consistency") == "frozen", fields.GetValueOrDefault("snapshot"));
+            Field("consistency") == "frozen", fields.GetValueOrDefault("snapshot"))
+        {
+            Owner = BackupOwner.Parse(fields.GetValueOrDefault("schedule")),
+        };
         return ChangeMark.TryParse(Field("mark"), out ChangeMark mark)
             ? new Manifest(source, size, (int)block, mark, chunks) { Settings = settings }
             : throw Bad("mark");
@@ -119,6 +125,7 @@ internal sealed record Manifest(
         .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
         $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
         $"mark {Mark}", .. Settings.Select(setting => $"setting {setting}"),
+        .. Source.Owner is { } owner ? [$"schedule {owner}"] : Array.Empty<string>(),
     ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")),
         key, HeadBytes + (Chunks.Count * ChunkLineBytes));
 

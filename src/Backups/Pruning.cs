@@ -22,7 +22,11 @@ internal sealed record PruneReport(
 /// <param name="Delete">Backups that go in any case.</param>
 /// <param name="TakesUnfinished">Whether the chunks that no manifest names go too.</param>
 internal sealed record PruneRequest(
-    string? Volume, Retention? Keep, IReadOnlyList<string> Delete, bool TakesUnfinished);
+    string? Volume, Retention? Keep, IReadOnlyList<string> Delete, bool TakesUnfinished)
+{
+    /// <summary>The schedule to whose backups <see cref="Keep"/> is confined; null for all backups.</summary>
+    public BackupOwner? Owner { get; init; }
+}
 
 /// <summary>Deletes backups, and then the chunks that no other needs.</summary>
 internal sealed class Pruning(BackupRepository repository, Attendance attendance)
@@ -158,7 +162,10 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             (request.Volume is null || BackupNames.VolumeOf(name) == request.Volume)))
         {
             Manifest manifest = await ReadAsync(name, all, ended);
-            judged.Add(new Candidate(name, manifest.Mark.Volume, stock.ProblemOf(manifest) is null));
+            if (request.Owner is null || request.Owner.Governs(manifest.Source.Owner))
+            {
+                judged.Add(new Candidate(name, manifest.Mark.Volume, stock.ProblemOf(manifest) is null));
+            }
         }
 
         HashSet<string> kept = request.Keep.Kept(judged, attendance.Time.GetUtcNow());

@@ -74,6 +74,7 @@ internal static class AdminTables
             output.Say("NEXT LOSS is what I/O does if one more replica fails; a write waits for W replicas");
         }
 
+        ScheduleTables.Warnings(cluster.Volumes, output);
         StandbyTables.Status(cluster.Volumes, output);
         SnapshotTables.Backups(cluster.Volumes, cluster.Nodes, output);
         Jobs(cluster.Jobs, output);

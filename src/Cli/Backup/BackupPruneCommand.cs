@@ -39,6 +39,9 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     private readonly Option<bool> _dryRun =
         new("--dry-run") { Description = "Only say what would be deleted" };
 
+    // Only the daemon gives it, to name the schedule for which the command runs.
+    private readonly Option<string?> _schedule = new("--schedule") { Hidden = true };
+
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
@@ -48,7 +51,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 "and the chunks that only they need")
             {
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
-                _unfinished, _dryRun, Wait, AdminVerb.Yes,
+                _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule,
             },
             "the backups that are left have all their chunks. To finish, repeat the command. Chunks that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
@@ -97,7 +100,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         RefuseIf(keep == new Retention(), "that would keep no backup; give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],
-            session.Value(_unfinished));
+            session.Value(_unfinished)) { Owner = BackupOwner.Parse(session.Value(_schedule)) };
         bool isDryRun = session.Value(_dryRun);
         bool asks =
             !isDryRun && !session.Value(AdminVerb.Yes) && (keep is not null || request.Delete.Count > 0);

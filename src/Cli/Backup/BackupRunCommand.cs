@@ -43,6 +43,9 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private readonly Option<string?> _node =
         names.NodeOption("Node whose replica is read (default: the cluster chooses)");
 
+    // Only the daemon gives it, to name the schedule for which the command runs.
+    private readonly Option<string?> _schedule = new("--schedule") { Hidden = true };
+
     public Command Build()
     {
         _source.CompletionSources.Add(_ => names.Volumes.Concat(names.Snapshots));
@@ -51,7 +54,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 "run", "Back up a volume, which stays in use; reads what has changed since its last backup")
             {
                 _source, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite, _protect,
-                RepositoryOptions.Wait,
+                RepositoryOptions.Wait, _schedule,
             }.AsksDaemon(),
             "there is no new backup; the next run does not store again what this one has stored", RunAsync);
     }
@@ -128,7 +131,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 ReadingView view = reading.View;
                 var source = new BackupSource(
                     request.Volume, view.TakenAt, view.Consistency == SnapshotConsistency.Frozen,
-                    request.Snapshot);
+                    request.Snapshot) { Owner = BackupOwner.Parse(session.Value(_schedule)) };
                 try
                 {
                     return await new BackupRun(repository, held, attendance)

@@ -46,7 +46,11 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         }
 
         SnapshotTables.Protection(
-            volume with { SnapshotSchedule = null, Snapshots = null, Schedules = named }, output);
+            volume with
+            {
+                SnapshotSchedule = null, ScheduledSnapshots = null, Snapshots = null, Schedules = named,
+            },
+            output);
         if (ScheduleNotice.Of(volume, nodes) is { } notice)
         {
             output.Say(notice);

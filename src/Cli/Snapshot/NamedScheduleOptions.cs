@@ -121,6 +121,13 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         wanted = set.Checked(wanted);
         NamedSchedule? before = (await AllAsync(session)).FirstOrDefault(one => one.Name == name);
         NamedSchedule after = await session.Cluster.CallAsync(set, wanted, session.Ended);
+        if (!isOfBackups && !session.Output.IsJson && after.Matches is [_, ..] matched)
+        {
+            IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+            ScheduleTables.Fits(
+                all.IntersectBy(matched, volume => volume.Name, StringComparer.Ordinal), session.Output);
+        }
+
         return session.Answer(
             before is null ||
                 (WordsOf(before), before.Snapshots, before.Backups) !=

@@ -33,9 +33,17 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             : session.Cluster.CallAsync(SnapshotApi.ScheduleSnapshots.For(volume), schedule, session.Ended));
         return session.Answer(
             before?.SnapshotSchedule != after.SnapshotSchedule, after, AdminJson.Default.VolumeView,
-            (view, output) => output.Say(Describe(view) + (schedule is null
-                ? "; the snapshots that it has stay until they are deleted"
-                : "; see 'qublk snapshot list'")));
+            (view, output) =>
+            {
+                if (schedule is null)
+                {
+                    output.Say($"{Describe(view)}; the snapshots that its own schedule has made stay");
+                    return;
+                }
+
+                output.Say($"{Describe(view)}; see 'qublk snapshot list'");
+                ScheduleTables.Fits([view], output);
+            });
     }
 
     private static string Describe(VolumeView volume) => string.Join('\n', (volume.Schedules ?? [])
@@ -52,7 +60,8 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             Count("--hourly", "hours"), Count("--daily", "days"), Count("--weekly", "weeks"),
             Count("--monthly", "months"), Count("--yearly", "years"),
         ];
-        var command = new Command("set", "Set a whole schedule; it takes the first snapshot at once");
+        var command = new Command("set",
+            "Set a whole schedule; it takes the first snapshot at once. A lower count deletes the oldest");
         Array.ForEach(counts, command.Options.Add);
         return _named.Sets(
             command,
@@ -71,9 +80,13 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedules") { volume }
+        return new Command("show", "Show a volume's schedules, and what they achieve") { volume }
             .Runs(async session => session.Answer(
                 await session.Cluster.CallAsync(VolumeApi.Volume.For(session.Value(volume)), session.Ended),
-                AdminJson.Default.VolumeView, (view, output) => output.Say(Describe(view))));
+                AdminJson.Default.VolumeView, (view, output) =>
+                {
+                    output.Say(Describe(view));
+                    ScheduleTables.Rows(view, output);
+                }));
     }
 }

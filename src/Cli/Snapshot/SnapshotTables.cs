@@ -68,7 +68,7 @@ internal static class SnapshotTables
     {
         output.Row("snapshot", NameOf(one));
         output.Row("taken", $"{one.TakenAt:u}, " + (one.IsScheduled
-            ? "by the schedule, which also deletes it" : "by hand; it does not expire"));
+            ? "by a schedule; it expires only while that applies" : "by hand; it does not expire"));
         if (one.Group is { } group)
         {
             output.Row("group", string.Join(", ", group));
@@ -120,6 +120,7 @@ internal static class SnapshotTables
                 (named.LastRun is { } run ? $"; last run {Describe(run)}" : ""));
         }
 
+        ScheduleTables.Rows(volume, output);
         if (HasBackups(volume))
         {
             output.Row("last backup", volume.LastBackup is { } good ? Describe(good) : "none yet");

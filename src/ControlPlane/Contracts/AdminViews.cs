@@ -208,6 +208,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Its snapshot schedule; null for none.</summary>
     public SnapshotScheduleSettings? SnapshotSchedule { get; init; }
 
+    /// <summary>What its snapshot schedules achieve; null if none runs, or older nodes hide that.</summary>
+    public ScheduledSnapshotsView? ScheduledSnapshots { get; init; }
+
     /// <summary>Its backup schedule; null for none.</summary>
     public BackupScheduleSettings? BackupSchedule { get; init; }
 

@@ -85,6 +85,9 @@ internal sealed record ReplicaStatus
     /// <summary>The room that its snapshots take; null if it has none.</summary>
     public long? SnapshotBytes { get; init; }
 
+    /// <summary>Whether each of its snapshots is known to be a full copy.</summary>
+    public bool CopiesFully { get; init; }
+
     /// <summary>Number of 1 MiB regions that it is missing; 0 while it is closed.</summary>
     public long MissingRegions { get; init; }
 
@@ -288,6 +291,9 @@ internal sealed record NodeReport
     /// The controller's notes on volumes, if this node is the metadata leader; null from an older release.
     /// </summary>
     public IReadOnlyList<ControlNote>? Control { get; init; }
+
+    /// <summary>What scheduled snapshots may take of each disk; null from an older release.</summary>
+    public IReadOnlyDictionary<string, long>? ScheduleSpaceBytes { get; init; }
 }
 
 /// <summary>A request to join the cluster, from a node that has no certificate yet.</summary>

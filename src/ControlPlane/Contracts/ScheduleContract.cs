@@ -17,6 +17,29 @@ internal sealed record SnapshotScheduleSettings(int Hourly = 0, int Daily = 0, i
     public int? Yearly { get; init; }
 }
 
+/// <summary>What the snapshot schedules of a volume achieve together.</summary>
+/// <param name="Count">The scheduled snapshots that it has, with those of schedules that have ended.</param>
+/// <param name="Wanted">The most that its schedules keep.</param>
+/// <param name="IsOverdue">Whether it has none, or the newest is older than its schedules allow.</param>
+internal sealed record ScheduledSnapshotsView(int Count, int Wanted, bool IsOverdue)
+{
+    /// <summary>When the newest was taken; null if there is none.</summary>
+    public DateTimeOffset? NewestAt { get; init; }
+
+    /// <summary>How many fit; null unless they are known to be full copies.</summary>
+    public SnapshotFit? Fit { get; init; }
+
+    /// <summary>Says that fewer than half are kept, or can be kept; null otherwise.</summary>
+    public string? Shortfall { get; init; }
+}
+
+/// <summary>How many full copies of a volume fit, if no other volume's schedule shares the disk.</summary>
+/// <param name="Node">The node that limits how many of them are safe.</param>
+/// <param name="CopyBytes">The most that one takes: the space of the volume's image.</param>
+/// <param name="SpaceBytes">What scheduled snapshots may take there.</param>
+/// <param name="Count">How many fit.</param>
+internal sealed record SnapshotFit(string Node, long CopyBytes, long SpaceBytes, long Count);
+
 /// <summary>A schedule that has a name, for any number of volumes.</summary>
 internal sealed record NamedSchedule
 {

@@ -1,62 +1,111 @@
 using System.Globalization;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Control;
 
-/// <summary>
-/// Decides when a scheduled snapshot is due, and which ones have expired. One snapshot serves each of its
-/// periods. No clock and no I/O.
-/// </summary>
-internal static class SnapshotTimetable
+/// <summary>A snapshot that a schedule has taken.</summary>
+/// <param name="At">By the scheduler's clock; by another node's it may lie in the period before.</param>
+/// <param name="Rules">See <see cref="SnapshotRecord.Rules"/>; empty if they are unknown.</param>
+internal sealed record ScheduledSnapshot(string Name, DateTimeOffset At, IReadOnlyList<RetentionRule> Rules)
 {
-    private const string NameFormat = "'auto-'yyyyMMdd-HHmmss";
+    public const string Prefix = "auto";
 
-    // What lies further ahead was named by a wrong clock, or this clock is wrong.
+    /// <summary>Leaves out manual snapshots, and the points of a former standby.</summary>
+    public static IEnumerable<ScheduledSnapshot> Among(IEnumerable<SnapshotRecord> snapshots)
+    {
+        foreach (SnapshotRecord one in snapshots)
+        {
+            if (one.IsScheduled && one.Name.Split('-') is [Prefix, var day, var time, ..] &&
+                DateTimeOffset.TryParseExact(
+                    day + time, "yyyyMMddHHmmss", CultureInfo.InvariantCulture,
+                    DateTimeStyles.AssumeUniversal, out DateTimeOffset at))
+            {
+                yield return new(one.Name, at, one.Rules ?? []);
+            }
+        }
+    }
+}
+
+/// <summary>
+/// Decides when a scheduled snapshot of a volume is due, and which ones have expired. One snapshot serves all
+/// rules that apply when it is taken, and only these can release it. No clock and no I/O.
+/// </summary>
+/// <param name="rules">The rules that apply now.</param>
+internal sealed class SnapshotTimetable(
+    IReadOnlyList<RetentionRule> rules, IEnumerable<ScheduledSnapshot> known, DateTimeOffset now)
+{
+    // What lies further ahead was named by a wrong clock, and would push the real ones out.
     private static readonly TimeSpan s_skew = TimeSpan.FromHours(1);
 
-    /// <summary>The name of a snapshot that the schedule takes now.</summary>
-    public static string NameAt(DateTimeOffset now) =>
-        now.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture);
+    private readonly ScheduledSnapshot[] _all =
+    [
+        .. known.Where(one => one.At - now <= s_skew).OrderBy(one => one.At)
+            .ThenBy(one => one.Name, StringComparer.Ordinal),
+    ];
 
-    /// <summary>Numbers the schedule's shortest periods; each of them gets one snapshot.</summary>
-    public static long PeriodOf(SnapshotScheduleRecord schedule, DateTimeOffset time) =>
-        RulesOf(schedule).First().Period.StartOf(time).UtcTicks;
+    /// <summary>Oldest first.</summary>
+    public IReadOnlyList<ScheduledSnapshot> All => _all;
 
-    /// <summary>Whether the current period lacks its snapshot. Earlier periods are not made up.</summary>
-    /// <param name="known">The volume's snapshots, as far as their nodes have answered.</param>
-    public static bool IsDue(
-        SnapshotScheduleRecord schedule, IEnumerable<SnapshotView> known, DateTimeOffset now) =>
-        !Counted(known, now).Any(one => PeriodOf(schedule, TimeOf(one)) == PeriodOf(schedule, now));
+    /// <summary>Whether a rule lacks the snapshot of this period. Earlier periods are not made up.</summary>
+    public bool IsDue => !rules.All(IsServed);
+
+    /// <summary>Whether there is no snapshot, or the newest is older than the rules allow.</summary>
+    public bool IsOverdue => _all is not [.., var newest] ||
+        (now - newest.At).TotalMilliseconds > ScheduleRules.OverdueMs(rules.Min(rule => rule.Period));
+
+    /// <summary>The most snapshots that the rules keep together.</summary>
+    public int Wanted => rules.GroupBy(rule => rule.Period).Sum(same => same.Max(rule => rule.Count));
+
+    /// <summary>The snapshot to take now.</summary>
+    public ScheduledSnapshot Next() => new(
+        SnapshotRecord.FreeName(
+            ScheduledSnapshot.Prefix, now.ToUniversalTime(), name => _all.Any(one => one.Name == name)),
+        now,
+        [.. rules.Select(rule => rule with
+        {
+            Count = Math.Min(rule.Count, ExpectedBy(rule) + (IsServed(rule) ? 0 : 1)),
+        })]);
+
+    /// <summary>How many snapshots a rule would hold if none had been dropped or deleted early.</summary>
+    public int ExpectedBy(RetentionRule rule) =>
+        Math.Min(rule.Count, TakenFor(rule).LastOrDefault()?.Rules.First(rule.Is).Count ?? 0);
 
     /// <summary>
-    /// The scheduled snapshots to delete, oldest first. Each rule keeps the first snapshot of the newest
-    /// periods that have one. Periods are counted, not aged, so a pause or a leap of the clock deletes
-    /// nothing. And what is deleted for a part of the list would be deleted for the whole list too, so a
-    /// silent node cannot cause a wrong deletion.
+    /// The first snapshot of the newest periods that have one. Periods are counted, not aged, so a pause or a
+    /// leap of the clock deletes nothing.
     /// </summary>
-    public static IReadOnlyList<SnapshotView> Expired(
-        SnapshotScheduleRecord schedule, IEnumerable<SnapshotView> known, DateTimeOffset now)
-    {
-        SnapshotView[] all =
-            [.. Counted(known, now).OrderBy(TimeOf).ThenBy(one => one.Name, StringComparer.Ordinal)];
+    public IEnumerable<ScheduledSnapshot> HeldBy(RetentionRule rule) =>
+        Firsts(rule, TakenFor(rule)).TakeLast(rule.Count);
 
-        // By name, because a deletion goes by name.
-        var kept = RulesOf(schedule)
-            .SelectMany(rule => all.DistinctBy(one => rule.Period.StartOf(TimeOf(one))).TakeLast(rule.Count))
+    /// <summary>The snapshots to delete, oldest first.</summary>
+    public IReadOnlyList<ScheduledSnapshot> Expired()
+    {
+        IEnumerable<RetentionRule> ended = _all.SelectMany(one => one.Rules)
+            .DistinctBy(rule => (rule.Schedule, rule.Period)).Where(rule => !rules.Any(rule.Is));
+        ScheduledSnapshot[] unowned = [.. _all.Where(one => one.Rules is [])];
+
+        // A rule that has ended releases nothing. By name, because a deletion goes by name.
+        var kept = rules.SelectMany(HeldBy)
+            .Concat(ended.SelectMany(rule => Firsts(rule, TakenFor(rule)).Concat(Firsts(rule, unowned))))
+            .Concat(unowned.Except(DisplacedNow()))
             .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
-        return [.. all.Where(one => !kept.Contains(one.Name))];
+        return [.. _all.Where(one => !kept.Contains(one.Name))];
     }
 
-    // A snapshot from the future would push the real ones out.
-    private static IEnumerable<SnapshotView> Counted(IEnumerable<SnapshotView> known, DateTimeOffset now) =>
-        known.Where(one => one.IsScheduled && TimeOf(one) - now <= s_skew);
+    private static IEnumerable<ScheduledSnapshot> Firsts(
+        RetentionRule rule, IEnumerable<ScheduledSnapshot> snapshots) =>
+        snapshots.DistinctBy(one => rule.Period.StartOf(one.At));
 
-    // The name has the scheduler's time. By another node's clock it may lie in the period before.
-    private static DateTimeOffset TimeOf(SnapshotView snapshot) => DateTimeOffset.TryParseExact(
-        snapshot.Name, NameFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
-        out DateTimeOffset named) ? named : snapshot.TakenAt;
+    // A snapshot that names no rule may be left from any schedule. So it goes only in the very period in
+    // which it would go if the present rules had taken it; anything older stays.
+    private IEnumerable<ScheduledSnapshot> DisplacedNow() => rules
+        .SelectMany(rule => Firsts(rule, _all)
+            .Where(one => rule.Period.StartOf(one.At, later: rule.Count) == rule.Period.StartOf(now)))
+        .Except(rules.SelectMany(rule => Firsts(rule, _all).TakeLast(rule.Count)));
 
-    private static IEnumerable<(int Count, Period Period)> RulesOf(SnapshotScheduleRecord schedule) =>
-        schedule.Counts().Zip(Enum.GetValues<Period>()).Where(rule => rule.First > 0);
+    private bool IsServed(RetentionRule rule) =>
+        TakenFor(rule).Any(one => rule.Period.StartOf(one.At) == rule.Period.StartOf(now));
+
+    private IEnumerable<ScheduledSnapshot> TakenFor(RetentionRule rule) =>
+        _all.Where(one => one.Rules.Any(rule.Is));
 }

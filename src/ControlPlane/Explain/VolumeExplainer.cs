@@ -25,6 +25,7 @@ internal static class VolumeExplainer
         .. PolicyCauses.All,
         .. StandbyCauses.All,
         .. SnapshotCauses.All,
+        .. ScheduleCauses.All,
         .. BackupCauses.All,
     ];
 

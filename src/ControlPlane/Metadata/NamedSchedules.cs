@@ -32,39 +32,23 @@ internal sealed record MoveBackups(string? Owner, BackupScheduleRecord Former, u
 /// <summary>What a volume's own schedules and the named ones ask of it together.</summary>
 internal static class NamedSchedules
 {
-    /// <summary>
-    /// The volume with the snapshot schedule that serves all of its schedules: one snapshot serves them all,
-    /// and stays as long as any keeps it.
-    /// </summary>
-    public static VolumeRecord WithAllSnapshots(this VolumeRecord volume, ClusterState state) =>
-        state.Schedules.Where(one => one.Snapshots is not null && one.AppliesTo(volume)).Aggregate(
-            volume,
-            (merged, one) => merged with { SnapshotSchedule = one.Snapshots!.With(merged.SnapshotSchedule) });
+    /// <summary>The rules of all its snapshot schedules.</summary>
+    public static IReadOnlyList<RetentionRule> RetentionRules(this VolumeRecord volume, ClusterState state) =>
+    [
+        .. volume.SnapshotSchedule?.Rules() ?? [],
+        .. state.Schedules.Where(one => one.Snapshots is not null && one.AppliesTo(volume))
+            .SelectMany(one => one.Snapshots!.Rules(one.Name)),
+    ];
 
-    /// <summary>
-    /// The volume once for each of its backup schedules, with that schedule and its history. Those that share
-    /// a repository prune only what none of them keeps.
-    /// </summary>
-    public static IReadOnlyList<VolumeRecord> ByBackupSchedule(this VolumeRecord volume, ClusterState state)
-    {
-        VolumeRecord[] each =
-        [
-            .. volume.BackupSchedule is null ? [] : (VolumeRecord[])[volume],
-            .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume))
-                .Select(one => volume with
+    /// <summary>The volume once for each backup schedule, with that schedule and its history.</summary>
+    public static IReadOnlyList<VolumeRecord> ByBackupSchedule(
+        this VolumeRecord volume, ClusterState state) =>
+    [
+        .. volume.BackupSchedule is null ? [] : (VolumeRecord[])[volume],
+        .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume))
+            .Select(one => volume with
             {
                 BackupSchedule = one.Backups, Backups = volume.NamedBackups?.GetValueOrDefault(one.Name),
             }),
-        ];
-        return each.Length < 2 ? each : [.. each.Select(one => one with
-        {
-            BackupSchedule = one.BackupSchedule! with
-            {
-                Keep = each.Select(other => other.BackupSchedule!)
-                    .Where(other => other.Repository == one.BackupSchedule.Repository)
-                    .Select(other => other.Keep)
-                    .Aggregate((some, more) => more is null ? null : some?.With(more)),
-            },
-        })];
-    }
+    ];
 }

@@ -17,12 +17,18 @@ internal sealed record SnapshotScheduleRecord(int Hourly, int Daily, int Weekly)
     /// <summary>The count of each <see cref="Period"/>, in its order.</summary>
     public int[] Counts() => [Hourly, Daily, Weekly, Monthly, Yearly];
 
-    /// <summary>What keeps all that either of two schedules keeps.</summary>
-    public SnapshotScheduleRecord With(SnapshotScheduleRecord? other) => other is null ? this
-        : new(Math.Max(Hourly, other.Hourly), Math.Max(Daily, other.Daily), Math.Max(Weekly, other.Weekly))
-        {
-            Monthly = Math.Max(Monthly, other.Monthly), Yearly = Math.Max(Yearly, other.Yearly),
-        };
+    /// <param name="name">The schedule's name; empty for a volume's own.</param>
+    public IEnumerable<RetentionRule> Rules(string name = "") => Counts()
+        .Select((count, period) => new RetentionRule(name, (Period)period, count))
+        .Where(rule => rule.Count > 0);
+}
+
+/// <summary>One count of a snapshot schedule: it keeps the first snapshot of that many periods.</summary>
+/// <param name="Schedule">The schedule's name; empty for a volume's own.</param>
+internal sealed record RetentionRule(string Schedule, Period Period, int Count)
+{
+    /// <summary>Whether two are the same rule, whatever their counts are.</summary>
+    public bool Is(RetentionRule other) => Schedule == other.Schedule && Period == other.Period;
 }
 
 /// <summary>The backups that are kept: the newest, and one for so many periods of each length.</summary>
@@ -34,13 +40,10 @@ internal sealed record BackupRetention(int Last, int Daily, int Weekly, int Mont
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Yearly { get; init; }
 
-    /// <summary>What keeps all that either of two keeps.</summary>
-    public BackupRetention With(BackupRetention other) => new(
-        Math.Max(Last, other.Last), Math.Max(Daily, other.Daily), Math.Max(Weekly, other.Weekly),
-        Math.Max(Monthly, other.Monthly))
-    {
-        Hourly = Math.Max(Hourly, other.Hourly), Yearly = Math.Max(Yearly, other.Yearly),
-    };
+    /// <summary>The names of the counts that are above 0. Manifests store them.</summary>
+    public IEnumerable<string> Kinds() => ((int[])[Last, Hourly, Daily, Weekly, Monthly, Yearly])
+        .Zip(["last", "hourly", "daily", "weekly", "monthly", "yearly"])
+        .Where(kind => kind.First > 0).Select(kind => kind.Second);
 }
 
 /// <summary>The monthly trial restore of a schedule. Paths are on the node that runs it.</summary>

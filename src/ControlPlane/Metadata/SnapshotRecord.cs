@@ -46,6 +46,12 @@ internal sealed record SnapshotRecord
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsScheduled { get; init; }
 
+    /// <summary>
+    /// The rules for which it was taken, each with the number of snapshots that it should hold by then; null
+    /// if they are unknown. Older programs forget them, so no command's effect may depend on them.
+    /// </summary>
+    public IReadOnlyList<RetentionRule>? Rules { get; init; }
+
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 

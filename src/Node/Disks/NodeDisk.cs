@@ -35,6 +35,7 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
     private volatile DiskSurvey _last = DiskSurvey.Empty;
     private volatile Reading? _read;
     private volatile Pending? _check, _change, _lateSurvey;
+    private volatile string? _filesystem;
 
     public string Name => name;
 
@@ -45,6 +46,9 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
 
     /// <summary>Lets other work on it yield likewise.</summary>
     public BackgroundPace Background => new(Contention, time);
+
+    /// <summary>Whether its kind of filesystem never shares blocks; false before the first survey.</summary>
+    public bool LacksReflinks => _filesystem is "ext2" or "ext3" or "ext4" or "f2fs" or "tmpfs";
 
     public bool IsHung => Outlasts(_check, s_hangLimit) || Outlasts(_lateSurvey, s_hangLimit);
 
@@ -132,7 +136,9 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
         Check(isDoubted: false);
         try
         {
-            return isBrief ? RecentSurvey() : Read();
+            DiskSurvey survey = isBrief ? RecentSurvey() : Read();
+            _filesystem ??= new DriveInfo(folder).DriveFormat;
+            return survey;
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {

@@ -225,7 +225,8 @@ internal sealed class ObservedCluster
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
                 DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
                 SharerOf(volume, SharingRules.DestinationOf(volume))),
-        }.WithSchedules(volume, State).WithSnapshots(volume, this).WithPolicies(volume, _known.Now);
+        }.WithSchedules(volume, State).WithSnapshots(volume, this, _known.Now)
+            .WithPolicies(volume, _known.Now);
     }
 
     /// <summary>The cluster as it would be seen after the loss of a node.</summary>

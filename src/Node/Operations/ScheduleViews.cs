@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Scheduling;
 
 namespace Ublk.Node.Operations;
 
@@ -29,9 +30,14 @@ internal static class ScheduleViews
     /// Adds to a view what is known of its snapshots, and of the contents that it is getting.
     /// </summary>
     public static VolumeView WithSnapshots(
-        this VolumeView view, VolumeRecord volume, ObservedCluster observed)
+        this VolumeView view, VolumeRecord volume, ObservedCluster observed, DateTimeOffset now)
     {
         ClusterState state = observed.State;
+        if (ScheduleResults.Of(volume, observed, now) is { } scheduled)
+        {
+            view = view with { ScheduledSnapshots = scheduled };
+        }
+
         SnapshotRecord[] all = [.. volume.Snapshots];
         int lost = all.Count(one => !one.CopiesIn(state).Any());
         return all.Length == 0 && volume.Unavailability is null ? view : view with

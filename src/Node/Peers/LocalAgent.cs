@@ -80,6 +80,8 @@ internal sealed class LocalAgent : INodeAgent
             Attachments = await _volumes.ReportAsync(),
             Lost = _volumes.Lost,
             Control = _control.Notes,
+            ScheduleSpaceBytes =
+                disks.ToDictionary(disk => disk.Name, Snapshots.ScheduleSpaceOf, StringComparer.Ordinal),
         };
     }
 

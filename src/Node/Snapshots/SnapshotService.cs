@@ -1,6 +1,7 @@
 using System.Globalization;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
@@ -42,9 +43,22 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         CreateAsync(request, isScheduled: false, cancellationToken);
 
     /// <summary>Takes a snapshot that expires, and that gives way when its node's room is used up.</summary>
-    public Task<IReadOnlyList<SnapshotView>> CreateScheduledAsync(
-        SnapshotRequest request, CancellationToken cancellationToken) =>
-        CreateAsync(request, isScheduled: true, cancellationToken);
+    public Task CreateScheduledAsync(
+        string volume, ScheduledSnapshot snapshot, CancellationToken cancellationToken) => CreateAsync(
+        new SnapshotRequest { Volumes = [volume], Name = snapshot.Name, Local = true }, isScheduled: true,
+        cancellationToken, rules: snapshot.Rules);
+
+    public async Task<IReadOnlyList<ScheduledSnapshot>> ScheduledAsync(
+        string volume, CancellationToken cancellationToken)
+    {
+        SnapshotInventory inventory = await SnapshotInventory.OfAsync(cluster, volume, cancellationToken);
+        ClusterState state = inventory.Cluster.State;
+
+        // Below that level nothing is recorded, and a volume has only its own schedule.
+        return [.. ScheduledSnapshot.Among(inventory.All.Select(one =>
+            state.Level >= ClusterRules.SnapshotsLevel ? one.Record
+                : one.Record with { Rules = one.Volume.RetentionRules(state) }))];
+    }
 
     /// <summary>Takes a snapshot of volumes that must stay unused from its cut on.</summary>
     public Task<IReadOnlyList<SnapshotView>> CreateUnusedAsync(
@@ -184,7 +198,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
-        bool mustBeUnused = false, bool isOfStandby = false)
+        bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null)
     {
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
@@ -208,7 +222,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         NewSnapshot[] made = [.. kept.Select(copies => new NewSnapshot(
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
-                copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)])))];
+                copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with { Rules = rules }))];
         if (planner.IsReplicated && await TryRecordAsync(made, cut))
         {
             await Task.WhenAll(

@@ -15,4 +15,7 @@ internal interface ILocalSnapshots
 
     /// <summary>The room that the snapshots of each replica take.</summary>
     IReadOnlyDictionary<ReplicaName, long> OwnBytes();
+
+    /// <summary>What scheduled snapshots may take of a disk together. It does not touch the disk.</summary>
+    long ScheduleSpaceOf(DiskView disk);
 }

@@ -31,6 +31,7 @@ internal sealed partial class NodeReplicas
             Problem = isOpen ? null : other ?? served.Problem ?? "it is being opened",
             Fault = other is null ? served.Fault : ReplicaFault.WrongReplica,
             Damage = served.Damage,
+            CopiesFully = isOpen && !served.MayShareBlocks,
             MissingRegions = served.MissingRegions,
             IsVoided = served.IsVoided,
             Configuration = served.Configuration,
@@ -116,7 +117,12 @@ internal sealed partial class NodeReplicas
                     ? ReplicaFault.FileMissing : ReplicaFault.DiskFailed,
             }
         : survey.AllocatedBytes.TryGetValue(status.Image, out long bytes)
-            ? status with { AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image] } : status;
+            ? status with
+            {
+                AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image],
+                CopiesFully = status.CopiesFully || disk.LacksReflinks,
+            }
+            : status;
 
     private DiskView ViewOf(NodeDisk disk, DiskSurvey survey, ClusterState state)
     {

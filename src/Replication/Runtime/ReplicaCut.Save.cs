@@ -15,6 +15,9 @@ public sealed partial class ReplicaCut
     /// </summary>
     public SavedImage? Predecessor { get; set; }
 
+    /// <summary>The space that a full copy may take. A larger one fails before its first write.</summary>
+    public long SpaceBytes { get; set; } = long.MaxValue;
+
     /// <summary>
     /// Saves the cut, for <see cref="SavedImage"/>. The files are synced, or deleted on failure.
     /// </summary>
@@ -45,6 +48,10 @@ public sealed partial class ReplicaCut
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
                 await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
+            else if (data.Sum(range => range.LengthBytes) > SpaceBytes)
+            {
+                await RequireSpaceAsync(data, pace, cancellationToken).ConfigureAwait(false);
+            }
 
             // Versions tell only regions. Until the sync, a block that was put back still seems shared.
             if (isCloned && hasSums)
@@ -59,6 +66,23 @@ public sealed partial class ReplicaCut
                 isCloned ? writer.Sum : (ImageReading.Use)writer.Put + writer.Sum, pace, cancellationToken)
                 .ConfigureAwait(false);
             return isCloned ? SaveMethod.Reflink : SaveMethod.Copy;
+        }
+    }
+
+    // A copy leaves out the blocks that were written with zeros, so only reading tells whether it fits.
+    private Task RequireSpaceAsync(
+        IReadOnlyList<ByteRange> data, BackgroundPace pace, CancellationToken cancellationToken)
+    {
+        long neededBytes = 0;
+        return this.ReadEachAsync(data, Count, pace, cancellationToken);
+
+        void Count(long offsetBytes, ReadOnlySpan<byte> bytes)
+        {
+            neededBytes += DataRanges.Differences(bytes, []).Sum(run => run.IsZeros ? 0 : run.Length);
+            if (neededBytes > SpaceBytes)
+            {
+                throw new CopyTooLargeException(data.Sum(range => range.LengthBytes));
+            }
         }
     }
 

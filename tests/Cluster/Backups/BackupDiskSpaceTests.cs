@@ -1,6 +1,7 @@
 using Ublk.Backups;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
@@ -25,7 +26,7 @@ public sealed class BackupDiskSpaceTests
             OneNodeRepository repository = await OneNodeRepository.MakeAsync(node, "xfs/repository");
             foreach (int seed in Enumerable.Range(1, 4))
             {
-                await repository.FillAndRunAsync(seed);
+                await repository.FillAndScheduleAsync(seed, "--keep-last 4");
             }
 
             string script = await File.ReadAllTextAsync($"{repository.Root}/restore.sh");
@@ -40,7 +41,9 @@ public sealed class BackupDiskSpaceTests
             byte[] bytes = await node.FillAsync("db", 8, seed: 5);
             await FillAsync(disk, mount);
             await node.DoAsync("backup", "schedule", "set", repository.Root, "db", "--keep-last", "1");
-            await node.UntilLoggedAsync("the scheduled backup of volume db");
+            await Wait.UntilAsync(
+                () => Task.FromResult(node.ReadLog().Split("the scheduled backup of volume db").Length > 5),
+                () => "the schedule does not run a fifth time");
             Assert.DoesNotContain("backup-failed", node.ReadLog());
             _ = Assert.Single(Directory.GetFiles($"{repository.Root}/backups/db"));
             await repository.HoldsAsync("db", bytes);

@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
@@ -34,6 +35,21 @@ internal sealed record OneNodeRepository(TestNode Node, string Root)
     {
         byte[] bytes = await Node.FillAsync("db", 8, seed);
         return (await RunAsync(), bytes);
+    }
+
+    /// <summary>Writes all of db anew, and sets a schedule until it has run once.</summary>
+    /// <param name="name">Null for the volume's own.</param>
+    public async Task<(string Name, byte[] Bytes)> FillAndScheduleAsync(
+        int seed, string keep, string? name = null)
+    {
+        int Runs() => Node.ReadLog().Split("volume db: backup-done").Length;
+        (byte[] bytes, int before) = (await Node.FillAsync("db", 8, seed), Runs());
+        string named = name is null ? "" : $" --name {name}";
+        (await Node.TypeAsync($"backup schedule set {Root} db --every year {keep}{named}")).Done();
+        await Wait.UntilAsync(() => Task.FromResult(Runs() > before), () => "the schedule does not run");
+        (await Node.TypeAsync($"backup schedule clear{(name is null ? " db" : named)}")).Done();
+        using AdminClient client = Node.Client();
+        return ((await client.CallAsync(VolumeApi.Volume.For("db"), default)).LastBackup!.Backup!, bytes);
     }
 
     public async Task HoldsAsync(string backup, byte[] expected)

@@ -57,6 +57,7 @@ public sealed class AlertTests
             await TimePassesAsync();
             await BackupsFailAsync();
             await AStandbyLagsAsync();
+            await SnapshotsDoNotFitAsync();
             await DataRotsAsync();
             await CauseAsync(() => Task.Run(cluster.Disks[3].Fill), ("QublkDiskNearlyFull", "node='delta'"));
             cluster.Disks[3].MakeRoom();
@@ -153,6 +154,15 @@ public sealed class AlertTests
             ("QublkStandbyBehind", "volume='copy'"));
         await Alpha.DoAsync("standby", "delete", "copy", "--yes");
         await _prometheus.UntilNoneAsync("ALERTS{volume='copy'}");
+    }
+
+    // The volume is full of data by now, and its disks have no reflinks.
+    private async Task SnapshotsDoNotFitAsync()
+    {
+        await CauseAsync(
+            () => Alpha.DoAsync("snapshot", "schedule", "set", "web", "--daily", "30"),
+            ("QublkSnapshotsMissing", "volume='web', code='snapshots-too-few'"));
+        await Alpha.DoAsync("snapshot", "schedule", "clear", "web");
     }
 
     private async Task DataRotsAsync()

@@ -86,7 +86,7 @@ public sealed class MetricsTests : IDisposable
 
     private async Task ABackupAndASnapshotAreCountedAsync(TestCluster cluster)
     {
-        await cluster.Alpha.DoAsync("snapshot", "create", "db");
+        await cluster.Alpha.DoAsync("snapshot", "schedule", "set", "db", "--yearly", "1");
         using var client = new AdminClient(Path.Combine(cluster.Alpha.Run, "admin.sock"));
         await client.CallAsync(
             SnapshotApi.RecordBackup.For("db"),
@@ -94,6 +94,7 @@ public sealed class MetricsTests : IDisposable
         await Wait.UntilAsync(
             async () => (await Task.WhenAll(cluster.Nodes.Select(node => ScrapeAsync(node)))).Any(text =>
                 Parse(text).GetValueOrDefault(BackedUp) == 1000 &&
+                Parse(text).GetValueOrDefault("qublk_scheduled_snapshot_timestamp_seconds{volume=db}") > 0 &&
                 Parse(text).GetValueOrDefault("qublk_volume_snapshots{volume=db}") == 1),
             () => "no node has the time of the backup, and the snapshot");
     }

@@ -77,7 +77,7 @@ public sealed class SnapshotDiskSpaceTests
             _ = await node.FillAsync("db", 16, seed: 1);
             Assert.Equal(SnapshotMethod.Copy, (await node.TakeAsync(s_one))[0].Method);
             await node.TakeAsync(s_one with { Name = "two" })
-                .IsRefusedAsync(ExitCode.Failure, "no room for snapshot db@two", "--snapshot-room");
+                .IsRefusedAsync(ExitCode.Failure, "no space for snapshot db@two", "--snapshot-room");
             Assert.Equal(1, node.SnapshotCount());
 
             await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "db", Local = true });

@@ -74,6 +74,14 @@ internal static class ClusterScenarios
             Healthy.View(view => view with { Snapshots = new(5, AtRisk: 2, Lost: 1, default, 0) })),
         new("snapshots-damaged", "healthy", Healthy.View(
             view => view with { Snapshots = new(5, AtRisk: 1, Lost: 0, default, 0) { Damaged = 1 } })),
+        new("schedule-overdue", "healthy",
+            Scheduled(new(3, 24, IsOverdue: true) { NewestAt = DateTimeOffset.UnixEpoch })),
+        new("schedule-without-space", "healthy",
+            Scheduled(new(0, 24, IsOverdue: true) { Fit = new("beta", Gibibyte, Gibibyte / 2, 0) })),
+        new("schedule-too-few", "healthy", Scheduled(new(3, 35, IsOverdue: false)
+        {
+            Fit = new("beta", Gibibyte, 3 * Gibibyte, 3), Shortfall = "fewer than half of the 35 fit",
+        })),
         new("draining", "healthy",
             Healthy.Node("gamma", node => node with { Standing = NodeStanding.Draining })),
         new("one-domain", "healthy", Rack("beta").Joined("delta", 4)),
@@ -111,6 +119,9 @@ internal static class ClusterScenarios
 
     private static NodeView Rack(NodeView node) =>
         node with { Domain = "rack-7" };
+
+    private static FactsBuilder Scheduled(ScheduledSnapshotsView scheduled) =>
+        Healthy.View(view => view with { ScheduledSnapshots = scheduled });
 
     private static FactsBuilder Restoring(string? problem) => Healthy.Detached().Record(record => record with
     {

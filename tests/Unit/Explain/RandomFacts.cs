@@ -51,6 +51,11 @@ internal sealed class RandomFacts(int[] choices)
                     new("beta", IsWriter: false, Problem: Among(null, "no\nanswer"))),
                 Snapshots = Since() is { } newest
                     ? new(5, Pick(3), Pick(3), newest, 0) { Damaged = Pick(2) } : null,
+                ScheduledSnapshots = Pick(4) > 0 ? null : new(3, 24, IsOverdue: Among(false, true))
+                {
+                    NewestAt = Since(), Shortfall = Among(null, "few fit"),
+                    Fit = Pick(2) == 0 ? null : new("beta", 1, 2, Pick(3)),
+                },
             },
             Record = facts.Record with
             {

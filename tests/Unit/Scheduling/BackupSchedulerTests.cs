@@ -74,10 +74,12 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         await PassAsync(s_minute, s_minute);
         Assert.All(_lines, one => Assert.Empty(QublkCommand.Instance.Check(one.Line)));
         const string Common = "s3://bucket/a b v --credentials-file /c";
+        string owner = $" --schedule {Volume.Id}/ last daily weekly";
         Assert.Equal(
             [
-                $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze",
-                $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes",
+                $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze" + owner,
+                $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes" +
+                    owner,
                 $"backup verify {Common} --restore --scratch /s --key-file /k --check /p",
             ],
             _lines.Select(one => string.Join(' ', one.Line)), StringComparer.Ordinal);

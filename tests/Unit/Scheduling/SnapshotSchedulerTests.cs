@@ -1,6 +1,5 @@
 using CsCheck;
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Scheduling;
@@ -18,7 +17,7 @@ public sealed class SnapshotSchedulerTests
     private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
 
     private readonly SetClock _clock = new(s_start);
-    private readonly List<SnapshotView> _shelf = [];
+    private readonly List<SnapshotRecord> _shelf = [];
     private readonly List<DateTimeOffset> _attempts = [];
     private readonly List<string> _events = [];
     private readonly HashSet<string> _silent = new(StringComparer.Ordinal);
@@ -29,10 +28,14 @@ public sealed class SnapshotSchedulerTests
     };
 
     private SnapshotScheduler _scheduler;
+    private RetentionRule[] _named = [];
     private string _taker = "b";
     private bool _isBroken;
+    private Task _saving = Task.CompletedTask;
 
     public SnapshotSchedulerTests() => _scheduler = NewLeader();
+
+    private RetentionRule[] Rules => [.. _volume.SnapshotSchedule?.Rules() ?? [], .. _named];
 
     private string[] Names => [.. _shelf.Select(one => one.Name).Order(StringComparer.Ordinal)];
 
@@ -115,7 +118,7 @@ public sealed class SnapshotSchedulerTests
         await PassAsync(s_hour * 2, s_hour);
         (_taker, _) = ("c", _silent.Add("b"));
         await PassAsync(s_hour * 5, s_hour);
-        Assert.Equal("bbbccc", string.Concat(_shelf.Select(one => one.Node)));
+        Assert.Equal("bbbccc", string.Concat(_shelf.Select(NodeOf)));
         _silent.Clear();
         await PassAsync(s_hour, s_hour);
         Assert.Equal(["auto-20260101-163000", "auto-20260101-173000", "auto-20260101-183000"], Names);
@@ -152,24 +155,24 @@ public sealed class SnapshotSchedulerTests
     [Fact]
     public async Task SlowVolumesTakeTurns()
     {
-        List<(string Volume, TaskCompletionSource<IReadOnlyList<SnapshotView>> End)> takes = [];
+        List<(string Volume, TaskCompletionSource End)> takes = [];
         var scheduler = new SnapshotScheduler(
             new SnapshotSchedulerContext(
-                (_, _) => Task.FromResult(new SnapshotsView([], [])),
-                (request, _) =>
+                (_, _) => Task.FromResult<IReadOnlyList<ScheduledSnapshot>>([]),
+                (volume, _, _) =>
                 {
-                    takes.Add((request.Volumes[0], new()));
+                    takes.Add((volume, new()));
                     return takes[^1].End.Task;
                 },
                 (_, _, _) => Task.CompletedTask, _ => { }),
             _clock);
-        VolumeRecord[] volumes = [.. "xyz".Select(name => _volume with { Name = $"{name}", Id = $"{name}" })];
+        ScheduledVolume[] volumes = [.. "xyz".Select(one => new ScheduledVolume($"{one}", $"{one}", Rules))];
         for (int ended = 0; ended < 4; ended++)
         {
             await scheduler.LookAsync(volumes, CancellationToken.None);
             Assert.Equal(ended + 2, takes.Count);
             _clock.Now += s_hour;
-            takes[ended].End.SetResult([]);
+            takes[ended].End.SetResult();
             _ = await Task.WhenAny(scheduler.Running);
         }
 
@@ -183,51 +186,127 @@ public sealed class SnapshotSchedulerTests
         .Sample(
         (counts, all) =>
         {
-            var schedule = new SnapshotScheduleRecord(counts[0], counts[1], counts[2]);
+            RetentionRule[] rules = [.. new SnapshotScheduleRecord(counts[0], counts[1], counts[2]).Rules()];
             HashSet<string> Expired(IEnumerable<(int Minute, bool IsSeen, bool IsScheduled)> part) => new(
-                SnapshotTimetable.Expired(
-                    schedule,
-                    part.Select(one => Snapshot(
-                        SnapshotTimetable.NameAt(s_start.AddMinutes(one.Minute)) +
-                            (one.IsScheduled ? "" : "m"),
-                        "b", s_start) with { IsScheduled = one.IsScheduled }),
-                    s_start).Select(one => one.Name),
+                new SnapshotTimetable(
+                    rules,
+                    ScheduledSnapshot.Among(part.Select(one => Snapshot(
+                        $"auto-{s_start.AddMinutes(one.Minute):yyyyMMdd-HHmmss}" +
+                            (one.IsScheduled ? "" : "-m"),
+                        "b", s_start) with { IsScheduled = one.IsScheduled, Rules = rules })),
+                    s_start).Expired().Select(one => one.Name),
                 StringComparer.Ordinal);
             Assert.Subset(Expired(all), Expired(all.Where(one => one.Item2)));
             Assert.DoesNotContain(Expired(all), name => name.EndsWith('m'));
         },
         iter: 2000);
 
-    private static SnapshotView Snapshot(string name, string node, DateTimeOffset at) => new()
+    [Theory]
+    [InlineData("gold", false)]
+    [InlineData("gold", true)]
+    [InlineData("", false)]
+    public async Task ARuleThatHasEndedReleasesNothing(string schedule, bool areOfOlderRelease)
     {
-        Volume = "v", Name = name, Node = node, TakenAt = at, SizeBytes = 1, Mark = "", OwnBytes = 0,
-        Method = SnapshotMethod.Copy, Consistency = SnapshotConsistency.Crash, IsScheduled = true,
+        _volume = _volume with { SnapshotSchedule = new(1, schedule is "" ? 0 : 2, 0) };
+        _named = [new(schedule, Period.Day, 7)];
+        await PassAsync(TimeSpan.FromDays(10), s_hour);
+        string[] daily = Names[..7];
+        if (areOfOlderRelease)
+        {
+            await UpgradeAsync();
+        }
+
+        _named = [];
+        await PassAsync(TimeSpan.FromDays(10), s_hour);
+        Assert.Equal(daily, Names[..7]);
+        Assert.InRange(Names.Length, 8, 11);
+    }
+
+    [Fact]
+    public async Task SnapshotsOfAnOlderReleaseExpireInTheirTurnButNoOthers()
+    {
+        await PassAsync(TimeSpan.FromDays(20), s_hour);
+        _shelf.Add(Snapshot("auto-20250101-000000", "b", s_start));
+        _shelf.Add(Snapshot("point-20260121-100000", "b", _clock.Now));
+        string[] before = Names;
+        await UpgradeAsync();
+        Assert.Equal(before, Names.Intersect(before, StringComparer.Ordinal).ToArray());
+        await PassAsync(TimeSpan.FromDays(20), s_hour);
+        Assert.Equal([before[0], before[^1]], Names.Intersect(before, StringComparer.Ordinal).ToArray());
+    }
+
+    [Fact]
+    public async Task ARuleKnowsHowManySnapshotsItHasLost()
+    {
+        _volume = _volume with { SnapshotSchedule = new(2, 7, 0) };
+        for (int hour = 0; hour < 4 * 24; hour++)
+        {
+            _scheduler = NewLeader();
+            await PassAsync(s_hour, s_hour);
+            _shelf.RemoveRange(0, _shelf.Count - 2);
+        }
+
+        var timetable = new SnapshotTimetable(Rules, ScheduledSnapshot.Among(_shelf), _clock.Now);
+        Assert.Equal(
+            [(2, 2), (1, 5)],
+            Rules.Select(one => (timetable.HeldBy(one).Count(), timetable.ExpectedBy(one))));
+    }
+
+    [Fact]
+    public async Task AScheduleThatIsClearedDuringItsRoundDeletesNothing()
+    {
+        _volume = _volume with { SnapshotSchedule = new(1, 0, 0) };
+        await PassAsync(s_minute, s_minute);
+        var saved = new TaskCompletionSource();
+        _saving = saved.Task;
+        await PassAsync(s_hour, s_hour);
+        await _scheduler.LookAsync([], CancellationToken.None);
+        saved.SetResult();
+        await Task.WhenAll(_scheduler.Running);
+        Assert.Equal(2, _shelf.Count);
+    }
+
+    private static SnapshotRecord Snapshot(string name, string node, DateTimeOffset at) => new()
+    {
+        Id = name, Name = name, Copies = [new(node[0], 1)], TakenAt = at, SizeBytes = 1, Mark = "",
+        Digest = "", IsScheduled = true,
     };
+
+    private static string NodeOf(SnapshotRecord snapshot) => $"{(char)snapshot.Copies[0].Node}";
+
+    private Task UpgradeAsync()
+    {
+        SnapshotRecord[] old = [.. _shelf.Select(one => one with { Rules = null })];
+        _shelf.Clear();
+        _shelf.AddRange(old);
+        _scheduler = NewLeader();
+        return PassAsync(s_minute, s_minute);
+    }
 
     // Looks now, and after each step.
     private async Task PassAsync(TimeSpan span, TimeSpan step)
     {
         DateTimeOffset end = _clock.Now + span;
-        await _scheduler.LookAsync([_volume], CancellationToken.None);
+        await _scheduler.LookAsync([new("v", _volume.Id, Rules)], CancellationToken.None);
         while (_clock.Now < end)
         {
             _clock.Now += step;
-            await _scheduler.LookAsync([_volume], CancellationToken.None);
+            await _scheduler.LookAsync([new("v", _volume.Id, Rules)], CancellationToken.None);
         }
     }
 
     private SnapshotScheduler NewLeader() => new(
         new SnapshotSchedulerContext(
-            (_, _) => Task.FromResult(
-                new SnapshotsView([.. _shelf.Where(one => !_silent.Contains(one.Node))], [.. _silent])),
-            (request, _) =>
+            (_, _) => Task.FromResult<IReadOnlyList<ScheduledSnapshot>>(
+                [.. ScheduledSnapshot.Among(_shelf.Where(one => !_silent.Contains(NodeOf(one))))]),
+            (_, next, _) =>
             {
                 _attempts.Add(_clock.Now);
 
                 // The node that takes it has a clock that lags into the period before.
                 _shelf.Add(_isBroken ? throw new CommandException(ExitCode.Failure, "no room")
-                    : Snapshot(request.Name!, _taker, _clock.Now.AddSeconds(-5)));
-                return Task.FromResult<IReadOnlyList<SnapshotView>>([_shelf[^1]]);
+                    : Snapshot(next.Name, _taker, _clock.Now.AddSeconds(-5)) with { Rules = next.Rules });
+                return _saving;
             },
             (_, name, _) => _read.Contains(name)
                 ? throw new CommandException(ExitCode.Busy, "it is being read")

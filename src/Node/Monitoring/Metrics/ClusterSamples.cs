@@ -55,6 +55,12 @@ internal static class ClusterSamples
             yield return new(MetricCatalog.SnapshotTime, [volume], snapshots.NewestAt.ToUnixTimeSeconds());
         }
 
+        if (facts.View.ScheduledSnapshots is { } scheduled)
+        {
+            yield return new(
+                MetricCatalog.ScheduledSnapshotTime, [volume], scheduled.NewestAt?.ToUnixTimeSeconds() ?? 0);
+        }
+
         foreach (ReplicaView replica in facts.View.Replicas)
         {
             string[] labels = [volume, $"{replica.Id}", replica.Node];

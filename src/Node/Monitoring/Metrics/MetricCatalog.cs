@@ -116,6 +116,10 @@ internal static class MetricCatalog
     public static Metric SnapshotTime { get; } = new(
         "qublk_volume_newest_snapshot_timestamp_seconds", Gauge, "When the newest was taken.", "volume");
 
+    public static Metric ScheduledSnapshotTime { get; } = new(
+        "qublk_scheduled_snapshot_timestamp_seconds", Gauge,
+        "When the newest scheduled snapshot was taken; 0 if a schedule has none.", "volume");
+
     public static Metric VolumeInfo { get; } = new(
         "qublk_volume_info", Gauge, "Always 1; gives the ID, which stays when a volume is renamed.", "volume",
         "id");
@@ -145,6 +149,7 @@ internal static class MetricCatalog
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
         VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
+        ScheduledSnapshotTime,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

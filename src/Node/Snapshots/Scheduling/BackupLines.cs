@@ -11,9 +11,10 @@ internal static class BackupLines
     [
         .. Verb("run", volume.Name, schedule), "--socket", socket, "--local",
         .. Option("--naming-key-file", schedule.NamingKeyFile), .. Flag("--freeze", schedule.Freezes),
+        .. Owner(volume, schedule),
     ];
 
-    /// <summary>Deletes the volume's old backups; null if all are kept.</summary>
+    /// <summary>Deletes the old backups that the schedule has made; null if all are kept.</summary>
     public static string[]? Prune(VolumeRecord volume, BackupScheduleRecord schedule) =>
         schedule.Keep is not { } keep ? null :
         [
@@ -22,6 +23,7 @@ internal static class BackupLines
             "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}",
             .. Option("--keep-hourly", keep.Hourly > 0 ? $"{keep.Hourly}" : null),
             .. Option("--keep-yearly", keep.Yearly > 0 ? $"{keep.Yearly}" : null), "--yes",
+            .. Owner(volume, schedule),
         ];
 
     /// <summary>Looks for a backup; without one, lists those of a name that no volume can have.</summary>
@@ -41,6 +43,13 @@ internal static class BackupLines
     private static string NewestOf(VolumeRecord volume, BackupScheduleRecord schedule) =>
         volume.Backups?.LastGood is { Id: { } backup } good && good.Repository == schedule.Repository
             ? backup : volume.Name;
+
+    // With the volume's ID, because an earlier volume, or one of another cluster, may have the same name.
+    private static string[] Owner(VolumeRecord volume, BackupScheduleRecord schedule) =>
+    [
+        "--schedule",
+        string.Join(' ', (schedule.Keep?.Kinds() ?? []).Prepend($"{volume.Id}/{schedule.Name}")),
+    ];
 
     private static string[] Verb(string verb, string subject, BackupScheduleRecord schedule) =>
     [

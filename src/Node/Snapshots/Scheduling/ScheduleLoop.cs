@@ -30,7 +30,7 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
             socket, Path.Combine(node.Directory.Root, "trial-restore"), SpareBytes,
             (line, over) => ChildCommand.RunAsync(line, time, over), Publish);
         var context = new SnapshotSchedulerContext(
-            snapshots.SnapshotsAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync, Publish);
+            snapshots.ScheduledAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync, Publish);
         var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
         var mover = new BackupMover(node, time);
         await Task.WhenAll(
@@ -48,9 +48,12 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     /// <summary>Runs all snapshot schedules while this node leads.</summary>
     private async Task RunAsync(SnapshotScheduler scheduler, Func<bool> isLeader, CancellationToken ending)
     {
-        static VolumeRecord[] Scheduled(ClusterState state) =>
-            [.. state.Volumes.Where(IsUsable).Select(volume => volume.WithAllSnapshots(state))
-                .Where(volume => volume.SnapshotSchedule is not null)];
+        static ScheduledVolume[] Scheduled(ClusterState state) =>
+        [
+            .. state.Volumes.Where(IsUsable)
+                .Select(volume => new ScheduledVolume(volume.Name, volume.Id, volume.RetentionRules(state)))
+                .Where(volume => volume.Rules.Count > 0),
+        ];
         await RepeatAsync(
             async () =>
             {

@@ -5,14 +5,17 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 
+/// <summary>A volume, and the rules of all its snapshot schedules.</summary>
+internal sealed record ScheduledVolume(string Name, string Id, IReadOnlyList<RetentionRule> Rules);
+
 /// <summary>What scheduled snapshots need of the cluster.</summary>
-/// <param name="ListAsync">Lists a volume's snapshots.</param>
+/// <param name="ListAsync">Lists a volume's scheduled snapshots.</param>
 /// <param name="TakeAsync">Takes a snapshot that is marked as scheduled.</param>
 /// <param name="ExpireAsync">Deletes a volume's snapshot, unless somebody reads it.</param>
 /// <param name="Tell">Publishes an event.</param>
 internal sealed record SnapshotSchedulerContext(
-    Func<string, CancellationToken, Task<SnapshotsView>> ListAsync,
-    Func<SnapshotRequest, CancellationToken, Task<IReadOnlyList<SnapshotView>>> TakeAsync,
+    Func<string, CancellationToken, Task<IReadOnlyList<ScheduledSnapshot>>> ListAsync,
+    Func<string, ScheduledSnapshot, CancellationToken, Task> TakeAsync,
     Func<string, string, CancellationToken, Task> ExpireAsync, Action<ControlNote> Tell);
 
 /// <summary>
@@ -26,6 +29,7 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
 
     private readonly Dictionary<string, SnapshotRound> _rounds = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Task<SnapshotRound>> _running = new(StringComparer.Ordinal);
+    private volatile IReadOnlyList<ScheduledVolume> _latest = [];
 
     /// <summary>The rounds that are running.</summary>
     public IEnumerable<Task> Running => _running.Values;
@@ -33,8 +37,9 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
     /// <summary>Notes the rounds that have ended, and starts the due ones. One caller at a time.</summary>
     /// <param name="volumes">The volumes whose schedules this node runs now.</param>
     /// <param name="ending">Stops the rounds.</param>
-    public async Task LookAsync(IReadOnlyList<VolumeRecord> volumes, CancellationToken ending)
+    public async Task LookAsync(IReadOnlyList<ScheduledVolume> volumes, CancellationToken ending)
     {
+        _latest = volumes;
         foreach ((string id, Task<SnapshotRound> round) in
             _running.Where(one => one.Value.IsCompleted).ToArray())
         {
@@ -50,10 +55,10 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
 
         // Longest wait first, so that slow volumes cannot keep the others waiting for ever.
         DateTimeOffset now = time.GetUtcNow();
-        SnapshotRound? LastOf(VolumeRecord volume) => _rounds.GetValueOrDefault(volume.Id);
-        foreach (VolumeRecord volume in volumes
+        SnapshotRound? LastOf(ScheduledVolume volume) => _rounds.GetValueOrDefault(volume.Id);
+        foreach (ScheduledVolume volume in volumes
             .Where(one => !_running.ContainsKey(one.Id) &&
-                LastOf(one)?.IsOver(one.SnapshotSchedule!, now) != false)
+                LastOf(one)?.IsOver(one.Rules, now) != false)
             .OrderBy(one => LastOf(one)?.At).Take(MaxRunning - _running.Count).ToArray())
         {
             _running[volume.Id] = RoundAsync(volume, LastOf(volume), now, ending);
@@ -61,28 +66,29 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
     }
 
     private async Task<SnapshotRound> RoundAsync(
-        VolumeRecord volume, SnapshotRound? last, DateTimeOffset now, CancellationToken ending)
+        ScheduledVolume volume, SnapshotRound? last, DateTimeOffset now, CancellationToken ending)
     {
-        SnapshotScheduleRecord schedule = volume.SnapshotSchedule!;
-        bool isServed = last?.HasServed(schedule, now) == true;
+        bool isServed = last?.HasServed(volume.Rules, now) == true;
         string? problem = null;
         try
         {
-            List<SnapshotView> known = [.. (await context.ListAsync(volume.Name, ending)).Snapshots];
-            isServed |= !SnapshotTimetable.IsDue(schedule, known, now);
+            List<ScheduledSnapshot> known = [.. await context.ListAsync(volume.Name, ending)];
+            var timetable = new SnapshotTimetable(volume.Rules, known, now);
             try
             {
-                var request = new SnapshotRequest
+                if (!isServed && timetable.IsDue)
                 {
-                    Volumes = [volume.Name], Name = SnapshotTimetable.NameAt(now), Local = true,
-                };
-                known.AddRange(isServed ? [] : await context.TakeAsync(request, ending));
+                    ScheduledSnapshot next = timetable.Next();
+                    await context.TakeAsync(volume.Name, next, ending);
+                    known.Add(next);
+                }
+
                 isServed = true;
             }
             finally
             {
-                // Also after a failure: it may be room that is missing.
-                await ExpireAsync(SnapshotTimetable.Expired(schedule, known, now), ending);
+                // Also after a failure: it may be space that is missing.
+                await ExpireAsync(volume, new SnapshotTimetable(volume.Rules, known, now).Expired(), ending);
             }
         }
         catch (Exception failure) when (!ending.IsCancellationRequested)
@@ -98,16 +104,21 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
                     $"the snapshot schedule of volume {volume.Name} works again"));
         }
 
-        return SnapshotRound.After(last, schedule, now, isServed, hasFailed: problem is not null);
+        return new(volume.Rules, now, isServed, problem is null ? 0 : (last?.Failures ?? 0) + 1);
     }
 
-    private async Task ExpireAsync(IReadOnlyList<SnapshotView> expired, CancellationToken ending)
+    // A copy may take hours, and rules that were withdrawn meanwhile must delete nothing.
+    private bool IsCurrent(ScheduledVolume volume) => _latest.Any(
+        one => (one.Name, one.Id) == (volume.Name, volume.Id) && one.Rules.SequenceEqual(volume.Rules));
+
+    private async Task ExpireAsync(
+        ScheduledVolume volume, IReadOnlyList<ScheduledSnapshot> expired, CancellationToken ending)
     {
-        foreach (SnapshotView one in expired)
+        foreach (ScheduledSnapshot one in expired.TakeWhile(_ => IsCurrent(volume)))
         {
             try
             {
-                await context.ExpireAsync(one.Volume, one.Name, ending);
+                await context.ExpireAsync(volume.Name, one.Name, ending);
             }
             catch (CommandException kept) when (kept.Code is ExitCode.NotFound or ExitCode.Busy)
             {

@@ -34,11 +34,19 @@ internal static class CutSaver
         {
             await using SavedImage? predecessor = await store.NeighbourAsync(lease.Replica, lease.Since);
             cut.Predecessor = predecessor;
+            cut.SpaceBytes = store.Quota(lease.Disk).AvailableBytes;
             SaveMethod method = await cut.SaveAsync(
                 lease.Files.Image, lease.Files.Versions, HasRoom, lease.Disk.Background,
                 CancellationToken.None);
             await using SavedImage saved = SavedImage.Open(lease.Files.Image, lease.Files.Versions);
             (lease.Digest, lease.Method) = (saved.Digest(), method);
+        }
+        catch (CopyTooLargeException copy)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"node {store.NodeName} has no space for snapshot {lease.Volume}@{lease.Name}: it would be " +
+                $"a full copy of up to {Sizes.Format(copy.DataBytes)}, and {Sizes.Format(cut.SpaceBytes)} " +
+                "are left for snapshots ('serve --snapshot-room'); see 'qublk snapshot list'");
         }
         catch (IOException) when (refusing is { } quota)
         {

@@ -79,6 +79,11 @@ internal sealed record SnapshotQuota(
         Users.Any(user => user.Use is SpaceUse.Scheduled or SpaceUse.ScheduledAndRead)
             ? Math.Max(0, LimitBytes - Users.Sum(user => user.Bytes)) : null;
 
+    /// <summary>What scheduled snapshots may take in the long run, with what they have now.</summary>
+    public long ScheduleBytes => Math.Max(0,
+        Math.Min(LimitBytes, FreeBytes - ReserveBytes + Users.Sum(user => user.Bytes + user.SavingBytes)) -
+        Users.Where(user => user.Use > SpaceUse.ScheduledAndRead).Sum(user => user.Bytes));
+
     /// <summary>Why cuts may take nothing, and what helps; null if they may.</summary>
     public string? Shortage => AvailableBytes > 0 ? null
         : FreeBytes <= ReserveBytes

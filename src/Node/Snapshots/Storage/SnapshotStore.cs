@@ -120,6 +120,9 @@ internal sealed partial class SnapshotStore(
     public IReadOnlyDictionary<ReplicaName, long> OwnBytes() => Copies.GroupBy(copy => copy.Record.Replica)
         .ToDictionary(copies => copies.Key, copies => copies.Sum(copy => copy.OwnBytes ?? 0));
 
+    public long ScheduleSpaceOf(DiskView disk) => host.Replicas.Disks.Find(disk.Name) is { } found
+        ? Quota(found, disk.TotalBytes, disk.FreeBytes).ScheduleBytes : 0;
+
     /// <summary>
     /// Makes the synced files of a new copy exist, unless its replica was removed meanwhile.
     /// </summary>
@@ -223,8 +226,11 @@ internal sealed partial class SnapshotStore(
     public SnapshotQuota Quota(NodeDisk disk)
     {
         var drive = new DriveInfo(disk.Folder);
-        (long diskBytes, long freeBytes) =
-            disk.IsReadable ? (drive.TotalSize, drive.AvailableFreeSpace) : (0, 0);
+        return disk.IsReadable ? Quota(disk, drive.TotalSize, drive.AvailableFreeSpace) : Quota(disk, 0, 0);
+    }
+
+    private SnapshotQuota Quota(NodeDisk disk, long diskBytes, long freeBytes)
+    {
         lock (_lock)
         {
             return new SnapshotQuota(room, diskBytes, freeBytes,
