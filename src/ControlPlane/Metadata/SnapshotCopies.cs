@@ -15,10 +15,6 @@ internal static class SnapshotCopies
         !volume.IsDamaged(snapshot) &&
         HoldersOf(snapshot, state, volume).Count() >= NeededBy(volume, snapshot.WantedCopies);
 
-    /// <summary>Whether a standby's round has taken it.</summary>
-    public static bool IsPoint(this SnapshotRecord snapshot) =>
-        snapshot.IsScheduled && snapshot.Name.StartsWith("point-", StringComparison.Ordinal);
-
     /// <summary>The fewest copies of a safe snapshot.</summary>
     public static int NeededBy(VolumeRecord volume, int? wantedCopies) =>
         Math.Min(volume.WholeGroup.WriteQuorum, wantedCopies ?? int.MaxValue);

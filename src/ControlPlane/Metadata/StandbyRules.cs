@@ -33,6 +33,10 @@ internal static class StandbyRules
     public static SnapshotRecord? Readable(this VolumeRecord volume, string? name, ClusterState state) =>
         volume.Snapshot(name ?? "") is { } snapshot && snapshot.CopiesIn(state).Any() ? snapshot : null;
 
+    /// <summary>Whether a standby's round has taken it.</summary>
+    public static bool IsPoint(this SnapshotRecord snapshot) =>
+        snapshot.IsScheduled && snapshot.Name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal);
+
     /// <summary>Whether it has never held a moment of its source.</summary>
     public static bool IsFirstCopy(this StandbyRecord standby) => standby.Point is not { IsFallback: false };
 
@@ -90,8 +94,7 @@ internal static class StandbyRules
     public static IEnumerable<SnapshotRecord> Expired(
         this StandbyRecord standby, VolumeRecord volume, ClusterState state)
     {
-        SnapshotRecord[] points = [.. volume.Snapshots.Where(
-            one => one.IsScheduled && one.Name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal))];
+        SnapshotRecord[] points = [.. volume.Snapshots.Where(IsPoint)];
 
         // A fallback is no moment of the source, so it goes as soon as there is one.
         SnapshotRecord[] moments =
@@ -121,6 +124,7 @@ internal static class StandbyRules
     /// <summary>Whether a round has failed for lack of space. The metadata keeps only the text.</summary>
     public static bool IsLackOfSpace(string? problem) => problem is not null &&
         (problem.Contains("not enough space", StringComparison.OrdinalIgnoreCase) ||
+            problem.Contains("no space", StringComparison.Ordinal) ||
             problem.Contains("no room", StringComparison.Ordinal));
 
     public static string NoPoint(string volume) =>

@@ -197,7 +197,7 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
     /// <summary>Why that is nothing; null if there is room, or from an older release.</summary>
     public string? Shortage { get; init; }
 
-    /// <inheritdoc cref="SnapshotQuota.IsDiskFull"/>
+    /// <summary>Whether its disk is full. Only a leader of release 788a804 reads this.</summary>
     public bool IsDiskFull { get; init; }
 }
 
