@@ -29,6 +29,10 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
 
     private string Served => Path.Combine(directory, "disk", "served");
 
+    // Nothing may be filled that is not this test's.
+    private string Filler => _isMounted
+        ? Path.Combine(mount, "filler") : throw new InvalidOperationException($"{mount} is not mounted");
+
     /// <summary>Makes it, and mounts it.</summary>
     /// <param name="mebibytes">Its size.</param>
     public async Task FormatAsync(int mebibytes)
@@ -65,6 +69,22 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         // Such a loop device goes with its mount, also if the test is killed.
         _ = await RunAsync("mount", "-t", "ext4", "-o", "loop", Served, mount);
         _isMounted = true;
+    }
+
+    /// <summary>Uses up all free space, also what is reserved for root.</summary>
+    public async Task FillAsync()
+    {
+        // ext4 keeps what it has allocated when it runs out.
+        Outcome outcome = await Qublk.ProgramAsync(
+            s_none, "env", "LC_ALL=C", "fallocate", "--length", $"{new FileInfo(Image).Length}", Filler);
+        _ = outcome.Refused(1, "No space left");
+    }
+
+    /// <summary>Frees that space again, so that no power cut brings the filler back.</summary>
+    public async Task FreeAsync()
+    {
+        File.Delete(Filler);
+        _ = await RunAsync("sync", mount);
     }
 
     /// <summary>The disk answers with errors from now on, and stays mounted.</summary>

@@ -17,6 +17,10 @@ internal sealed record JudgeFault(
         new("loses power", 1, 5, Harm.Power, CutPowerAsync),
         new("loses its disk", 2, 1, Harm.Disk, LoseDiskAsync),
         new("loses its disk", 1, 2, Harm.Disk, LoseDiskAsync),
+        OfNetwork(Fault.CutOff, 3, 1), OfNetwork(Fault.CutOff, 1, 2),
+        OfNetwork(Fault.Deaf, 1, 1), OfNetwork(Fault.Mute, 1, 1),
+        new("has full disks", 3, 1, Harm.Space, FillAsync),
+        new("has full disks", 1, 5, Harm.Space, FillAsync),
         OfImage("deleted", "rm \"$1\""),
         OfImage("made anew", "size=$(stat -c %s \"$1\") && rm \"$1\" && truncate -s $size \"$1\""),
         OfImage("emptied", "truncate -s 0 \"$1\""),
@@ -27,7 +31,7 @@ internal sealed record JudgeFault(
     /// Whether the model can follow it now. One voter stays, to recover the metadata from. A volume is only
     /// promised to survive a spoilt image if its other replicas are unharmed.
     /// </summary>
-    public bool Fits(Step step) => Harm == Harm.None ||
+    public bool Fits(Step step) => Harm <= Harm.Space ||
         (!step.Cluster.Volumes.Any(volume => volume.Harmed.ContainsValue(Harm.Image)) && Harm switch
         {
             Harm.Disk => step.Cluster.Lost.Length + Nodes <= 2,
@@ -46,16 +50,16 @@ internal sealed record JudgeFault(
         foreach (TestNode node in nodes)
         {
             cluster.Note($"FAULT: {node.Name} {Name}");
-            if (Harm != Harm.Image)
+            if (Harm is not (Harm.Image or Harm.Space))
             {
                 cluster.Away[node] = Harm == Harm.Disk;
             }
 
-            Tell(Harm == Harm.None ? [] : Harm == Harm.Image ? [step.Volume!] : cluster.Volumes, node);
+            Tell(Harm <= Harm.Space ? [] : Harm == Harm.Image ? [step.Volume!] : cluster.Volumes, node);
         }
 
         await Task.WhenAll(nodes.Select(node => StrikeAsync(step, node)));
-        cluster.Volumes.FindAll(volume => Harm != Harm.None && volume.Model.IsForfeited)
+        cluster.Volumes.FindAll(volume => Harm > Harm.Space && volume.Model.IsForfeited)
             .ForEach(volume => volume.Model.Salvage(volume.ReadImages()));
     }
 
@@ -73,26 +77,30 @@ internal sealed record JudgeFault(
             }
         });
 
-    // The disk has power again at once, so that its images can be looked at.
-    private static async Task CutPowerAsync(Step step, TestNode node)
+    private static JudgeFault OfNetwork(Fault fault, int weight, int nodes) => new(
+        $"is {fault.Name}", weight, nodes, Harm.None, (step, node) =>
+        {
+            _ = step.Cluster.CutOff.Add(node);
+            return fault.BeginAsync(step.Cluster.Daemons, step.Cluster.IndexOf(node));
+        });
+
+    // The node drops its copies of snapshots, and makes none.
+    private static async Task FillAsync(Step step, TestNode node)
     {
-        int index = step.Cluster.Nodes.ToList().IndexOf(node);
-        await step.Cluster.Daemons.CutPowerAsync(index);
-        await step.Cluster.Daemons.VolatileDisks[index].PowerOnAsync();
+        await step.Cluster.Disks.FillAsync(node);
+        step.Cluster.Volumes.FindAll(volume => volume.MayBeOn(node)).ForEach(volume => volume.CopyLosses++);
     }
 
-    private static async Task LoseDiskAsync(Step step, TestNode node)
-    {
-        int index = step.Cluster.Nodes.ToList().IndexOf(node);
-        await step.Cluster.Daemons.CutPowerAsync(index);
-        await step.Cluster.Daemons.VolatileDisks[index].FormatAsync(JudgeRun.DiskMebibytes);
-    }
+    private static Task CutPowerAsync(Step step, TestNode node) => step.Cluster.Disks.CutPowerAsync(node);
+
+    private static Task LoseDiskAsync(Step step, TestNode node) => step.Cluster.Disks.LoseAsync(node);
 
     private void Tell(List<JudgedVolume> volumes, TestNode node)
     {
-        foreach (JudgedVolume volume in volumes.Where(one => one.Id is null || one.ImagesOn(node).Length > 0))
+        foreach (JudgedVolume volume in volumes.Where(one => one.MayBeOn(node)))
         {
             volume.Harmed[node] = Harm;
+            volume.CopyLosses += Harm == Harm.Power ? 0 : 1;
             if (volume.Harmed.Count >= volume.Quorum)
             {
                 volume.Model.Doubt(volume.Harmed.Values.Count(harm => harm == Harm.Disk) >= volume.Quorum);

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using Ublk.ControlPlane.Contracts;
+using Xunit;
 
 namespace Ublk.Tests.Cluster.Judge;
 
@@ -9,11 +10,9 @@ namespace Ublk.Tests.Cluster.Judge;
 /// audit. The seed also weighs verbs, faults and kinds of volumes, so that some histories dwell on a few.
 /// The daemons' timing is not seeded, so a history may take another course when it is repeated.
 /// </summary>
-internal sealed class JudgeRun(JudgedCluster cluster, int seed)
+internal sealed class JudgeRun(JudgedCluster cluster, int seed, VerbCounts counts)
 {
-    public const int DiskMebibytes = 512; // A smaller ext4 has blocks of 1 KiB, and tears writes.
-
-    private const int Rounds = 3, MostStepsInARound = 5;
+    private const int Rounds = 3, MostStepsInARound = 5, AttemptsInTheTour = 4;
 
     private static readonly TimeSpan s_standstill = TimeSpan.FromSeconds(8);
     private static readonly string[] s_names = ["a", "b"];
@@ -29,27 +28,98 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
         await PrepareAsync();
         try
         {
-            for (int round = 1; round <= Rounds; round++)
-            {
-                cluster.Note($"ROUND {round}");
-                _number = round * 10;
-                foreach (string name in s_names.Where(name => cluster.Volumes.All(one => one.Name != name)))
-                {
-                    await JudgeVerb.CreateAsync(await StepAsync(RandomOf(++_number), name), null);
-                }
-
-                int steps = RandomOf(round).Next(2, MostStepsInARound + 1);
-                for (int step = 0; step < steps && !NeedsRepair; step++)
-                {
-                    await PlayAsync(RandomOf(_number = (round * 10) + s_names.Length + 1 + step));
-                }
-
-                await new Repair(cluster).RunAsync();
-            }
+            await (cluster.IsTour ? TourAsync() : PlayRoundsAsync());
         }
         finally
         {
             await Task.WhenAll(cluster.Volumes.Select(volume => volume.StopLoadAsync()));
+        }
+    }
+
+    private async Task PlayRoundsAsync()
+    {
+        for (int round = 1; round <= Rounds; round++)
+        {
+            cluster.Note($"ROUND {round}");
+            _number = round * 10;
+            await ProvideAsync();
+            int steps = RandomOf(round).Next(2, MostStepsInARound + 1);
+            for (int step = 0; step < steps && !NeedsRepair; step++)
+            {
+                await PlayAsync(RandomOf(++_number));
+            }
+
+            await new Repair(cluster).RunAsync();
+        }
+    }
+
+    // A busy host is a fault too, so a verb that fails gets new volumes and another attempt.
+    private async Task TourAsync()
+    {
+        foreach (JudgeVerb verb in JudgeVerb.All)
+        {
+            for (int attempt = 1; !await VisitAsync(verb); attempt++)
+            {
+                Assert.True(
+                    attempt < AttemptsInTheTour,
+                    $"The verb '{verb.Name}' never succeeds, even without faults.");
+                await Task.WhenAll(cluster.Volumes.Select(volume => volume.StopLoadAsync()));
+                cluster.Volumes.Clear();
+                await new Repair(cluster).RunAsync();
+            }
+        }
+    }
+
+    private async Task<bool> VisitAsync(JudgeVerb verb)
+    {
+        cluster.Note($"TOUR: {verb.Name}");
+        Task<Step> NextAsync() => StepAsync(RandomOf(++_number), s_names[0]);
+        if (!verb.Fits(await NextAsync()))
+        {
+            await ProvideAsync();
+        }
+
+        if (await NextAsync() is { IsServed: true } served && !verb.Fits(served))
+        {
+            _ = await served.StoppedAsync("volume", "detach", served.Name);
+        }
+
+        Step step = await NextAsync();
+        await verb.PrepareAsync(step);
+        await UntilWrittenAsync(step);
+        bool isDone = verb.Fits(step) && await verb.RunAsync(step);
+        await new Repair(cluster).RunAsync();
+        return isDone;
+    }
+
+    // Creates the volumes that are missing, and gives most of them a snapshot to lose.
+    private async Task ProvideAsync()
+    {
+        foreach (string name in s_names)
+        {
+            Random random = RandomOf(++_number);
+            if (cluster.Volumes.All(one => one.Name != name))
+            {
+                _ = await JudgeVerb.CreateAsync(await StepAsync(random, name), null);
+            }
+
+            if (await StepAsync(random, name) is { IsKept: true, Snapshots: [] } step &&
+                (cluster.IsTour || random.Next(4) > 0))
+            {
+                await UntilWrittenAsync(step);
+                _ = await JudgeVerb.SnapshotAsync(step);
+            }
+        }
+    }
+
+    // Without new writes, a snapshot or a rollback that does nothing would pass.
+    private static async Task UntilWrittenAsync(Step step)
+    {
+        (int? enough, long start) = (step.Volume?.Model.Writes + 10, Stopwatch.GetTimestamp());
+        while (step.IsServed && step.Volume!.Model.Writes < enough &&
+            Stopwatch.GetElapsedTime(start) < s_standstill)
+        {
+            await Task.Delay(30);
         }
     }
 
@@ -69,7 +139,7 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
             return bytes;
         })]);
         model.BeginFlush()();
-        cluster.Sources.Add(("--from-image", image, model));
+        cluster.Sources.Add(new("--from-image", image, model));
     }
 
     private async Task PlayAsync(Random random)
@@ -77,7 +147,7 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
         string name = s_names[random.Next(s_names.Length)];
         if (random.Next(3) == 0 && await StepAsync(random, name) is { IsServed: true } before)
         {
-            await before.StoppedAsync("volume", "detach", name);
+            _ = await before.StoppedAsync("volume", "detach", name);
         }
 
         Step step = await StepAsync(random, name);
@@ -85,7 +155,8 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
         JudgeVerb verb = Choose(JudgeVerb.All, dice, one => one.Fits(step) ? one.Weight : 0);
         (int changes, int thenMs) = Math.DivRem(dice.Next((verb.Changes + 1) * 200), 200);
         int lastsMs = dice.Next(2) == 0 ? dice.Next(500) : 7000;
-        Task running = verb.RunAsync(step);
+        await verb.PrepareAsync(step);
+        Task<bool> running = verb.RunAsync(step);
         if (dice.Next(5) > 0)
         {
             await UntilChangedAsync(step, changes, running);
@@ -99,7 +170,7 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
             await cluster.EndFaultsAsync();
         }
 
-        await running;
+        counts.Add(verb, await running);
         await Task.Delay(dice.Next(400));
         cluster.CheckCopies();
     }
@@ -109,6 +180,7 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
     {
         static string StateOf(VolumeView? view) =>
             $"{view?.Standing} {view?.Configuration} {view?.Attachment?.Stage} {view?.Sharing?.Source} " +
+            $"{view?.Restore?.Snapshot} " +
             string.Join(' ', view?.Replicas.Select(replica => replica.Stage) ?? []);
         (string last, bool isBusy, long since) = (StateOf(step.View), true, Stopwatch.GetTimestamp());
         while (changes > 0 && isBusy && Stopwatch.GetElapsedTime(since) < s_standstill)
@@ -130,7 +202,7 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed)
         ClusterView view = await cluster.LookAsync();
         return new Step(cluster, _number, random, name, view.Volumes.FirstOrDefault(one => one.Name == name))
         {
-            Shape = Choose(s_shapes, random, _ => 1),
+            Shape = cluster.IsTour ? (2, 2, "never") : Choose(s_shapes, random, _ => 1),
         };
     }
 

@@ -11,8 +11,10 @@ namespace Ublk.Tests.Cluster.Judge;
 [Trait("Kind", "Judge")]
 public sealed class JudgeTests
 {
-    // On d390aba they find a spoilt image, a flush after lost writes, and a last copy that is deleted.
-    private const string UsualSeeds = "3,101,3540";
+    // The tour, and histories that together have most kinds of faults.
+    private const string UsualSeeds = "0,3,101,3540";
+
+    private readonly VerbCounts _counts = new();
 
     [Fact]
     public async Task NoHistoryLosesDataOrCallsItHealthy()
@@ -30,7 +32,9 @@ public sealed class JudgeTests
 
             return failure;
         }));
+        TestContext.Current.TestOutputHelper?.WriteLine($"Successes among faults: {_counts}");
         Assert.True(failures.All(one => one is null), string.Join("\n\n", failures.OfType<string>()));
+        Assert.True(_counts.Hopeless is null, $"The verb '{_counts.Hopeless}' never succeeds: {_counts}");
     }
 
     private static int[] Numbers(string variable, string usual) =>
@@ -40,29 +44,64 @@ public sealed class JudgeTests
     ];
 
     // Returns the failure, or null.
-    private static async Task<string?> PlayAsync(int seed)
+    private async Task<string?> PlayAsync(int seed)
     {
         int nodes = 4 + (seed & 1);
         await using TestCluster daemons = await TestCluster.StartAsync(
-            nodes, strangers: nodes - 1, diskMebibytes: JudgeRun.DiskMebibytes, isVolatile: true,
-            set: node => node.Settings["polling"] = "off");
-        var cluster = new JudgedCluster(daemons, seed);
+            nodes, strangers: nodes - 1, isApart: true, diskMebibytes: JudgedDisks.Mebibytes,
+            isVolatile: true, set: node => node.Settings["polling"] = "off");
+        await using var disks = new JudgedDisks(daemons);
+        var cluster = new JudgedCluster(daemons, disks, seed);
         try
         {
             // A verb and its fault run at once and share their lists, so they take turns on one scheduler.
-            await daemons.GuardAsync(() => Task.Factory.StartNew(
-                new JudgeRun(cluster, seed).PlayAsync, default, TaskCreationOptions.None,
-                new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler).Unwrap());
+            await Task.Factory.StartNew(
+                new JudgeRun(cluster, seed, _counts).PlayAsync, default, TaskCreationOptions.None,
+                new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler).Unwrap();
             cluster.Note("PASSED");
             return null;
         }
-        catch (InvalidOperationException failure)
+        catch (Exception failure)
         {
-            cluster.Note($"FAILED: {failure.InnerException?.Message}");
+            cluster.Note($"FAILED: {failure.Message}");
             string program = Qublk.Command is [string binary] ? $"QUBLK_BINARY={binary} " : "";
-            return $"Seed {seed} has failed. {failure.InnerException?.Message}\n" +
+            return $"Seed {seed} has failed. {failure.Message}\n" +
                 $"Repeat it with: {program}QUBLK_SEEDS={seed} dotnet " +
-                $"{typeof(JudgeTests).Assembly.Location} -trait Kind=Judge\n{cluster.Steps}\n{failure}";
+                $"{typeof(JudgeTests).Assembly.Location} -trait Kind=Judge\n{cluster.Steps}\n{failure}\n" +
+                await EvidenceAsync(cluster, seed);
         }
+    }
+
+    // The cause often lies a round before the failure, so the whole logs are kept as well.
+    private static async Task<string> EvidenceAsync(JudgedCluster cluster, int seed)
+    {
+        const int ShownLines = 50;
+        string folder = Directory.CreateDirectory(Path.Combine(AppContext.BaseDirectory, $"judge-{seed}"))
+            .FullName;
+        List<string> lines = [$"The daemons' whole logs are in {folder}."];
+        string[] questions =
+        [
+            "status", "disk list", "snapshot list",
+            .. cluster.Volumes.Select(one => $"volume explain {one.Name}"),
+        ];
+        foreach (string question in cluster.Up is [] ? [] : questions)
+        {
+            Exception? hang = await Record.ExceptionAsync(async () =>
+                lines.Add($"--- {question}\n{(await cluster.Up[0].AskAsync(question.Split())).Text}"));
+            if (hang is not null)
+            {
+                lines.Add($"--- {question}\n{hang.Message}");
+                break;
+            }
+        }
+
+        foreach (TestNode node in cluster.Nodes)
+        {
+            File.Copy(node.Log, Path.Combine(folder, $"{node.Name}.log"), overwrite: true);
+            lines.Add($"--- {node.Name} ({(node.IsRunning ? "runs" : "has ended")})");
+            lines.AddRange(node.ReadLog().Split('\n').TakeLast(ShownLines));
+        }
+
+        return string.Join('\n', lines);
     }
 }

@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 
@@ -8,36 +10,63 @@ namespace Ublk.Tests.Cluster.Judge;
 /// <param name="Weight">How often it is chosen, relative to the others.</param>
 /// <param name="Changes">How often the volume's status changes during it; its fault follows one.</param>
 /// <param name="Fits">Whether it makes sense now.</param>
-internal sealed record JudgeVerb(int Weight, int Changes, Func<Step, bool> Fits, Func<Step, Task> RunAsync)
+/// <param name="RunAsync">Does it, and returns whether it has succeeded.</param>
+internal sealed record JudgeVerb(
+    string Name, int Weight, int Changes, Func<Step, bool> Fits, Func<Step, Task<bool>> RunAsync)
 {
+    private const string AddedClass = "fast";
+
+    /// <summary>The tour takes them in this order, so a verb follows those whose results it needs.</summary>
     public static JudgeVerb[] All { get; } =
     [
-        new(3, 2, step => step.View is null, step => CreateAsync(step, null)),
-        new(4, 5, _ => true, step => RecreateAsync(step, isRestore: true)),
-        new(2, 3, step => step.View is not null, step => RecreateAsync(step, isRestore: false)),
-        new(6, 1, step => step.IsKept && !step.IsServed, step => AttachAsync(step)),
-        new(2, 1, step => step.IsServed, step => AttachAsync(step, "--takeover", "--yes")),
-        new(2, 2, step => step.IsServed,
+        new("create", 3, 2, step => step.View is null, step => CreateAsync(step, null)),
+        new("delete", 2, 3, step => step.View is not null, step => RecreateAsync(step, null)),
+        new("attach", 6, 1, step => step.IsKept && !step.IsServed, step => AttachAsync(step)),
+        new("takeover", 2, 1, step => step.IsServed, step => AttachAsync(step, "--takeover", "--yes")),
+        new("move", 2, 2, step => step.IsServed,
             step => step.StoppedAsync("volume", "move", step.Name, step.Other.Name)),
-        new(2, 3, step => step.IsServed, MigrateAsync),
-        new(2, 1, step => step.IsKept, step => step.ChangeAsync(
+        new("share", 2, 3, step => step.IsServed, MigrateAsync),
+        new("resize", 2, 1, step => step.IsKept, step => step.ChangeAsync(
             "volume", "resize", step.Name, $"{step.View!.SizeBytes + AdminRequests.Mebibyte}")),
-        new(2, 0, step => step.IsKept, SnapshotAsync),
-        new(2, 0, step => step.IsKept, BackUpAsync),
-        new(1, 0, step => step.IsServed, step => step.ChangeAsync("volume", "scrub", step.Name)),
-        new(4, 5, step => step.IsKept, step => step.ChangeAsync(
+        new("snapshot create", 2, 0, step => step.IsKnown, SnapshotAsync),
+        new("rollback", 3, 7, step => step.IsKnown && step.Snapshots is not [], step => RollBackAsync(step)),
+        new("rollback --no-undo", 2, 4, step => step.IsKnown && step.Snapshots is not [],
+            step => RollBackAsync(step, "--no-undo")),
+        new("snapshot delete", 1, 0, step => step.Snapshots is not [], DeleteSnapshotAsync),
+        new("backup", 2, 0, step => step.IsKnown, BackUpAsync),
+        new("scrub", 1, 0, step => step.IsServed, step => step.ChangeAsync("volume", "scrub", step.Name)),
+        new("replace-replica", 4, 5, step => step.IsKept, step => step.ChangeAsync(
+        [
             "volume", "replace-replica", step.Name, $"{step.Replica.Id}", "--node", step.Spare.Name,
-            "--drop-snapshots")),
-        new(3, 5, step => step.IsKept && step.View!.Replicas.Count < 3,
+            .. step.MayDropSnapshots(step.Volume!),
+        ])),
+        new("add-replica", 3, 5, step => step.IsKept && step.View!.Replicas.Count < 3,
             step => step.ChangeAsync("volume", "add-replica", step.Name, "--node", step.Spare.Name)),
-        new(1, 2, step => step.IsKept && step.View!.Replicas.Count > 1, RemoveReplicaAsync),
-        new(1, 4, step => step.IsKept,
-            step => step.StoppedAsync("node", "drain", step.Replica.Node, "--drop-snapshots")),
-        new(1, 0, _ => true, step => step.ChangeAsync("node", "clean", step.Other.Name)),
+        new("remove-replica", 1, 2, step => step.IsKept && step.View!.Replicas.Count > 1, RemoveReplicaAsync),
+        new("node drain", 1, 4, step => step.IsKept, step => step.StoppedAsync(step.Cluster.Volumes,
+            ["node", "drain", step.Replica.Node, .. step.MayDropSnapshots(step.Cluster.Volumes)])),
+        new("node clean", 1, 0, _ => true, step => step.ChangeAsync("node", "clean", step.Other.Name)),
+        new("disk add", 3, 0, _ => true, AddDiskAsync)
+        {
+            PrepareAsync = step => step.Cluster.Disks.MountSecondAsync(step.Asked),
+        },
+        new("disk drain", 3, 5, step => step.IsKept, DrainDiskAsync),
+        new("set --replicas", 3, 5, step => step.IsKept, SetReplicasAsync),
+        new("set --class", 2, 4, step => step.IsKept && step.Cluster.Disks.HasSecond,
+            step => step.ChangeAsync("volume", "set", step.Name, "--class", AddedClass)),
+        new("set", 2, 1, step => step.IsKept, step => step.ChangeAsync(
+            "volume", "set", step.Name, "--ack", step.OneOf(["applied", "durable"]),
+            "--on-quorum-loss", step.OneOf(["suspend", "error"]), "--scrub", step.OneOf(["never", "10s"]),
+            "--failover", step.OneOf(["manual", "auto"]), "--local", step.OneOf(["stay", "follow"]),
+            "--limit-iops", step.OneOf(["none", "100"]))),
+        Restore("--from", 2), Restore("--from-backup", 2), Restore("--from-image", 1),
     ];
 
+    /// <summary>What is done to the hosts first, where no fault may interrupt it.</summary>
+    public Func<Step, Task> PrepareAsync { get; private init; } = _ => Task.CompletedTask;
+
     /// <summary>Creates the step's volume, empty or from a source, and attaches it.</summary>
-    public static async Task CreateAsync(Step step, (string Option, string Source, VolumeModel Model)? from)
+    public static async Task<bool> CreateAsync(Step step, Source? from)
     {
         Random random = step.Random;
         (int replicas, int quorum, string degrade) = step.Shape;
@@ -48,26 +77,45 @@ internal sealed record JudgeVerb(int Weight, int Changes, Func<Step, bool> Fits,
         };
         step.Cluster.Volumes.Add(volume);
         step.Concerned = nodes;
-        Outcome made = await step.ChangeAsync(
+        Outcome made = await step.RunAsync(
         [
             "volume", "create", step.Name, "--quorum", $"{quorum}", "--degrade", degrade, "--json",
             "--failover", step.OneOf(["manual", "auto"]), .. step.OneOf<string[]>([[], [], ["--checksums"]]),
-            .. from is { } source ? [source.Option, source.Source] : (string[])["--size", "4M"],
-            .. nodes.SelectMany(node => (string[])["--node", node.Name]),
+            .. from is { } source ? [source.Option, source.Name] : (string[])["--size", "4M"],
+            .. nodes.SelectMany(node => (string[])["--node", node.Name]), .. step.Timeout,
         ]);
         if (made.Code != 0)
         {
             _ = step.Cluster.Volumes.Remove(volume);
-            return;
+            return false;
         }
 
         volume.Id = made.Json.GetProperty("id").GetString();
         _ = await AttachAsync(step);
         volume.StartLoad();
+        return true;
     }
 
+    public static async Task<bool> SnapshotAsync(Step step)
+    {
+        (string name, JudgedVolume volume) = ($"s{step.Number}", step.Volume!);
+        Func<VolumeModel> cut = volume.Model.BeginCut();
+        Outcome made = await step.RunAsync("snapshot", "create", step.Name, "--name", name, "--json");
+        if (made.Code == 0)
+        {
+            int copies = made.Json.GetProperty("snapshots")[0].GetProperty("copies").GetArrayLength();
+            volume.Snapshots.Add(new($"{step.Name}@{name}", cut()) { Copies = copies });
+        }
+
+        return made.Code == 0;
+    }
+
+    private static JudgeVerb Restore(string option, int weight) => new(
+        $"create {option}", weight, 5, step => step.SourcesFor(option) is not [],
+        step => RecreateAsync(step, step.OneOf(step.SourcesFor(option))));
+
     // A delete that fails may still happen, so the volume is given up in any case.
-    private static async Task RecreateAsync(Step step, bool isRestore)
+    private static async Task<bool> RecreateAsync(Step step, Source? from)
     {
         if (step.Volume is { } old)
         {
@@ -76,40 +124,73 @@ internal sealed record JudgeVerb(int Weight, int Changes, Func<Step, bool> Fits,
         }
 
         _ = await step.ChangeAsync("volume", "detach", step.Name, "--force", "--yes");
-        if ((await step.ChangeAsync("volume", "delete", step.Name, "--yes", "--if-exists")).Code == 0)
-        {
-            await CreateAsync(step, isRestore ? step.OneOf(step.Cluster.Sources) : null);
-        }
+        return await step.ChangeAsync("volume", "delete", step.Name, "--yes", "--if-exists") &&
+            await CreateAsync(step, from);
     }
 
-    private static Task<Outcome> AttachAsync(Step step, params string[] options) =>
+    private static Task<bool> AttachAsync(Step step, params string[] options) =>
         step.ChangeAsync(["volume", "attach", step.Name, "--node", step.Other.Name, .. options, "--nbd"]);
 
-    private static async Task MigrateAsync(Step step)
+    private static async Task<bool> MigrateAsync(Step step)
     {
         JudgedVolume volume = step.Volume!;
         volume.IsMigrated = false;
-        if ((await step.ChangeAsync("volume", "share", step.Name, step.Other.Name)).Code == 0)
+        if (!await step.ChangeAsync("volume", "share", step.Name, step.Other.Name))
         {
-            await volume.StopLoadAsync();
-            volume.IsMigrated = true;
-            volume.StartLoad();
-            await Task.Delay(step.Random.Next(600));
-            _ = await step.ChangeAsync("volume", "unshare", step.Name, step.View!.Attachment!.Node);
+            return false;
         }
+
+        await volume.StopLoadAsync();
+        volume.IsMigrated = true;
+        volume.StartLoad();
+        await Task.Delay(step.Random.Next(600));
+        return await step.ChangeAsync("volume", "unshare", step.Name, step.View!.Attachment!.Node);
     }
 
-    private static async Task SnapshotAsync(Step step)
+    // A rollback that fails may still happen. The volume then has no load until the audit has found out.
+    private static async Task<bool> RollBackAsync(Step step, params string[] options)
     {
-        string name = $"s{step.Number}";
-        Func<VolumeModel> cut = step.Volume!.Model.BeginCut();
-        if ((await step.RunAsync("snapshot", "create", step.Name, "--name", name, "--local")).Code == 0)
+        (JudgedVolume volume, JudgedSnapshot target) = (step.Volume!, step.OneOf(step.Snapshots));
+        await volume.StopLoadAsync();
+        if (step.IsServed && !await step.ChangeAsync("volume", "detach", step.Name))
         {
-            step.Cluster.Sources.Add(("--from", $"{step.Name}@{name}", cut()));
+            volume.StartLoad();
+            return false;
         }
+
+        Func<VolumeModel> present = volume.Model.BeginCut();
+        volume.Model.BeginRollback(target.Model);
+        Outcome outcome =
+            await step.RunAsync(["snapshot", "rollback", target.Title, "--yes", .. options, .. step.Timeout]);
+        if (outcome.Code != 0)
+        {
+            return false;
+        }
+
+        string? undo = outcome.Output.Split()
+            .LastOrDefault(word => word.Contains("@undo-", StringComparison.Ordinal))?.TrimEnd('.', ';');
+        bool hasUndo = undo is not null && undo != target.Title;
+        if (hasUndo)
+        {
+            volume.Snapshots.Add(new(undo!, present()) { Copies = 1 });
+        }
+
+        volume.Model.EndRollback();
+        _ = await AttachAsync(step);
+        volume.StartLoad();
+        return hasUndo == (options is []);
     }
 
-    private static async Task BackUpAsync(Step step)
+    private static async Task<bool> DeleteSnapshotAsync(Step step)
+    {
+        JudgedSnapshot snapshot = step.OneOf(step.Snapshots);
+        snapshot.IsDeleted = true;
+        return (await step.RunAsync("snapshot", "delete", snapshot.Title, "--yes")).Code == 0 &&
+            await step.RunAsync("snapshot", "delete", snapshot.Title, "--yes")
+                is { Code: (int)ExitCode.NotFound };
+    }
+
+    private static async Task<bool> BackUpAsync(Step step)
     {
         (JudgedCluster cluster, Func<VolumeModel> cut) = (step.Cluster, step.Volume!.Model.BeginCut());
         Outcome run =
@@ -120,61 +201,41 @@ internal sealed record JudgeVerb(int Weight, int Changes, Func<Step, bool> Fits,
             string name = run.Json.GetProperty("backup").GetString()!;
             _ = (await step.RunAsync("backup", "restore", cluster.Repository, name, file)).Done();
             cluster.Accuse($"Backup {name}", model.Check(await File.ReadAllBytesAsync(file)));
-            cluster.Sources.Add(("--from-backup", $"{cluster.Repository}:{name}", model));
-            cluster.Sources.Add(("--from-image", file, model));
+            cluster.Sources.Add(new("--from-backup", $"{cluster.Repository}:{name}", model));
+            cluster.Sources.Add(new("--from-image", file, model));
         }
+
+        return run.Code == 0;
     }
 
-    private static Task<Outcome> RemoveReplicaAsync(Step step)
+    private static Task<bool> RemoveReplicaAsync(Step step)
     {
         // Another removal may be under way, so one replica may be all that is left.
         step.Volume!.Quorum = 1;
         return step.ChangeAsync(
-            "volume", "remove-replica", step.Name, $"{step.Replica.Id}", "--drop-snapshots", "--yes");
+        [
+            "volume", "remove-replica", step.Name, $"{step.Replica.Id}", "--yes",
+            .. step.MayDropSnapshots(step.Volume),
+        ]);
     }
-}
 
-/// <summary>The random choices of one step, and the cluster as the operator saw it before.</summary>
-internal sealed record Step(JudgedCluster Cluster, int Number, Random Random, string Name, VolumeView? View)
-{
-    /// <summary>Replicas, write quorum and degrade policy for a new volume.</summary>
-    public (int Replicas, int Quorum, string Degrade) Shape { get; init; }
-
-    /// <summary>The node that gets the commands.</summary>
-    public TestNode Asked { get; } = Cluster.Up[Random.Next(Cluster.Up.Length)];
-
-    /// <summary>A node to attach the volume to.</summary>
-    public TestNode Other { get; } = Cluster.Up.Where(node => node.Name != View?.Attachment?.Node)
-        .ElementAt(Random.Next(Cluster.Up.Count(node => node.Name != View?.Attachment?.Node)));
-
-    /// <summary>The nodes with the volume's replicas, where most faults go.</summary>
-    public TestNode[] Concerned { get; set; } =
-        [.. Cluster.Nodes.Where(node => View?.Replicas.Any(replica => replica.Node == node.Name) == true)];
-
-    public JudgedVolume? Volume => Cluster.Volumes.Find(volume => volume.Name == Name);
-
-    public bool IsKept => View is not null && Volume is not null;
-
-    public bool IsServed => IsKept && View!.Attachment?.Requested?.Nbd is not null;
-
-    public ReplicaView Replica => OneOf(View!.Replicas);
-
-    /// <summary>A node without a replica of the volume, if there is one.</summary>
-    public TestNode Spare => OneOf([.. Cluster.Up.Except(Concerned).DefaultIfEmpty(Other)]);
-
-    public T OneOf<T>(IReadOnlyList<T> all) => all[Random.Next(all.Count)];
-
-    public Task<Outcome> RunAsync(params string[] words) => Cluster.RunAsync(Asked, words);
-
-    /// <summary>Runs a command, but does not wait long for it: the change goes on in later steps.</summary>
-    public Task<Outcome> ChangeAsync(params string[] words) => RunAsync([.. words, "--timeout", "6s"]);
-
-    /// <summary>Runs a command that is refused while the volume has a client.</summary>
-    public async Task StoppedAsync(params string[] words)
+    private static Task<bool> SetReplicasAsync(Step step)
     {
-        JudgedVolume volume = Volume!;
-        await volume.StopLoadAsync();
-        _ = await ChangeAsync(words);
-        volume.StartLoad();
+        int count = step.OneOf([.. Enumerable.Range(1, 3).Where(one => one != step.View!.Replicas.Count)]);
+        step.Volume!.Quorum = Math.Min(step.Volume.Quorum, count);
+        return step.ChangeAsync("volume", "set", step.Name, "--replicas", $"{count}", "--wait");
+    }
+
+    private static Task<bool> AddDiskAsync(Step step) =>
+        step.ChangeAsync("disk", "add", JudgedDisks.SecondOf(step.Asked), "--class", AddedClass);
+
+    private static Task<bool> DrainDiskAsync(Step step)
+    {
+        ReplicaView replica = step.Replica;
+        return step.ChangeAsync(
+        [
+            "disk", "drain", replica.Disk ?? DiskRecord.FirstName, "--node", replica.Node,
+            .. step.MayDropSnapshots(step.Cluster.Volumes),
+        ]);
     }
 }

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -12,22 +11,32 @@ namespace Ublk.Tests.Cluster.Judge;
 /// <summary>What a fault takes from a node, from the least to the most.</summary>
 internal enum Harm
 {
-    None, Power, Image, Disk,
+    None, Space, Power, Image, Disk,
 }
 
+/// <summary>A snapshot, backup or image: the option that restores it, and what it holds.</summary>
+internal sealed record Source(string Option, string Name, VolumeModel Model);
+
 /// <summary>The daemons of one seed, what was done to them, and what they must still have.</summary>
-internal sealed class JudgedCluster(TestCluster daemons, int seed)
+internal sealed class JudgedCluster(TestCluster daemons, JudgedDisks disks, int seed)
 {
-    private readonly long _start = Stopwatch.GetTimestamp();
     private readonly ConcurrentQueue<string> _steps = new();
     private volatile string? _accusation;
 
     public TestCluster Daemons => daemons;
 
+    public JudgedDisks Disks => disks;
+
+    /// <summary>Seed 0 is the tour: it has no faults, and every verb must succeed.</summary>
+    public bool IsTour => seed == 0;
+
     public IReadOnlyList<TestNode> Nodes => daemons.Nodes;
 
     /// <summary>The nodes that do not answer, and whether each has lost its disk.</summary>
     public ConcurrentDictionary<TestNode, bool> Away { get; } = new();
+
+    /// <summary>Those of them that are away because of the network.</summary>
+    public HashSet<TestNode> CutOff { get; } = [];
 
     public TestNode[] Up => [.. Nodes.Where(node => !Away.ContainsKey(node))];
 
@@ -36,8 +45,8 @@ internal sealed class JudgedCluster(TestCluster daemons, int seed)
     /// <summary>The volumes that must be kept. Any other is deleted at the next repair.</summary>
     public List<JudgedVolume> Volumes { get; } = [];
 
-    /// <summary>Snapshots, backups and images: the options that restore each, and what it holds.</summary>
-    public List<(string Option, string Source, VolumeModel Model)> Sources { get; } = [];
+    /// <summary>Backups and images.</summary>
+    public List<Source> Sources { get; } = [];
 
     public string Repository => PathOf("backups");
 
@@ -47,9 +56,11 @@ internal sealed class JudgedCluster(TestCluster daemons, int seed)
 
     public TestNode Node(string name) => Nodes.Single(node => node.Name == name);
 
+    public int IndexOf(TestNode node) => Nodes.ToList().IndexOf(node);
+
     public void Note(string step)
     {
-        string line = $"{Stopwatch.GetElapsedTime(_start).TotalSeconds,6:F1} s  {step}";
+        string line = $"{DateTime.UtcNow:HH:mm:ss.f}  {step}";
         _steps.Enqueue(line);
         TestContext.Current.TestOutputHelper?.WriteLine($"seed {seed} {line}");
     }
@@ -101,11 +112,26 @@ internal sealed class JudgedCluster(TestCluster daemons, int seed)
         return 2 * left.Length > voters.Length ? [] : left;
     }
 
-    /// <summary>Thaws and starts all nodes that have their disks.</summary>
-    public Task EndFaultsAsync() => Task.WhenAll(Away.Keys.Except(Lost).ToList().Select(async node =>
+    /// <summary>Frees the full disks, and brings back all nodes that have their disks.</summary>
+    public async Task EndFaultsAsync()
+    {
+        foreach (TestNode node in disks.Full.ToList())
+        {
+            Note($"{node.Name} has space again");
+            await disks.FreeAsync(node);
+        }
+
+        await Task.WhenAll(Away.Keys.Except(Lost).ToList().Select(ReturnAsync));
+    }
+
+    private async Task ReturnAsync(TestNode node)
     {
         Note($"{node.Name} returns");
-        if (node.IsRunning)
+        if (CutOff.Remove(node))
+        {
+            daemons.Network.Plug(IndexOf(node), isIn: true);
+        }
+        else if (node.IsRunning)
         {
             node.Thaw();
         }
@@ -115,12 +141,12 @@ internal sealed class JudgedCluster(TestCluster daemons, int seed)
         }
 
         _ = Away.TryRemove(node, out _);
-    }));
+    }
 
     /// <summary>Checks that the newest copy of each volume is still on some disk.</summary>
     public void CheckCopies()
     {
-        foreach (JudgedVolume volume in Volumes.Where(one => one.Id is not null))
+        foreach (JudgedVolume volume in Volumes.Where(one => one.Id is not null && !one.Model.IsRollingBack))
         {
             // One pass can miss data that moves between the images meanwhile; a loss is there in each.
             Accuse($"What is left of volume {volume.Name}", Enumerable.Range(0, 3)

@@ -27,10 +27,24 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     /// <summary>The nodes that had a replica when they lost power or files, since the last audit.</summary>
     public Dictionary<TestNode, Harm> Harmed { get; } = [];
 
+    /// <summary>The snapshots that a command has confirmed.</summary>
+    public List<JudgedSnapshot> Snapshots { get; } = [];
+
+    /// <summary>How many faults and commands may each have taken a copy of them in this round.</summary>
+    public int CopyLosses { get; set; } = cluster.Disks.Full.Count;
+
     /// <summary>Whether the client uses the destination while the volume is shared.</summary>
     public bool IsMigrated { get; set; }
 
-    public void StartLoad() => _load ??= Task.Run(LoadAsync);
+    public bool MayBeOn(TestNode node) => Id is null || ImagesOn(node).Length > 0;
+
+    public void StartLoad()
+    {
+        if (!model.IsRollingBack)
+        {
+            _load ??= Task.Run(LoadAsync);
+        }
+    }
 
     /// <summary>Flushes if the volume answers, and disconnects.</summary>
     public async Task StopLoadAsync()
@@ -43,7 +57,7 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     /// <summary>The paths of its images on some nodes, orphans too.</summary>
     public string[] ImagesOn(params IEnumerable<TestNode> nodes) =>
     [
-        .. nodes.Select(node => Path.Combine(node.Data, "replicas")).Where(Directory.Exists)
+        .. nodes.SelectMany(cluster.Disks.FoldersOf)
             .SelectMany(directory => Directory.GetFiles(directory, $"{Id}-*.img")),
     ];
 
@@ -51,8 +65,8 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     public byte[][] ReadImages() => [.. ImagesOn(cluster.Nodes).Select(Read)];
 
     /// <summary>The bytes of a replica's image.</summary>
-    public byte[] Read(ReplicaView replica) =>
-        Read(Path.Combine(cluster.Node(replica.Node).Data, "replicas", $"{Id}-{replica.Id}.img"));
+    public byte[] Read(ReplicaView replica) => ImagesOn(cluster.Node(replica.Node))
+        .Where(image => Path.GetFileName(image) == $"{Id}-{replica.Id}.img").Select(Read).FirstOrDefault([]);
 
     private static byte[] Read(string image)
     {

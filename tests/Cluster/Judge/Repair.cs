@@ -18,8 +18,10 @@ internal sealed class Repair(JudgedCluster cluster)
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(20);
 
     private readonly HashSet<JudgedVolume> _expendable = [];
+    private readonly SnapshotAudit _snapshots = new(cluster);
     private long _since = Stopwatch.GetTimestamp();
     private string? _ailment;
+    private bool _isOverdue;
 
     private TestNode Asked => cluster.Up[^1];
 
@@ -27,6 +29,7 @@ internal sealed class Repair(JudgedCluster cluster)
     {
         cluster.Note("REPAIR");
         await cluster.EndFaultsAsync();
+        _snapshots.Excuse();
         if (cluster.Lost.Length > 0)
         {
             await AfterLossAsync();
@@ -34,14 +37,7 @@ internal sealed class Repair(JudgedCluster cluster)
 
         _since = Stopwatch.GetTimestamp();
         await Wait.UntilAsync(IsWellAsync, () => $"The cluster does not recover: {_ailment}.");
-        foreach (string snapshot in await Asked.NamesAsync())
-        {
-            if (cluster.Sources.Find(one => one.Source == snapshot).Model is { } model)
-            {
-                cluster.Accuse($"Snapshot {snapshot}", model.Check(await Asked.BytesAsync(snapshot)));
-            }
-        }
-
+        await _snapshots.RunAsync();
         cluster.Volumes.ForEach(volume => volume.StartLoad());
         cluster.ThrowIfAccused();
     }
@@ -56,11 +52,25 @@ internal sealed class Repair(JudgedCluster cluster)
     private bool HasWaited(TimeSpan time) => Stopwatch.GetElapsedTime(_since) > time;
 
     private Task<Outcome> RunAsync(params string[] words) =>
-        cluster.RunAsync(Asked, [.. words, "--timeout", "10s"]);
+        cluster.RunAsync(Asked, words is ["snapshot", "delete", ..] ? words : [.. words, "--timeout", "10s"]);
+
+    private IEnumerable<DiskView> DrainedIn(ClusterView view) =>
+        view.Nodes.SelectMany(node => node.AllDisks()).Where(disk => disk.IsDraining && !IsGone(disk.Node));
+
+    // A drain is left to end first, unless some job seems to wait for its disk.
+    private async Task EndDrainsAsync(ClusterView view)
+    {
+        foreach (DiskView disk in DrainedIn(view).Where(_ => !IsBusy(view) || _isOverdue))
+        {
+            TestNode node = cluster.Node(disk.Node);
+            _ = await cluster.RunAsync(node, "disk", "add", disk.Path ?? node.Data, "--timeout", "10s");
+        }
+    }
 
     private async Task AfterLossAsync()
     {
         await Wait.UntilAsync(HasLeaderAsync, () => "The metadata has no leader.");
+        _snapshots.Excuse();
 
         // What a job does to the last copies shows only if it is left to its end.
         _expendable.UnionWith(cluster.Volumes.Where(volume => volume.Model.IsForfeited));
@@ -160,8 +170,16 @@ internal sealed class Repair(JudgedCluster cluster)
     {
         cluster.ThrowIfAccused();
         ClusterView view = await cluster.LookAsync();
+        await EndDrainsAsync(view);
+        string[] lost = await _snapshots.ExcusedLossesAsync();
+        foreach (VolumeView half in view.Volumes.Where(one => lost.Contains(one.Restore?.Snapshot)))
+        {
+            await Task.WhenAll(cluster.Volumes.FindAll(one => one.Id == half.Id).Select(GiveUpAsync));
+        }
+
         string[][] remedies =
         [
+            .. lost.Select(title => (string[])["snapshot", "delete", title, "--yes"]),
             .. view.Nodes.Where(node => node.Standing != NodeStanding.Active && !IsBusy(view)).Select(
                 node => IsGone(node.Name) ? ["node", "remove", node.Name, "--yes"]
                     : (string[])["node", "uncordon", node.Name]),
@@ -176,6 +194,7 @@ internal sealed class Repair(JudgedCluster cluster)
             cluster.Volumes.FindAll(volume => !view.Volumes.Any(one => one.Id == volume.Id && IsWhole(one)));
         if (HasWaited(s_patience))
         {
+            _isOverdue = true;
             cluster.Note((await Asked.AskAsync("status")).Text.ReplaceLineEndings(" | "));
             foreach (JudgedVolume volume in unwell.Where(one => _expendable.Contains(one) ||
                 (one.Model.IsDoubted && view.Volumes.Any(it => it.Id == one.Id && it.Health == "suspended"))))
@@ -201,6 +220,7 @@ internal sealed class Repair(JudgedCluster cluster)
         view.Jobs.FirstOrDefault(job => job.Stage == JobStage.Running) is { } job ? $"{job.Title}: {job.Step}"
         : view.Nodes.FirstOrDefault(node => !node.IsReachable) is { } away ? $"{away.Name} does not answer"
         : view.Nodes.Count(node => node.IsVoter) is not 3 and int voters ? $"{voters} nodes vote"
+        : DrainedIn(view).FirstOrDefault() is { } disk ? $"{disk.Title()} is still drained"
         : view.Volumes.Count != cluster.Volumes.Count ? $"it has {view.Volumes.Count} volumes"
         : unwell is [var first, ..] ? Describe(view.Volumes.FirstOrDefault(one => one.Id == first.Id)) : null;
 
@@ -224,14 +244,19 @@ internal sealed class Repair(JudgedCluster cluster)
         {
             { Attachment: null } when volume is null => ["volume", "delete", view.Name, "--yes", "--no-wait"],
             _ when volume is null => ["volume", "detach", view.Name, "--force", "--yes"],
+            { Class: not (null or "") } or { ScrubDueAt: not null } =>
+                ["volume", "set", view.Name, "--class", "any", "--scrub", "never"],
             { Sharing: { } two } => ["volume", "unshare", view.Name, two.Source.Node, "--force", "--yes"],
             _ when bad is { Decides: true } && lacksQuorum && !IsGone(bad.Node) =>
                 ["volume", "accept-loss", view.Name, "--yes", "--is-off", bad.Node, "--keep", .. others],
+            { Restore: { Problem: not null } failed } =>
+                ["snapshot", "rollback", failed.Snapshot, "--no-undo", "--yes"],
+            { Restore: not null } => null,
             _ when view.Attachment?.Requested?.Nbd is null || IsGone(view.Attachment.Node) =>
                 ["volume", "attach", view.Name, "--takeover", "--yes", "--nbd"],
             _ when bad is null || (isBusy && bad.Decides) => null,
-            _ => bad.Decides ? ["volume", "replace-replica", view.Name, $"{bad.Id}", "--drop-snapshots"]
-                : ["volume", "remove-replica", view.Name, $"{bad.Id}", "--drop-snapshots", "--yes"],
+            _ => bad.Decides ? ["volume", "replace-replica", view.Name, $"{bad.Id}"]
+                : ["volume", "remove-replica", view.Name, $"{bad.Id}", "--yes"],
         };
     }
 
@@ -258,7 +283,8 @@ internal sealed class Repair(JudgedCluster cluster)
             {
                 volume.Model.Audited(bytes);
                 volume.Harmed.Clear();
-                volume.Quorum = view.Degrade == DegradePolicy.Auto ? 1 : view.WriteQuorum;
+                volume.Quorum = view.Degrade == DegradePolicy.Auto ? 1
+                    : Math.Min(view.WriteQuorum, view.WantedReplicasQuorum ?? view.WriteQuorum);
                 return true;
             }
 

@@ -14,11 +14,21 @@ internal sealed class VolumeModel
     private readonly SortedDictionary<int, Block> _blocks = [];
     private readonly List<(int Block, ulong Stamp)> _unflushed = [];
 
+    // Both sides of each rollback since the last audit. A replica that was away may hold a part of either.
+    private readonly List<VolumeModel> _sides = [];
+    private VolumeModel? _target;
+
+    /// <summary>Whether it holds either its own blocks or a snapshot's, and nobody knows which.</summary>
+    public bool IsRollingBack => _target is not null;
+
     /// <summary>Whether only flushed writes are promised, until the next audit.</summary>
     public bool IsDoubted { get; private set; }
 
     /// <summary>Whether more disks are lost than the volume survives, until the next audit.</summary>
     public bool IsForfeited { get; private set; }
+
+    /// <summary>How many writes were acknowledged.</summary>
+    public int Writes { get; private set; }
 
     /// <summary>A connection begins; its flushes vouch for no earlier one.</summary>
     public void Connect() => Change(_unflushed.Clear);
@@ -37,6 +47,7 @@ internal sealed class VolumeModel
     public void Acknowledge(int block, ulong stamp) => Change(() =>
     {
         _blocks[block] = At(block) with { Open = [.. At(block).Open.Where(one => one != stamp)] };
+        Writes++;
         _unflushed.Add((block, stamp));
         Know(block, stamp);
     });
@@ -71,6 +82,35 @@ internal sealed class VolumeModel
     /// <summary>Checks all bytes of the volume, or of an image that claims to be in sync.</summary>
     public string? Check(byte[] image)
     {
+        string? problem = CheckOwn(image);
+        if (problem is null || _target is null)
+        {
+            return problem;
+        }
+
+        return _target.Check(image) is { } other
+            ? $"without its rollback, {problem}; with it, {other}" : null;
+    }
+
+    /// <summary>A rollback begins. Unless it is confirmed, the next audit finds its outcome.</summary>
+    public void BeginRollback(VolumeModel snapshot) => Change(() =>
+    {
+        _target = snapshot;
+        _sides.AddRange([Copy(), snapshot]);
+    });
+
+    /// <summary>The rollback is confirmed: the volume durably holds the snapshot.</summary>
+    public void EndRollback() => Change(() =>
+    {
+        _blocks.Clear();
+        _unflushed.Clear();
+        _target!._blocks.ToList().ForEach(one => _blocks[one.Key] = one.Value);
+        _target = null;
+        ForfeitRollbacks();
+    });
+
+    private string? CheckOwn(byte[] image)
+    {
         lock (_lock)
         {
             string[] problems =
@@ -100,6 +140,7 @@ internal sealed class VolumeModel
     {
         (IsDoubted, IsForfeited) = (true, IsForfeited || isForfeited);
         Update((_, block) => block with { Known = 0 });
+        ForfeitRollbacks();
     });
 
     /// <summary>Of a forfeited volume, only the newest writes in these images are left to be kept.</summary>
@@ -116,7 +157,13 @@ internal sealed class VolumeModel
     /// <summary>The healthy volume was read and found right; all promises hold again from there.</summary>
     public void Audited(byte[] volume) => Change(() =>
     {
-        (IsDoubted, IsForfeited) = (false, false);
+        if (IsRollingBack && CheckOwn(volume) is not null)
+        {
+            EndRollback();
+        }
+
+        _sides.Clear();
+        (IsDoubted, IsForfeited, _target) = (false, false, null);
         _blocks.Keys.ToList().ForEach(block => Know(block, StampIn(volume, block)));
     });
 
@@ -164,12 +211,30 @@ internal sealed class VolumeModel
     private string? Objection(int number, ulong stamp)
     {
         Block block = At(number);
-        return stamp != 0 && !block.Written.Contains(stamp) ? $"block {number} holds foreign bytes"
+        return stamp == ulong.MaxValue ? $"block {number} holds foreign bytes"
+            : stamp != 0 && !block.Written.Contains(stamp)
+                ? $"block {number} holds write {stamp}, which is foreign or was rolled back"
             : IsForfeited || block.Open.Contains(stamp) ? null
             : stamp < block.Flushed ? $"block {number} holds write {stamp}, but {block.Flushed} was flushed"
             : stamp < block.Known
                 ? $"block {number} holds write {stamp}, but {block.Known} was acknowledged or read"
             : null;
+    }
+
+    // Across a rollback a higher stamp is not a newer state, so nothing tells what a loss has left.
+    private void ForfeitRollbacks()
+    {
+        if (!IsForfeited || _sides is [])
+        {
+            return;
+        }
+
+        foreach ((int number, Block side) in _sides.SelectMany(model => model._blocks))
+        {
+            _blocks[number] = At(number) with { Written = [.. At(number).Written.Union(side.Written)] };
+        }
+
+        Update((_, block) => block with { Known = 0, Flushed = 0 });
     }
 
     private Block At(int block) => _blocks.GetValueOrDefault(block) ?? new Block([], [], 0, 0);

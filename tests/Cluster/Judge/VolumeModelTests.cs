@@ -62,10 +62,40 @@ public sealed class VolumeModelTests
         Assert.All([s_zeros, Write(), []], bytes => Assert.NotNull(cut.Check(bytes)));
     }
 
-    private byte[] Write(bool isFlushed = false)
+    [Fact]
+    public void ARollbackWithoutAnAnswerIsWholeOrAbsent()
     {
-        (ulong stamp, byte[] bytes) = _model.Begin(0);
-        _model.Acknowledge(0, stamp);
+        byte[][] old = [Write(), Write(block: 1)];
+        VolumeModel snapshot = _model.BeginCut()();
+        byte[][] later = [Write(), Write(block: 1)];
+        _model.BeginRollback(snapshot);
+        Assert.Null(_model.Check([.. old[0], .. old[1]]));
+        Assert.Null(_model.Check([.. later[0], .. later[1]]));
+        Assert.Contains("without its rollback", _model.Check([.. old[0], .. later[1]]));
+        _model.Audited([.. old[0], .. old[1]]);
+        Assert.Contains("rolled back", _model.Check([.. later[0], .. later[1]]));
+    }
+
+    [Fact]
+    public void OnlyALossUndoesAConfirmedRollback()
+    {
+        byte[] old = Write();
+        VolumeModel snapshot = _model.BeginCut()();
+        byte[] later = Write(isFlushed: true);
+        _model.BeginRollback(snapshot);
+        _model.EndRollback();
+        _model.Doubt();
+        Assert.Null(_model.Check(old));
+        Assert.All([later, s_zeros], bytes => Assert.NotNull(_model.Check(bytes)));
+        _model.Doubt(isForfeited: true);
+        _model.Accept([later]);
+        Assert.All([later, old], bytes => Assert.Null(_model.Check(bytes)));
+    }
+
+    private byte[] Write(bool isFlushed = false, int block = 0)
+    {
+        (ulong stamp, byte[] bytes) = _model.Begin(block);
+        _model.Acknowledge(block, stamp);
         (isFlushed ? _model.BeginFlush() : null)?.Invoke();
         return bytes;
     }
