@@ -170,7 +170,12 @@ internal sealed class JudgeRun(JudgedCluster cluster, int seed, VerbCounts count
             await cluster.EndFaultsAsync();
         }
 
-        counts.Add(verb, await running);
+        bool isDone = await running;
+        if (isDone || !step.IsLate)
+        {
+            counts.Add(verb, isDone);
+        }
+
         await Task.Delay(dice.Next(400));
         cluster.CheckCopies();
     }

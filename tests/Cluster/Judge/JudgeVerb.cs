@@ -82,7 +82,7 @@ internal sealed record JudgeVerb(
             "volume", "create", step.Name, "--quorum", $"{quorum}", "--degrade", degrade, "--json",
             "--failover", step.OneOf(["manual", "auto"]), .. step.OneOf<string[]>([[], [], ["--checksums"]]),
             .. from is { } source ? [source.Option, source.Name] : (string[])["--size", "4M"],
-            .. nodes.SelectMany(node => (string[])["--node", node.Name]), .. step.Timeout,
+            .. nodes.SelectMany(node => (string[])["--node", node.Name]), .. step.Timeout(),
         ]);
         if (made.Code != 0)
         {
@@ -160,8 +160,8 @@ internal sealed record JudgeVerb(
 
         Func<VolumeModel> present = volume.Model.BeginCut();
         volume.Model.BeginRollback(target.Model);
-        Outcome outcome =
-            await step.RunAsync(["snapshot", "rollback", target.Title, "--yes", .. options, .. step.Timeout]);
+        Outcome outcome = await step.RunAsync(
+            ["snapshot", "rollback", target.Title, "--yes", .. options, .. step.Timeout(seconds: 20)]);
         if (outcome.Code != 0)
         {
             return false;

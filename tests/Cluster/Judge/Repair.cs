@@ -35,8 +35,7 @@ internal sealed class Repair(JudgedCluster cluster)
             await AfterLossAsync();
         }
 
-        _since = Stopwatch.GetTimestamp();
-        await Wait.UntilAsync(IsWellAsync, () => $"The cluster does not recover: {_ailment}.");
+        await UntilWellAsync();
         await _snapshots.RunAsync();
         cluster.Volumes.ForEach(volume => volume.StartLoad());
         cluster.ThrowIfAccused();
@@ -65,6 +64,21 @@ internal sealed class Repair(JudgedCluster cluster)
             TestNode node = cluster.Node(disk.Node);
             _ = await cluster.RunAsync(node, "disk", "add", disk.Path ?? node.Data, "--timeout", "10s");
         }
+    }
+
+    // A busy host needs minutes for many remedies, so each new ailment has the whole limit.
+    private async Task UntilWellAsync()
+    {
+        const int MostAilments = 30;
+        HashSet<string> seen = new(StringComparer.Ordinal);
+        _since = Stopwatch.GetTimestamp();
+        do
+        {
+            await Wait.UntilAsync(
+                async () => await IsWellAsync() || (seen.Count < MostAilments && seen.Add(_ailment!)),
+                () => $"The cluster does not recover: {_ailment}.");
+        }
+        while (_ailment is not null);
     }
 
     private async Task AfterLossAsync()

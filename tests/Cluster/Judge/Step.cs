@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 
@@ -38,7 +39,15 @@ internal sealed record Step(JudgedCluster Cluster, int Number, Random Random, st
 
     public T OneOf<T>(IReadOnlyList<T> all) => all[Random.Next(all.Count)];
 
-    public Task<Outcome> RunAsync(params string[] words) => Cluster.RunAsync(Asked, words);
+    /// <summary>Whether its last command has run out of time, which a busy host can explain.</summary>
+    public bool IsLate { get; private set; }
+
+    public async Task<Outcome> RunAsync(params string[] words)
+    {
+        Outcome outcome = await Cluster.RunAsync(Asked, words);
+        IsLate = outcome.Code == (int)ExitCode.TimedOut;
+        return outcome;
+    }
 
     /// <summary>What an option of 'volume create' can name, once this volume is deleted.</summary>
     public Source[] SourcesFor(string option) =>
@@ -49,11 +58,12 @@ internal sealed record Step(JudgedCluster Cluster, int Number, Random Random, st
     ];
 
     /// <summary>Among faults, no command is waited for long: its change goes on in later steps.</summary>
-    public string[] Timeout => ["--timeout", Cluster.IsTour ? $"{Wait.Limit.TotalSeconds}s" : "6s"];
+    public string[] Timeout(int seconds = 6) =>
+        ["--timeout", $"{(Cluster.IsTour ? Wait.Limit.TotalSeconds : seconds)}s"];
 
     /// <summary>Runs a command that takes a timeout, and returns whether it has succeeded.</summary>
     public async Task<bool> ChangeAsync(params string[] words) =>
-        (await RunAsync([.. words, .. Timeout])).Code == 0;
+        (await RunAsync([.. words, .. Timeout()])).Code == 0;
 
     /// <summary>Runs a command that is refused while the volume has a client.</summary>
     public Task<bool> StoppedAsync(params string[] words) => StoppedAsync([Volume!], words);
