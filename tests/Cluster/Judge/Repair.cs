@@ -186,7 +186,8 @@ internal sealed class Repair(JudgedCluster cluster)
         ClusterView view = await cluster.LookAsync();
         await EndDrainsAsync(view);
         string[] lost = await _snapshots.ExcusedLossesAsync();
-        foreach (VolumeView half in view.Volumes.Where(one => lost.Contains(one.Restore?.Snapshot)))
+        foreach (VolumeView half in view.Volumes.Where(one => one.Restore is { } restore &&
+            (lost.Contains(restore.Snapshot) || _snapshots.HasLostSource(restore))))
         {
             await Task.WhenAll(cluster.Volumes.FindAll(one => one.Id == half.Id).Select(GiveUpAsync));
         }
@@ -242,6 +243,10 @@ internal sealed class Repair(JudgedCluster cluster)
         $"volume {view.Name} is {view.Health}, {view.Attachment?.Stage} on {view.Attachment?.Node}, with " +
         string.Join(", ", view.Replicas.Select(one => $"{one.Node} {one.Stage} {one.Problem}".TrimEnd()));
 
+    // In any other volume, a scrub would hide that the replicas have come to differ.
+    private bool MayBeDamaged(JudgedVolume volume) =>
+        volume.Harmed.ContainsValue(Harm.Image) || _expendable.Contains(volume);
+
     private string[]? RemedyOf(VolumeView view, bool isBusy)
     {
         JudgedVolume? volume = cluster.Volumes.Find(one => one.Id == view.Id);
@@ -268,6 +273,9 @@ internal sealed class Repair(JudgedCluster cluster)
             { Restore: not null } => null,
             _ when view.Attachment?.Requested?.Nbd is null || IsGone(view.Attachment.Node) =>
                 ["volume", "attach", view.Name, "--takeover", "--yes", "--nbd"],
+            { Health: "degraded" } when !isBusy && MayBeDamaged(volume) &&
+                view.Replicas.All(one => one is { Decides: true, Stage: ReplicaStage.InSync }) =>
+                ["volume", "scrub", view.Name],
             _ when bad is null || (isBusy && bad.Decides) => null,
             _ => bad.Decides ? ["volume", "replace-replica", view.Name, $"{bad.Id}"]
                 : ["volume", "remove-replica", view.Name, $"{bad.Id}", "--yes"],

@@ -21,6 +21,10 @@ internal sealed class SnapshotAudit(JudgedCluster cluster)
         one => one.IsDeleted || volume.Model.IsForfeited ||
             volume.CopyLosses >= Math.Min(one.Copies, volume.Quorum))));
 
+    /// <summary>Whether a rollback has failed, and its snapshot may be gone.</summary>
+    public bool HasLostSource(RestoreView restore) =>
+        restore.Problem is not null && _excused.Any(one => one.Title == restore.Snapshot);
+
     /// <summary>The listed snapshots that no living node has, and that an operator may give up.</summary>
     public async Task<string[]> ExcusedLossesAsync()
     {
