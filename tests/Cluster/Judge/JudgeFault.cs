@@ -81,7 +81,9 @@ internal sealed record JudgeFault(
         $"is {fault.Name}", weight, nodes, Harm.None, (step, node) =>
         {
             _ = step.Cluster.CutOff.Add(node);
-            return fault.BeginAsync(step.Cluster.Daemons, step.Cluster.IndexOf(node));
+
+            // The network blocks its thread for a task, which the judge's scheduler would never run.
+            return Task.Run(() => fault.BeginAsync(step.Cluster.Daemons, step.Cluster.IndexOf(node)));
         });
 
     // The node drops its copies of snapshots, and makes none.

@@ -11,7 +11,7 @@ namespace Ublk.Tests.Cluster.Judge;
 [Trait("Kind", "Judge")]
 public sealed class JudgeTests
 {
-    // The tour, and histories that together have most kinds of faults.
+    // The tour, and three histories.
     private const string UsualSeeds = "0,3,101,3540";
 
     private readonly VerbCounts _counts = new();

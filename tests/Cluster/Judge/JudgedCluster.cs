@@ -129,7 +129,7 @@ internal sealed class JudgedCluster(TestCluster daemons, JudgedDisks disks, int 
         Note($"{node.Name} returns");
         if (CutOff.Remove(node))
         {
-            daemons.Network.Plug(IndexOf(node), isIn: true);
+            await Task.Run(() => daemons.Network.Plug(IndexOf(node), isIn: true));
         }
         else if (node.IsRunning)
         {
