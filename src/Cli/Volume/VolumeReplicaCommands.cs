@@ -9,6 +9,11 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
 {
     private const string AnyNode = "Node for the new replica (default: the cluster chooses)";
 
+    private readonly Option<bool> _acceptDamage = new("--accept-damage")
+    {
+        Description = "Give up a lost replica of a damaged volume although only it may have the correct data",
+    };
+
     private readonly Option<int> _quorum = new("--quorum")
     {
         Description = "Number of replicas that a write waits for after the change (default: a majority)",
@@ -99,7 +104,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Argument<uint> id = Id();
         return new Command("remove-replica", "Remove one replica of a volume and delete that replica's data")
         {
-            name, id, _quorum, AdminVerb.DropSnapshots, AdminVerb.Yes, Idempotency.IfExists,
+            name, id, _quorum, AdminVerb.DropSnapshots, _acceptDamage, AdminVerb.Yes, Idempotency.IfExists,
         }.Changes(session =>
         {
             (string volume, uint replica) = (RequestRules.Volume(session.Value(name)), session.Value(id));
@@ -118,15 +123,17 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         return new Command("replace-replica",
             "Replace a replica; the old one is removed once the new one counts toward the quorum")
         {
-            name, id, node, AdminVerb.DropSnapshots, Idempotency.IfExists,
+            name, id, node, AdminVerb.DropSnapshots, _acceptDamage, Idempotency.IfExists,
         }.Changes(session => GiveUpAsync(
             session, session.Value(name), session.Value(id), () => session.Cluster.CallAsync(
                 VolumeApi.ReplaceReplica.For(session.Value(name), session.Value(id)),
                 Leaving(session, session.Value(node), 0), session.Ended)));
     }
 
-    private static ReplicaRequest Leaving(AdminSession session, string? node, int quorum) =>
-        new(node, quorum) { DropSnapshots = session.Value(AdminVerb.DropSnapshots) };
+    private ReplicaRequest Leaving(AdminSession session, string? node, int quorum) => new(node, quorum)
+    {
+        DropSnapshots = session.Value(AdminVerb.DropSnapshots), AcceptDamage = session.Value(_acceptDamage),
+    };
 
     // A volume never reuses the number of a replica, so a repeated command cannot hit another one.
     private static async Task<int> GiveUpAsync(

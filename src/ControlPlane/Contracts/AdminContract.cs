@@ -170,6 +170,10 @@ internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0)
     /// <remarks>Not sent if false: older daemons refuse a member that they do not know.</remarks>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool DropSnapshots { get; init; }
+
+    /// <summary>Whether a lost replica may leave although only it may have the correct data.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool AcceptDamage { get; init; }
 }
 
 /// <summary>Settings of a volume; null leaves a setting unchanged.</summary>

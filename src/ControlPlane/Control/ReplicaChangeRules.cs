@@ -6,7 +6,8 @@ namespace Ublk.ControlPlane.Control;
 internal static class ReplicaChangeRules
 {
     /// <summary>Why it may not; null if it may.</summary>
-    public static string? ObstacleOf(VolumeRecord volume, JobStep step, IEnumerable<JobRecord> jobs)
+    public static string? ObstacleOf(
+        VolumeRecord volume, JobStep step, IEnumerable<JobRecord> jobs, bool acceptsDamage = false)
     {
         // The removal of an unfinished replica is the way to end a job that waits for it.
         if (step.Leaving is { } learner && !volume.IsWanted(learner.Id))
@@ -20,6 +21,13 @@ internal static class ReplicaChangeRules
         {
             return $"job {rival.Id} ({rival.Title}) is changing the number of replicas; wait for its end: " +
                 $"qublk job {rival.Id}";
+        }
+
+        if (step is { IsLeavingLost: true, Leaving.Id: var lost } && !acceptsDamage &&
+            volume.HidesDamageWithout(lost))
+        {
+            return $"volume {volume.Name} has damage, and only replica {lost} may have the correct data. " +
+                "Bring it back; if it is lost for good, add --accept-damage and check the volume's contents";
         }
 
         return step.IsLeavingLost ? null : volume.DamageObstacle(step.Leaving);

@@ -17,6 +17,12 @@ internal sealed record ReplicaSpace(string Disk, long FreeBytes, long ReserveByt
     /// <summary>Whether snapshots share the image's blocks, so that overwriting takes space too.</summary>
     public bool SharesBlocks { get; init; }
 
+    /// <summary>
+    /// What a standby's older points take, which give way to its rounds; null unless its points are the only
+    /// snapshots on the disk.
+    /// </summary>
+    public long? OlderPointBytes { get; init; }
+
     /// <summary>Null if it is not known.</summary>
     public SpaceCost? Cost { get; init; }
 }
@@ -39,8 +45,8 @@ internal static class SpaceAdmission
     {
         string? Of(ReplicaSpace space) => ProblemOf(space, [.. all.Where(one => one.Disk == space.Disk)]);
         bool hasQuorum = replicas.Count(space => Of(space) is null) >= writeQuorum;
-        return replicas.Where(space => space.ReserveBytes > 0 || !hasQuorum).Select(Of)
-            .FirstOrDefault(problem => problem is not null);
+        return replicas.Where(space => space is { ReserveBytes: > 0, OlderPointBytes: null } || !hasQuorum)
+            .Select(Of).FirstOrDefault(problem => problem is not null);
     }
 
     /// <summary>What may be written before the disks are asked again. Others write to them too.</summary>
@@ -50,7 +56,7 @@ internal static class SpaceAdmission
         .DefaultIfEmpty(BlindGrantBytes).Min();
 
     private static long AvailableOn(ReplicaSpace space) =>
-        Math.Max(0, space.FreeBytes - space.ReserveBytes - MarginBytes);
+        Math.Max(0, space.FreeBytes + (space.OlderPointBytes ?? 0) - space.ReserveBytes - MarginBytes);
 
     private static string? ProblemOf(ReplicaSpace space, ReplicaSpace[] beside)
     {

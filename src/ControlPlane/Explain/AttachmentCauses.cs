@@ -58,7 +58,7 @@ internal static class AttachmentCauses
     private static IEnumerable<Finding> Detached(VolumeSituation s)
     {
         if (s is { Phase: VolumePhase.Detached, HasEveryWrite: true, Facts.Record.IsComplete: true } &&
-            s.Facts.Record.Role == SiteRole.Primary &&
+            s.Facts.Record.Role == SiteRole.Primary && !s.Facts.Record.ImageDamage().Any() &&
             s.Deciding.All(replica => replica is { CanAnswer: true, IsBehind: false }) && !s.Excluded.Any())
         {
             yield return Findings.Of(FindingCode.Detached, Severity.Ok,

@@ -123,7 +123,8 @@ internal static class ReplicaCauses
         : s.Replicas.Where(replica => replica.IsDamaged).Select(replica => Bad(
             FindingCode.ReplicaDamaged, replica,
             $"the disk of {Of(s, replica)} has corrupted data: {Phrase.OneLine(replica.View!.Damage!)}. " +
-            "The other replicas serve I/O if possible. " +
+            (IsStored(s, replica) && !s.Facts.Record.HasChecksums ? "Reads may return that data. "
+                : "The other replicas serve I/O if possible. ") +
             (s.Phase == VolumePhase.Serving || IsStored(s, replica)
                 ? "A scrub restores the data that most replicas have; repeated corruption means that the " +
                     "disk is failing."

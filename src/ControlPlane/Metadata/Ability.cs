@@ -38,6 +38,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.ReleaseLevel, "release", "volume create and set --failover release"),
         new(ClusterRules.VhostUserLevel, "vhost-user", "volume attach --vhost-user"),
         new(ClusterRules.StandbyLevel, "standby", "standby create, access create --role standby"),
-        new(ClusterRules.SafeguardsLevel, "safeguards", "findings of damage that last until a clean check"),
+        new(ClusterRules.SafeguardsLevel, "safeguards", "stored findings of damage, and rollback --full"),
     ];
 }

@@ -21,7 +21,12 @@ internal static partial class ClusterMachine
                 .DistinctBy(found => (found.Replica, found.Snapshot))
                 .Where(found => found.Snapshot is null || volume.Snapshots.Any(found.IsAbout)),
         ];
-        return To(state, volume with { Damage = kept.Length > 0 ? kept : null });
+        return To(state, volume with
+        {
+            Damage = kept.Length > 0 ? kept : null,
+            LastReplicaBeforeDamage = kept.Any(found => found.Snapshot is null)
+                ? volume.LastReplicaBeforeDamage ?? volume.WholeGroup.Replicas.Max() : null,
+        });
     }
 
     private static Change Apply(ClusterState state, RecordRestore record)

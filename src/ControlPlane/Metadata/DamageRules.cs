@@ -14,9 +14,10 @@ internal static class DamageRules
     public static string? DamageOf(this VolumeRecord volume, uint replica) =>
         volume.ImageDamage().FirstOrDefault(found => found.Replica == replica)?.Text;
 
-    /// <summary>Whether any copy of a snapshot is known to be damaged.</summary>
+    /// <summary>Whether a present replica's copy of a snapshot is known to be damaged.</summary>
     public static bool IsDamaged(this VolumeRecord volume, SnapshotRecord snapshot) =>
-        volume.Damage?.Any(found => found.IsAbout(snapshot)) == true;
+        volume.Damage?.Any(
+            found => found.IsAbout(snapshot) && volume.Replicas.Any(one => one.Id == found.Replica)) == true;
 
     public static bool IsAbout(this DamageRecord found, SnapshotRecord snapshot) =>
         found.Snapshot == snapshot.Id && snapshot.Copies.Any(place => place.Replica == found.Replica);
@@ -27,6 +28,19 @@ internal static class DamageRules
     /// </summary>
     public static bool IsInDoubt(this VolumeRecord volume) =>
         !volume.HasChecksums && volume.WholeGroup.Replicas.Count > 1 && volume.ImageDamage().Any();
+
+    /// <summary>Whether a replica was added after damage was found, and no checksum has guarded it.</summary>
+    public static bool MayHaveCopiedDamage(this VolumeRecord volume, uint replica) =>
+        !volume.HasChecksums && replica > volume.LastReplicaBeforeDamage;
+
+    /// <summary>Whether no scrub could find the known damage any more after a replica has left.</summary>
+    public static bool HidesDamageWithout(this VolumeRecord volume, uint leaving)
+    {
+        uint[] trusted = [.. volume.WholeGroup.Replicas
+            .Where(one => volume.DamageOf(one) is null && !volume.MayHaveCopiedDamage(one))];
+        int needed = volume.ImageDamage().Any(found => found.Replica is null) ? 2 : 1;
+        return volume.IsInDoubt() && trusted.Contains(leaving) && trusted.Length <= needed;
+    }
 
     /// <summary>Why no replica may be added, or a working one may not leave; null if it may.</summary>
     /// <param name="leaving">Null for an addition.</param>

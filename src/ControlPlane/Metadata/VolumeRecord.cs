@@ -170,6 +170,9 @@ internal sealed record VolumeRecord
     /// <summary>What was found in its replicas and snapshots, and not cleared; null for nothing.</summary>
     public IReadOnlyList<DamageRecord>? Damage { get; init; }
 
+    /// <summary>The newest voter when its damage was found; null without damage of its images.</summary>
+    public uint? LastReplicaBeforeDamage { get; init; }
+
     /// <summary>Says that it lacks its contents, and what mends that; null if it has them.</summary>
     [JsonIgnore]
     public string? Incompleteness => (Restore, Filling) switch

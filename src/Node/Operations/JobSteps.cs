@@ -181,9 +181,21 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
 
     private async Task<string> ScrubAsync(VolumeRecord volume, VolumeWork target, JobWork work)
     {
-        string result = volume.Damage is null ? await CompareAsync(volume.Name, target, work)
-            : await CheckAsync(volume, target, work);
-        string snapshots = await new SnapshotSteps(cluster, target, work).ScrubAsync();
+        var copies = new SnapshotSteps(cluster, target, work);
+        string result;
+        try
+        {
+            result = volume.Damage is null ? await CompareAsync(volume.Name, target, work)
+                : await CheckAsync(volume, target, work);
+        }
+        catch (CommandException damage) when (damage.Code == ExitCode.BadImage)
+        {
+            // Snapshots may share the damaged blocks. Each copy stores what is found in it.
+            await ((Task)copies.ScrubAsync()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+
+        string snapshots = await copies.ScrubAsync();
         await LastSuccessStore.TellScrubAsync(cluster.Node, volume, time.GetUtcNow());
         return snapshots.Length == 0 ? result : result.TrimEnd('.') + snapshots;
     }

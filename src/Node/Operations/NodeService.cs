@@ -110,7 +110,7 @@ internal sealed class NodeService(
                 "back or replace it, then repeat the command");
         }
 
-        SnapshotInventory.GuardLeftCopies(observed.State, record.Id, isLost: !view.IsReachable);
+        SnapshotInventory.GuardLeftFiles(observed, record.Id);
         await cluster.StandAsync(node, NodeStanding.Removed, cancellationToken);
         events.Add("node-removed", node, $"node {node} was removed from the cluster");
         return view with { Standing = NodeStanding.Removed };

@@ -1,6 +1,8 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots;
+using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
@@ -89,7 +91,7 @@ internal sealed class ReplicaChange(
                 return $"the unfinished {await UndoAsync(learner)}";
             }
 
-            RequireNoDamage();
+            RequireNoDamage((await cluster.ReadForAsync(volume.Name, work.Ending)).AttachmentOf(volume));
             await target.NeedQuorumAsync();
         }
 
@@ -133,10 +135,10 @@ internal sealed class ReplicaChange(
         return $"replica {fresh.Id} has replaced replica {leaving.Id}" + await RetireAsync(leaving, fresh);
     }
 
-    private void RequireNoDamage()
+    private void RequireNoDamage(AttachmentReport? writer = null)
     {
-        if (!step.IsLeavingLost &&
-            cluster.Metadata.State.VolumeWithId(step.Volume)?.DamageObstacle(step.Leaving) is { } obstacle)
+        if (!step.IsLeavingLost && cluster.Metadata.State.VolumeWithId(step.Volume)?.WithFindingOf(writer)
+            .DamageObstacle(step.Leaving) is { } obstacle)
         {
             throw new CommandException(ExitCode.Busy, obstacle);
         }
@@ -151,6 +153,7 @@ internal sealed class ReplicaChange(
         if (FreshIn(volume) is null)
         {
             ReplicaSpecification place = await cluster.PlaceAsync(volume, step, work.Ending);
+            await (step.IsLeavingLost ? Task.CompletedTask : cluster.AdmitAsync(volume, place, work.Ending));
             await target.ExecuteAsync(
                 new AddReplica(volume.Name, volume.Version, place));
             volume = await target.ReadAsync();

@@ -66,7 +66,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             $"replica {replica} is the only replica of volume {volume}; to move it to another node: " +
             $"qublk volume replace-replica {volume} {replica}"), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
-        JobView job = await BeginAsync(record, $"removal of replica {replica}", step, cancellationToken);
+        JobView job = await BeginAsync(
+            record, $"removal of replica {replica}", step, cancellationToken, request.AcceptDamage);
         return record.IsWanted(replica) ? await EndGoalAsync(record, job) : job;
     }
 
@@ -76,7 +77,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken);
         JobStep step = NewReplica(record, ReplicaIn(record, replica), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
-        return await BeginAsync(record, $"replacement of replica {replica}", step, cancellationToken);
+        return await BeginAsync(
+            record, $"replacement of replica {replica}", step, cancellationToken, request.AcceptDamage);
     }
 
     public async Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken)
@@ -141,6 +143,11 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         // Attachments go first: on the new node they may be able to read from a local replica.
         JobStep[] steps = [.. JobStep.MovesFrom(state, id), .. Replacements(one => one.Node == id, request)];
+        if (steps.Length == 0)
+        {
+            SnapshotInventory.GuardLeftFiles(await cluster.ReadAsync(cancellationToken), id);
+        }
+
         var job = new JobRecord(node, $"drain of node {node}", steps)
         {
             Result = $"node {node} is drained; remove it: qublk node remove {node}",
@@ -225,12 +232,14 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
     // A new replica that no node can take is refused before anything is recorded.
     private async Task<JobView> BeginAsync(
-        VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken)
+        VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken,
+        bool acceptsDamage = false)
     {
         if (step.Leaving is { } leaving)
         {
             ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
             step = step with { IsLeavingLost = observed.StatusOf(volume, leaving) is not { IsOpen: true } };
+            volume = volume.WithFindingOf(observed.AttachmentOf(volume));
         }
 
         var job = new JobRecord(volume.Name, $"{what} of volume {volume.Name}", [step]);
@@ -239,7 +248,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             return await jobs.BeginAsync(job, cancellationToken);
         }
 
-        if (ReplicaChangeRules.ObstacleOf(volume, step, jobs.All) is { } obstacle)
+        if (ReplicaChangeRules.ObstacleOf(volume, step, jobs.All, acceptsDamage) is { } obstacle)
         {
             throw new CommandException(ExitCode.Busy, $"nothing was changed: {obstacle}");
         }

@@ -99,6 +99,23 @@ internal sealed record SnapshotInventory(
             [.. answers.Where(one => one.Report is null).Select(one => one.Node.Name)], volume);
     }
 
+    /// <summary>Refuses to give up a node while a snapshot or a volume needs its orphans.</summary>
+    public static void GuardLeftFiles(ObservedCluster observed, uint node)
+    {
+        IReadOnlyList<string>? orphans = observed.ReportOf(node)?.Orphans;
+        GuardLeftCopies(observed.State, node, isLost: orphans is null);
+        if (observed.State.Volumes.FirstOrDefault(IsInNeed) is { Name: var name })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"node {observed.State.Node(node)?.Name} is still needed: it has the files of a former " +
+                $"replica of volume {name}, which lacks its quorum; see 'qublk volume explain {name}'");
+        }
+
+        bool IsInNeed(VolumeRecord volume) => volume.Standing == VolumeStanding.Ready &&
+            orphans?.Any(file => file.Contains(volume.Id, StringComparison.Ordinal)) == true &&
+            observed.OpenIn(volume, volume.Configuration.Group) < volume.Configuration.Group.WriteQuorum;
+    }
+
     /// <summary>Refuses to give up a node's disks while a replica has left a needed copy there.</summary>
     /// <param name="isLost">Whether the node or the disk is out of order.</param>
     public static void GuardLeftCopies(ClusterState state, uint node, bool isLost)

@@ -63,7 +63,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             var view = new FillView(
                 record.Id, _cluster.Node.Identity.Name, record.Configuration.SizeBytes, record.BlockBytes);
             _fillings[record.Id] = new Filling(
-                Array.Find(attached, one => one.Id == record.Id) ?? throw NotHere(volume), view);
+                Array.Find(attached, one => one.Id == record.Id) ?? throw NotHere(volume), view,
+                new SpaceGrants(_cluster, record));
             return view;
         });
 
@@ -84,6 +85,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         bool isWritten = false;
         try
         {
+            await filling.Space.TakeAsync(bytes.Length);
             await SubmitAsync(filling.Volume, offsetBytes, bytes, s_writeLimit, cancellationToken);
             isWritten = true;
         }
@@ -184,7 +186,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         $"node {_cluster.Node.Identity.Name} is not filling volume {volume}: its daemon has restarted, or " +
         "the filling was begun elsewhere or has ended");
 
-    private sealed class Filling(ServedVolume volume, FillView view)
+    private sealed class Filling(ServedVolume volume, FillView view, SpaceGrants space)
     {
         private readonly Lock _lock = new();
         private int _writes;
@@ -194,6 +196,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         public ServedVolume Volume => volume;
 
         public FillView View => view;
+
+        public SpaceGrants Space => space;
 
         public void BeginWrite()
         {

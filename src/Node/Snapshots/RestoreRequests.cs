@@ -33,6 +33,27 @@ internal static class RestoreRequests
         return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
     }
 
+    /// <summary>Refuses a new replica whose data would cost a snapshot on its disk.</summary>
+    public static async Task AdmitAsync(
+        this ClusterAccess cluster, VolumeRecord volume, ReplicaSpecification place, CancellationToken ended)
+    {
+        ObservedCluster observed = await cluster.ReadAsync(ended);
+        long bytes = volume.Replicas.Max(one => observed.StatusOf(volume, one)?.AllocatedBytes ?? 0);
+        if (!(observed.ReportOf(place.Node)?.Level >= ClusterRules.SafeguardsLevel))
+        {
+            return;
+        }
+
+        ReplicaSpace space = await cluster.Node.Rpcs.AskAsync(
+            observed.State.Node(place.Node)!, SnapshotRpcs.Space,
+            new(new(volume.Id, 0), null, false) { Disk = place.Disk ?? DiskRecord.FirstName }, ended);
+        ReplicaSpace[] disks = [space with { Cost = new(bytes), OlderPointBytes = null }];
+        if (SpaceAdmission.ProblemOf(disks, writeQuorum: 0, disks) is { } problem)
+        {
+            throw NoSpace(problem);
+        }
+    }
+
     public static CommandException NoSpace(string problem) =>
         new(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
 

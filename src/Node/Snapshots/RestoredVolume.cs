@@ -23,9 +23,8 @@ internal sealed class RestoredVolume(
 {
     // Far below what a volume takes at once.
     private readonly SemaphoreSlim _slots = new(64);
-    private readonly SerialQueue _grants = new();
-    private long _grantedBytes;
-    private string? _shortage;
+
+    public SpaceGrants Space { get; } = new(cluster, volume);
 
     public int BlockBytes => volume.BlockBytes;
 
@@ -34,7 +33,7 @@ internal sealed class RestoredVolume(
 
     public async Task WriteAsync(long offsetBytes, Memory<byte> bytes)
     {
-        await _grants.RunAsync(() => TakeSpaceAsync(bytes.Length));
+        await Space.TakeAsync(bytes.Length);
         await RequireAsync(BlockOperation.Write, new(offsetBytes, bytes.Length), bytes);
     }
 
@@ -60,31 +59,7 @@ internal sealed class RestoredVolume(
             : await Requests.SurvivorsAsync(asked);
     }
 
-    /// <summary>Why some writes do not fit; null if they do.</summary>
-    /// <param name="writtenBytes">All that they write.</param>
-    /// <param name="newBytes">What of that lies where the volume has no data.</param>
-    public async Task<string?> ShortageAsync(long writtenBytes, long newBytes)
-    {
-        VolumeRecord now = cluster.Metadata.State.VolumeWithId(volume.Id) ?? volume;
-        ReplicaSpace[] replicas = [.. (await cluster.SpaceOfAsync(now)).Select(
-            space => space with { Cost = new(space.SharesBlocks ? writtenBytes : newBytes) })];
-        string? problem = SpaceAdmission.ProblemOf(replicas, now.Configuration.Group.WriteQuorum, replicas);
-        _grantedBytes = problem is null ? SpaceAdmission.GrantOf(replicas) : 0;
-        return problem;
-    }
-
     public void Dispose() => _slots.Dispose();
-
-    // Others may take the space that was admitted. A write that meets a full disk could not be ended.
-    private async Task TakeSpaceAsync(int bytes)
-    {
-        if (_grantedBytes < bytes && (_shortage ??= await ShortageAsync(bytes, bytes)) is { } problem)
-        {
-            throw RestoreRequests.NoSpace(problem);
-        }
-
-        _grantedBytes -= bytes;
-    }
 
     private async Task RequireAsync(BlockOperation operation, ByteRange range, Memory<byte> bytes)
     {

@@ -186,6 +186,14 @@ internal sealed class SnapshotPlanner(
                 : throw Refusal(volume, $"{problem}; see 'qublk volume explain {volume.Name}'");
         }
 
+        // Only the copies of a replicated snapshot are compared with each other.
+        if (volume.IsInDoubt() && volume.ImageDamage().Any(found => found.Replica is null) &&
+            request.Node is null && !(IsReplicated && verdict.Sources is [_, _, ..]))
+        {
+            throw Refusal(volume, "its replicas differ, and it is not known which is correct; choose one " +
+                $"with --node, or see 'qublk volume explain {volume.Name}'");
+        }
+
         return verdict.MayPass && _looksForAll++ < MostLooksForAll ? null : new CutMember(
             new VolumeName(volume.Name, volume.Id), writer!,
             [.. verdict.Sources.Select(

@@ -97,10 +97,10 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
 
         // The ranges are whole regions. Only if these do not fit is it worth a comparison of their blocks.
         long most = ranges.Sum(range => range.LengthBytes);
-        if (most > 0 && await target.ShortageAsync(most, most) is not null)
+        if (most > 0 && await target.Space.ShortageAsync(most, most) is not null)
         {
             (long written, long added) = await copy.MeasureAsync(ranges, ended);
-            if (await target.ShortageAsync(written, added) is { } problem)
+            if (await target.Space.ShortageAsync(written, added) is { } problem)
             {
                 throw RestoreRequests.NoSpace(problem);
             }

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Standbys;
@@ -16,6 +17,7 @@ internal sealed class StandbySites(
 {
     private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_pointLimit = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_reportLimit = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
 
     private readonly ClusterAccess _cluster = operations.Cluster;
@@ -85,6 +87,7 @@ internal sealed class StandbySites(
 
     public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
     {
+        await (standby.IsReceiving ? RequireRoomAsync() : Task.CompletedTask);
         IReadOnlyList<ReadingView> cuts = await _source.CallAsync(SourceApi.CutSources, _sources, ended);
         _readings = [.. cuts.Select(cut => new SnapshotReading(_source.Client, cut, time))];
         try
@@ -110,6 +113,8 @@ internal sealed class StandbySites(
             {
                 return done;
             }
+
+            await RequireRoomAsync();
         }
 
         throw new CommandException(
@@ -132,6 +137,29 @@ internal sealed class StandbySites(
     }
 
     public void Dispose() => _source.Dispose();
+
+    // Only the point is whole in a round. No node drops its copy by itself, as all disks may fill at once.
+    private async Task RequireRoomAsync()
+    {
+        foreach (VolumeRecord volume in standby.VolumesIn(State).OfType<VolumeRecord>())
+        {
+            var copies = (
+                from one in await _cluster.AskAllAsync(
+                    SnapshotRpcs.List, new PeerListRequest(volume.Id), s_reportLimit, ended)
+                from copy in one.Answer?.Snapshots ?? []
+                where copy.Record.Name == standby.Point?.Name
+                select (one.Node, copy.Id, one.Answer!.IsDiskFull)).ToLookup(copy => copy.IsDiskFull);
+            foreach ((NodeRecord node, string id, _) in copies[true])
+            {
+                _ = standby.Point?.Name != standby.Diverged &&
+                    copies[false].Count() >= SnapshotCopies.NeededBy(volume, wantedCopies: null)
+                    ? await _cluster.Node.Rpcs.AskAsync(
+                        node, SnapshotRpcs.Delete, new PeerDeleteRequest(id, SparesRead: false), ended)
+                    : throw new CommandException(ExitCode.Failure,
+                        $"node {node.Name} has no room for a round beside the newest point; free some there");
+            }
+        }
+    }
 
     private async Task<NodeRecord> WriterAsync(VolumeRecord volume)
     {

@@ -11,6 +11,11 @@ internal static class DamageReports
         scrub is not { IsRunning: false, BlocksNotRepaired: > 0 } ? null
             : new(Replica: null, $"a scrub could not repair {4 * scrub.BlocksNotRepaired} KiB");
 
+    /// <summary>Adds what only the writer knows, as it does beside a node of an older release.</summary>
+    public static VolumeRecord WithFindingOf(this VolumeRecord volume, AttachmentReport? writer) =>
+        writer?.Scrub.Finding() is { } found ? volume with { Damage = [found, .. volume.Damage ?? []] }
+            : volume;
+
     /// <summary>Nothing is stored without a metadata leader, or beside a node of an older release.</summary>
     public static async Task ReportDamageAsync(
         this VolumeServices host, VolumeRecord volume, IEnumerable<DamageRecord> found,

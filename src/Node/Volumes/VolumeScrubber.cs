@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 
 namespace Ublk.Node.Volumes;
 
@@ -42,7 +43,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         long? first = null;
         try
         {
-            ScrubReport report = await volume.ScrubAsync(new ScrubOptions(), difference =>
+            ScrubReport report = await volume.ScrubAsync(OptionsFor(before), difference =>
             {
                 first ??= difference.OffsetBytes;
                 attachment.Tell("scrub-difference", Describe(difference));
@@ -72,6 +73,18 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
                 $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
                 $"{Name}'");
         }
+    }
+
+    // With checksums, a replica knows by itself which of its blocks are damaged.
+    private ScrubOptions OptionsFor(VolumeRecord? volume)
+    {
+        ReplicaMask Where(Func<uint, bool> holds) =>
+            volume!.Replicas.Aggregate(default(ReplicaMask), (all, one) => all.Set(one.Place, holds(one.Id)));
+        return volume is not { HasChecksums: false } ? new() : new()
+        {
+            Suspects = Where(replica => volume.DamageOf(replica) is not null),
+            Copies = Where(volume.MayHaveCopiedDamage),
+        };
     }
 
     // A replica that was not compared may have the only correct data. A snapshot may have found damage behind

@@ -15,7 +15,6 @@ internal sealed class Scrub
 {
     private readonly ScrubWorld _world;
     private ScrubRegion[] _regions = [];
-    private ScrubOptions _options = new();
     private ScrubReport? _report;
     private long _nextStart;
     private int _next;
@@ -27,7 +26,7 @@ internal sealed class Scrub
     /// <summary>Begins with the first region.</summary>
     public void Begin(ScrubOptions options, VolumeMachine volume, Membership membership)
     {
-        _options = options;
+        _world.Options = options;
         _world.Volume = volume;
         _world.Membership = membership;
         _report = new ScrubReport();
@@ -68,7 +67,7 @@ internal sealed class Scrub
             // A region with no second replica to compare is done at once.
             while (region.IsFree && _next < _world.Regions && now >= _nextStart)
             {
-                _nextStart = _options.IntervalNs == 0 ? long.MinValue : now + _options.IntervalNs;
+                _nextStart = _world.Options.IntervalNs == 0 ? long.MinValue : now + _world.Options.IntervalNs;
                 region.Begin(_next++);
                 _report = region.IsDone ? region.Report(_report) : _report;
             }
@@ -155,6 +154,8 @@ internal sealed class ScrubWorld(Wire.Ids.Epoch epoch, RequestIds ids, IPrimaryE
     public VolumeMachine Volume { get; set; } = null!;
 
     public Membership Membership { get; set; } = null!;
+
+    public ScrubOptions Options { get; set; } = new();
 
     public long Now { get; set; }
 

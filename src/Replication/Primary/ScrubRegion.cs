@@ -334,7 +334,15 @@ internal sealed class ScrubRegion(ScrubWorld world)
             readable = readable.Set(place, IsReadable(place, block));
         }
 
-        foreach (int place in readable)
+        ReplicaMask voters = readable.Outside(world.Options.Copies);
+        ReplicaMask trusted = voters.Outside(world.Options.Suspects);
+        ReplicaMask most = MostOf(block, trusted, readable);
+        return most.IsEmpty && !trusted.IsEmpty ? MostOf(block, voters, readable) : most;
+    }
+
+    private ReplicaMask MostOf(int block, ReplicaMask voters, ReplicaMask readable)
+    {
+        foreach (int place in voters)
         {
             ReplicaMask same = default;
             foreach (int other in readable)
@@ -342,7 +350,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
                 same = same.Set(other, DigestOf(place, block).SequenceEqual(DigestOf(other, block)));
             }
 
-            if (2 * same.Count > readable.Count)
+            if (2 * (same & voters).Count > voters.Count)
             {
                 return same;
             }

@@ -12,6 +12,12 @@ public sealed record ScrubOptions
 
     /// <summary>Shortest time from the beginning of one region to that of the next, in nanoseconds.</summary>
     public long IntervalNs { get; init; }
+
+    /// <summary>Replicas with known damage. They vote only if the others have no majority.</summary>
+    public ReplicaMask Suspects { get; init; }
+
+    /// <summary>Replicas that may have copied known damage. They do not vote.</summary>
+    public ReplicaMask Copies { get; init; }
 }
 
 /// <summary>What became of blocks that differed.</summary>

@@ -30,6 +30,7 @@ public sealed class DamageTests
         Assert.Equal(2, await cluster.VotersAsync("db"));
         (await alpha.AskAsync("volume", "remove-replica", "db", "2", "--yes")).Refused(6, "has damage");
         (await alpha.AskAsync("node", "drain", "beta")).Refused(6, "has damage");
+        (await alpha.AskAsync("snapshot", "create", "db", "--copies", "1")).Refused(6, "replicas differ");
         AreSame(bytes, ImageFile.BytesOf(images[1]));
         Assert.Equal("degraded", await HealthAsync(cluster));
         _ = await alpha.TellsAsync("db", "scrub-not-repaired");
@@ -61,6 +62,29 @@ public sealed class DamageTests
         await ImageFile.RotAsync(images[2], Mebibyte);
         await alpha.DoAsync("snapshot", "rollback", "db@good", "--yes", "--no-undo", "--full");
         await cluster.AllHaveAsync("db", bytes);
+    });
+
+    [Fact]
+    public Task ACopyOfKnownDamageOutvotesNobody() => OnDisksAsync(4, "ext4", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        byte[] bytes = await alpha.ServeFullAsync("db", 4, "alpha", "beta", "delta");
+        await cluster.AllHaveAsync("db", bytes);
+        await ImageFile.RotAsync((await cluster.ImagesAsync("db"))[0]);
+        await alpha.DoAsync("volume", "set", "db", "--quorum", "3", "--wait");
+        _ = await alpha.TakeAsync(Of("db", "good"));
+        await alpha.DoAsync("volume", "set", "db", "--quorum", "2", "--wait");
+        await cluster.Nodes[3].KillAsync();
+
+        await alpha.DoAsync("volume", "replace-replica", "db", "3", "--node", "gamma");
+        await cluster.Beta.KillAsync();
+        Outcome removal = await alpha.AskAsync("volume", "remove-replica", "db", "2", "--yes");
+        await cluster.Beta.StartAsync();
+        await Wait.UntilAsync(
+            async () => (await alpha.AskAsync("volume", "scrub", "db")).Code == 0, () => "no scrub is clean");
+
+        await cluster.AllHaveAsync("db", bytes);
+        _ = removal.Refused(6, "only replica 2 may have the correct data", "--accept-damage");
     });
 
     [Fact]

@@ -25,6 +25,7 @@ public sealed class RestoreTests
         AreSame(golden, await alpha.BytesAsync("small@monday"));
         _ = refused.Refused(1, "not enough space", "32", "--no-undo");
         AreSame(present, await alpha.BytesAsync("db"));
+        await LeaveAsync(cluster.Disks[0], 3);
         await alpha.DoAsync("snapshot", "rollback", "db@monday", "--yes", "--no-undo");
         AreSame(monday, await alpha.BytesAsync("db"));
 
@@ -68,6 +69,24 @@ public sealed class RestoreTests
         AreSame(bytes, await alpha.BytesAsync("db@monday"));
         cluster.Disks[0].MakeRoom();
         await cluster.AllHaveAsync("clone", bytes);
+    });
+
+    [Fact]
+    public Task ADrainOrAnImportCostsNoSnapshot() => OnDisksAsync(2, "ext4", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        byte[] golden = await alpha.ServeFullAsync("small", 1, "alpha");
+        _ = await alpha.TakeAsync(Of("small", "monday"));
+        _ = await alpha.ServeFullAsync("db", 24, "beta");
+        await LeaveAsync(cluster.Disks[0], 12);
+        string image = (await cluster.ImagesAsync("db"))[0];
+
+        Outcome import =
+            await alpha.AskAsync("volume", "create", "copy", "--from-image", image, "--replicas", "2");
+        Outcome drain = await alpha.AskAsync("node", "drain", "beta");
+
+        AreSame(golden, await alpha.BytesAsync("small@monday"));
+        Assert.All([import, drain], outcome => outcome.Refused(1, "not enough space"));
     });
 
     [Fact]

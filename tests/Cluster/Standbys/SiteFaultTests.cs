@@ -96,10 +96,11 @@ public sealed class SiteFaultTests
             "--every", "1s", "--keep", "1", "--keep-hourly", "0", "--limit-bandwidth", "10M");
 
         byte[] whole = await RewriteAsync([sites.B.Disks[0]], seed: 2);
-        Assert.All(sites.B.Nodes, node => Assert.Equal(1, node.SnapshotCount()));
-        sites.B.Disks[0].MakeRoom();
+        await TwoSites.CaughtUpAsync(b);
 
         _ = await RewriteAsync(sites.B.Disks.Skip(1), seed: 3);
+        await TwoSites.UntilAsync(
+            b, standby => $"{standby.Member("problem")}".Contains("not enough space"), "has no room");
         sites.Cut();
         _ = await PromoteAsync(b);
         Assert.Equal(whole, await b.BytesAsync("db"));
@@ -108,14 +109,12 @@ public sealed class SiteFaultTests
         async Task<byte[]> RewriteAsync(IEnumerable<TestDisk> tight, int seed)
         {
             await TwoSites.CaughtUpAsync(b);
-            await Wait.UntilAsync(() => sites.B.Nodes.All(node => node.SnapshotCount() == 1));
+            await Wait.UntilAsync(() => sites.B.Nodes.All(node => node.SnapshotCount() <= 1));
             sites.Cut();
             byte[] bytes = await a.FillAsync("db", Mebibytes, seed);
             await Task.WhenAll(tight.Select(
                 disk => disk.LeaveAsync((new DriveInfo(disk.Mount).TotalSize / 8) + (Mebibytes << 18))));
             sites.Connect();
-            await TwoSites.UntilAsync(
-                b, standby => $"{standby.Member("problem")}".Contains("not enough space"), "is refused");
             return bytes;
         }
     });

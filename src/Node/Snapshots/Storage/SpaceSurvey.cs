@@ -12,7 +12,11 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>A question about the space on a replica's disk.</summary>
 /// <param name="Source">The snapshot of a rollback whose cost is asked for too; null for none.</param>
 /// <param name="KeepsPresent">Whether that rollback takes a snapshot first.</param>
-internal sealed record PeerSpaceQuery(ReplicaName Replica, SnapshotKey? Source, bool KeepsPresent);
+internal sealed record PeerSpaceQuery(ReplicaName Replica, SnapshotKey? Source, bool KeepsPresent)
+{
+    /// <summary>The disk of a replica that does not exist yet; null for one that does.</summary>
+    public string? Disk { get; init; }
+}
 
 /// <summary>Measures for <see cref="SpaceAdmission"/>. It reads the files' extents, not their data.</summary>
 internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
@@ -20,19 +24,20 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
     public Task<ReplicaSpace> AnswerAsync(PeerSpaceQuery query, CancellationToken ended) => Task.Run(
         async () =>
         {
-            ReplicaSpace space = SpaceOf(query.Replica);
+            ReplicaSpace space = SpaceOf(query.Replica, query.Disk);
             KeptCopy? source = Array.Find(
                 store.Copies, copy => copy.Key == query.Source && copy.Record.Replica == query.Replica);
             return source is null ? space : await WithRollbackAsync(space, source, query.KeepsPresent);
         },
         ended);
 
-    private ReplicaSpace SpaceOf(ReplicaName replica)
+    private ReplicaSpace SpaceOf(ReplicaName replica, string? futureDisk)
     {
-        NodeDisk disk = host.Replicas.DiskOf(replica);
-        if (!disk.IsReadable || host.Replicas.Find(replica) is null)
+        NodeDisk? disk = futureDisk is not null ? host.Replicas.Disks.Find(futureDisk)
+            : host.Replicas.Find(replica) is null ? null : host.Replicas.DiskOf(replica);
+        if (disk is not { IsReadable: true })
         {
-            throw new CommandException(ExitCode.Busy, "the replica is not served");
+            throw new CommandException(ExitCode.Busy, $"the disk on node {store.NodeName} is not available");
         }
 
         SnapshotQuota quota = store.Quota(disk);
@@ -48,10 +53,29 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
         return new(
             $"disk {disk.Name} of node {store.NodeName}", quota.FreeBytes, mayDrop ? quota.ReserveBytes : 0)
         {
+            OlderPointBytes = OlderPointBytes(replica.Volume, quota),
             UnusedShareBytes = quota.UnusedShareBytes,
             SharesBlocks = copies.Any(copy =>
                 copy.Record.Method == SnapshotMethod.Reflink && copy.Record.Replica == replica),
         };
+    }
+
+    private long? OlderPointBytes(string volume, SnapshotQuota quota)
+    {
+        ClusterState state = host.Metadata.State;
+        if (state.StandbyOf(volume) is not { } standby)
+        {
+            return null;
+        }
+
+        var keys = standby.VolumesIn(state).OfType<VolumeRecord>().SelectMany(
+            member => member.Snapshots.Where(one => one.IsPoint()),
+            (member, point) => new SnapshotKey(member.Id, point.Id)).ToHashSet();
+        var names = store.Copies.Where(copy => keys.Contains(copy.Key))
+            .ToDictionary(copy => copy.Files.Id, copy => copy.Record.Name, StringComparer.Ordinal);
+        SpaceUser[] kept = [.. quota.Users.Where(user => user.Use != SpaceUse.Cut)];
+        return kept.All(user => names.ContainsKey(user.Id))
+            ? kept.Where(user => names[user.Id] != standby.Point?.Name).Sum(user => user.Bytes) : null;
     }
 
     private async Task<ReplicaSpace> WithRollbackAsync(ReplicaSpace space, KeptCopy source, bool keepsPresent)
