@@ -12,9 +12,11 @@ internal sealed record BackupOwner(string Schedule, IReadOnlyList<string> Rules)
 
     /// <summary>
     /// Whether it may count and delete a backup: it has made it, and has dropped no rule since then.
+    /// A backup that was made without any rule was meant to stay.
     /// </summary>
     public bool Governs(BackupOwner? maker) =>
-        maker?.Schedule == Schedule && !maker.Rules.Except(Rules, StringComparer.Ordinal).Any();
+        maker is { Rules.Count: > 0 } && maker.Schedule == Schedule &&
+        !maker.Rules.Except(Rules, StringComparer.Ordinal).Any();
 
     public override string ToString() => string.Join(' ', Rules.Prepend(Schedule));
 }

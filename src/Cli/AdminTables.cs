@@ -4,6 +4,7 @@ using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 
@@ -72,6 +73,11 @@ internal static class AdminTables
         if (cluster.Volumes.Count > 0)
         {
             output.Say("NEXT LOSS is what I/O does if one more replica fails; a write waits for W replicas");
+        }
+
+        foreach (VolumeView volume in cluster.Volumes.Where(PendingSettings.IsNotYetDurable))
+        {
+            output.Say($"warning: {PendingSettings.Describe(volume)}");
         }
 
         ScheduleTables.Warnings(cluster.Volumes, output);

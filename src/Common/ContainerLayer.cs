@@ -18,9 +18,9 @@ public static class ContainerLayer
         if (Environment.GetEnvironmentVariable(Variable) == "1" && Holds(path))
         {
             throw new CommandException(ExitCode.Usage,
-                $"{what} {path} is on this container's own filesystem, and would be lost when the " +
-                "container is replaced. Use a directory of the host: mount it with --volume, or list it in " +
-                "the Helm chart's value daemon.disks");
+                $"{what} {path} is on this container's own filesystem or in memory, and would be lost when " +
+                "the container is replaced or the host restarts. Use a directory on a disk of the host: " +
+                "mount it with --volume, or list it in the Helm chart's value daemon.disks");
         }
     }
 
@@ -33,10 +33,10 @@ public static class ContainerLayer
         }
 
         // A line begins with the mount's number, its parent, its device, its source directory and its target.
-        // A whole tmpfs is the container's too: Podman gives a read-only container such a /tmp.
+        // No tmpfs lasts: neither the /tmp that Podman gives a container, nor a part of the host's /run.
         string line = File.ReadLines("/proc/self/mountinfo")
             .FirstOrDefault(one => one.StartsWith($"{mount} ", StringComparison.Ordinal), "");
-        return line.Split(' ') is [_, _, _, var source, var target, ..] &&
-            (target == "/" || (source == "/" && line.Contains(" - tmpfs ", StringComparison.Ordinal)));
+        return line.Split(' ') is [_, _, _, _, var target, ..] &&
+            (target == "/" || line.Contains(" - tmpfs ", StringComparison.Ordinal));
     }
 }

@@ -20,7 +20,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
                 (session, volume) => ChangeAsync(session, volume, schedule: null)),
         }.AsksDaemon();
 
-    private static async Task<int> ChangeAsync(
+    private async Task<int> ChangeAsync(
         AdminSession session, string volume, BackupScheduleSettings? schedule)
     {
         VolumeView? before = await session.BeforeAsync(
@@ -31,8 +31,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         return session.Answer(
             before?.BackupSchedule != after.BackupSchedule, after, AdminJson.Default.VolumeView,
             (view, output) => output.Say(view.BackupSchedule is not { } set
-                ? $"volume {volume} has no backup schedule; the backups that it has stay"
-                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n" +
+                ? $"volume {volume} has no backup schedule; {_named.Remains()}"
+                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n{_named.TakesOver()}\n" +
                     "a new schedule makes its first backup at once; see 'qublk status'"));
     }
 

@@ -81,6 +81,17 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             });
     }
 
+    /// <summary>Says what a cleared schedule leaves. Only its name tells it from a later one.</summary>
+    /// <param name="name">Null for a volume's own schedule.</param>
+    public string Remains(string? name = null) =>
+        $"its {Kind}s stay, but a new schedule {Namesake(name)} takes over those of the " +
+        "counts that it sets again, and deletes what exceeds them";
+
+    /// <summary>Says the same to somebody who sets a schedule.</summary>
+    public string TakesOver(string? name = null) =>
+        $"it takes over the {Kind}s that an earlier schedule {Namesake(name)} has made for the same kinds " +
+        "of counts, and deletes what exceeds the new counts";
+
     public Command List() =>
         new Command("list", "List the named schedules").Runs(async session => session.Answer(
         await AllAsync(session), AdminJson.Default.IReadOnlyListNamedSchedule, (all, output) =>
@@ -98,6 +109,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
                 SnapshotTables.Describe(one),
             }));
         }));
+
+    private static string Namesake(string? name) => name is null ? "of this volume's own" : $"named {name}";
 
     private IEnumerable<string> VolumesOf(AdminSession session) =>
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
@@ -135,7 +148,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             after, AdminJson.Default.NamedSchedule, (view, output) => output.Say(
                 $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
                 (view.Matches is [_, ..] matches
-                    ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet")));
+                    ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet") +
+                (before is null ? $"\n{TakesOver(name)}" : "")));
     }
 
     private async Task<int> ClearAsync(AdminSession session, string name)
@@ -145,7 +159,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             (isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule).For(name),
             session.Ended));
         return session.Answer(
-            isThere, name, isThere ? $"{Kind} schedule {name} has ended; the {Kind}s that it has made stay"
+            isThere, name, isThere ? $"{Kind} schedule {name} has ended; {Remains(name)}"
             : ScheduleRules.Unknown(name, isOfBackups));
     }
 }

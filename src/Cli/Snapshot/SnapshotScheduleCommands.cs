@@ -23,7 +23,7 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         Description = $"Keep one snapshot for each of the last N {periods}", HelpName = "N",
     };
 
-    private static async Task<int> ChangeAsync(
+    private async Task<int> ChangeAsync(
         AdminSession session, string volume, SnapshotScheduleSettings? schedule)
     {
         VolumeView? before = await session.BeforeAsync(
@@ -37,11 +37,12 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             {
                 if (schedule is null)
                 {
-                    output.Say($"{Describe(view)}; the snapshots that its own schedule has made stay");
+                    output.Say($"{Describe(view)}\nthe volume's own schedule has ended; {_named.Remains()}");
                     return;
                 }
 
                 output.Say($"{Describe(view)}; see 'qublk snapshot list'");
+                output.Say(_named.TakesOver());
                 ScheduleTables.Fits([view], output);
             });
     }

@@ -104,6 +104,9 @@ internal sealed class StandbyCommands(CompletionNames names)
     private static Task<StandbyView> FirstRoundAsync(
         AdminSession session, CommandWait wait, StandbyView begun, bool isNew)
     {
+        // A round that has failed is tried again within 10 s.
+        const int RetrySeconds = 15;
+        long start = session.Context.Time.GetTimestamp();
         string name = begun.Volumes[0];
         bool HasArrived(StandbyView now) => now.Point is not null && (!isNew || now.PointAt != begun.PointAt);
         return wait.UntilAsync(begun, _ => LookAsync(), now => HasArrived(now) ? null
@@ -113,10 +116,12 @@ internal sealed class StandbyCommands(CompletionNames names)
         async Task<StandbyView> LookAsync()
         {
             StandbyView now = await RequiredAsync(session, name);
-            if (!HasArrived(now) && now.Problem != begun.Problem && StandbyRules.IsLackOfSpace(now.Problem))
+            bool isCurrent = now.Problem != begun.Problem ||
+                session.Context.Time.GetElapsedTime(start).TotalSeconds > RetrySeconds;
+            if (!HasArrived(now) && isCurrent && StandbyRules.IsLackOfSpace(now.Problem))
             {
                 throw new CommandException(ExitCode.Failure,
-                    $"standby {name} exists, but cannot receive its first point: {now.Problem}. It goes on " +
+                    $"standby {name} exists, but its last round has failed: {now.Problem}. It goes on " +
                     $"by itself when there is space; see 'qublk volume explain {name}'");
             }
 

@@ -47,7 +47,7 @@ internal sealed record SourceView(
         if (Successor is not null && Successor != follower)
         {
             throw new CommandException(
-                ExitCode.Busy, $"in the source cluster: {StandbyRules.DemotedForAnother(Name)}");
+                ExitCode.Busy, $"in the source cluster: {StandbyRules.DemotedFor(Name, Successor)}");
         }
     }
 }

@@ -77,17 +77,20 @@ internal sealed class SnapshotTimetable(
     public IEnumerable<ScheduledSnapshot> HeldBy(RetentionRule rule) =>
         Firsts(rule, TakenFor(rule)).TakeLast(rule.Count);
 
-    /// <summary>The snapshots to delete, oldest first.</summary>
-    public IReadOnlyList<ScheduledSnapshot> Expired()
+    /// <summary>The snapshots of the rules that have ended. Such a rule releases nothing.</summary>
+    public IEnumerable<ScheduledSnapshot> HeldByEndedRules()
     {
         IEnumerable<RetentionRule> ended = _all.SelectMany(one => one.Rules)
             .DistinctBy(rule => (rule.Schedule, rule.Period)).Where(rule => !rules.Any(rule.Is));
-        ScheduledSnapshot[] unowned = [.. _all.Where(one => one.Rules is [])];
+        return ended.SelectMany(rule => Firsts(rule, TakenFor(rule)).Concat(Firsts(rule, Unowned())));
+    }
 
-        // A rule that has ended releases nothing. By name, because a deletion goes by name.
-        var kept = rules.SelectMany(HeldBy)
-            .Concat(ended.SelectMany(rule => Firsts(rule, TakenFor(rule)).Concat(Firsts(rule, unowned))))
-            .Concat(unowned.Except(DisplacedNow()))
+    /// <summary>The snapshots to delete, oldest first.</summary>
+    public IReadOnlyList<ScheduledSnapshot> Expired()
+    {
+        // By name, because a deletion goes by name.
+        var kept = rules.SelectMany(HeldBy).Concat(HeldByEndedRules())
+            .Concat(Unowned().Except(DisplacedNow()))
             .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
         return [.. _all.Where(one => !kept.Contains(one.Name))];
     }
@@ -102,6 +105,8 @@ internal sealed class SnapshotTimetable(
         .SelectMany(rule => Firsts(rule, _all)
             .Where(one => rule.Period.StartOf(one.At, later: rule.Count) == rule.Period.StartOf(now)))
         .Except(rules.SelectMany(rule => Firsts(rule, _all).TakeLast(rule.Count)));
+
+    private IEnumerable<ScheduledSnapshot> Unowned() => _all.Where(one => one.Rules is []);
 
     private bool IsServed(RetentionRule rule) =>
         TakenFor(rule).Any(one => rule.Period.StartOf(one.At) == rule.Period.StartOf(now));

@@ -85,8 +85,13 @@ internal static partial class ClusterMachine
                 state, standby, next: null,
                 (_, index) => rollbacks.Count == 0 ? null
                     : RefusalOf(state, rollbacks.ElementAtOrDefault(index)),
-                (volume, index) =>
-                    volume with { Role = SiteRole.Primary, Restore = rollbacks.ElementAtOrDefault(index) });
+                (volume, index) => volume with
+                {
+                    Role = SiteRole.Primary,
+                    Restore = rollbacks.ElementAtOrDefault(index),
+                    Filling = promote.AbandonsEmpty && standby.HasNothingFor(volume)
+                        ? StandbyRules.Filling : volume.Filling,
+                });
     }
 
     private static Change Apply(ClusterState state, AbandonStandby abandon) =>
@@ -107,7 +112,7 @@ internal static partial class ClusterMachine
     private static Change Demote(ClusterState state, VolumeRecord volume, string? successor) =>
         volume.Attachment is { IsTemporary: false, IsReadOnly: false } ? StillAttached(volume)
         : volume.Role == SiteRole.Demoted && volume.Successor != successor
-        ? Change.Not(CommandStatus.Refused, StandbyRules.DemotedForAnother(volume.Name))
+        ? Change.Not(CommandStatus.Refused, StandbyRules.DemotedFor(volume.Name, volume.Successor))
         : To(state, volume with { Role = SiteRole.Demoted, Successor = successor });
 
     private static Change? RefusalToLosePoint(ClusterState state, VolumeRecord volume, SnapshotKey key) =>

@@ -36,7 +36,8 @@ internal static class CommandLevels
         ReportDamage or RecordRestore or AcceptLoss { Unfinished: not null } => ClusterRules.SafeguardsLevel,
         BeginRollback { Volumes: { } parts } when parts.Any(part => part is { Restore.IsFull: true }) =>
             ClusterRules.SafeguardsLevel,
-        DemoteVolumes { Successors: not null } => ClusterRules.SafeguardsLevel,
+        DemoteVolumes { Successors: not null } or PromoteStandby { AbandonsEmpty: true } =>
+            ClusterRules.SafeguardsLevel,
         BeginStandby or ChangeStandby or BeginRound or EndRound or PromoteStandby or AbandonStandby or
             DemoteVolumes or AddAccess { Access.Role: AccessRole.Standby } => ClusterRules.StandbyLevel,
         AttachVolume { VhostUser: not null } or ShareVolume { Standby.VhostUser: not null } =>

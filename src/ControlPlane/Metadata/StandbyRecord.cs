@@ -123,7 +123,15 @@ internal sealed record EndRound(
 /// <summary>Makes a standby's volumes ordinary ones, with the bytes of its point.</summary>
 /// <param name="Rollbacks">For each member, or empty if they hold that point now.</param>
 internal sealed record PromoteStandby(string Standby, ulong Version, IReadOnlyList<RestoreRecord> Rollbacks)
-    : ClusterCommand;
+    : ClusterCommand
+{
+    /// <summary>
+    /// Whether the members that never had contents stay unusable, until they are deleted. Requires
+    /// <see cref="ClusterRules.SafeguardsLevel"/>.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool AbandonsEmpty { get; init; }
+}
 
 /// <summary>Ends a standby. Its volumes stay unusable, until they are deleted.</summary>
 internal sealed record AbandonStandby(string Standby, ulong Version) : ClusterCommand;

@@ -12,6 +12,7 @@ internal static class StandbyRules
     public const string UnnamedSuccessor = "unnamed";
 
     private const string PointPrefix = "point", FallbackPrefix = "point-before";
+    private const string WasDemoted = "was demoted for";
     private const int MostKept = 200;
     private const long MostSeconds = 7 * 86_400, LeastBytesPerSecond = 64 << 10;
 
@@ -65,14 +66,22 @@ internal static class StandbyRules
             FallbackPrefix, now, name => old.Any(volume => volume.Snapshot(name) is not null)));
     }
 
+    /// <summary>Whether a volume was new in a group that has only its fallback yet.</summary>
+    public static bool HasNothingFor(this StandbyRecord standby, VolumeRecord volume) =>
+        standby.Point is { IsFallback: true } && volume.Common is null;
+
     /// <summary>The command that promotes it without its source.</summary>
     /// <remarks>
     /// It rolls back even between rounds, because recovered metadata may have forgotten one that began.
+    /// The rollback of an empty volume has failed from the start, so that no release serves its zeros.
     /// </remarks>
     public static PromoteStandby Promotion(this StandbyRecord standby, ClusterState state) => new(
         standby.Id, standby.Version, standby.SnapshotsIn(state) is var kept && kept.Contains(null) ? []
             : [.. standby.VolumesIn(state).Zip(kept, (volume, snapshot) => new RestoreRecord(
-                HexIds.NextText(), new(volume.Id, snapshot!.Id), $"{volume.Name}@{snapshot.Name}"))]);
+                HexIds.NextText(), new(volume.Id, snapshot!.Id), $"{volume.Name}@{snapshot.Name}")
+            {
+                Problem = standby.HasNothingFor(volume) ? "it never had any contents, so delete it" : null,
+            })]);
 
     /// <summary>Whether a round is due. A point from the future shows that the clock was set back.</summary>
     public static bool IsDue(this StandbyRecord standby, ClusterState state, long nowMs) =>
@@ -130,9 +139,17 @@ internal static class StandbyRules
     public static string NoPoint(string volume) =>
         $"standby {volume} has no whole point in time; see 'qublk volume explain {volume}'";
 
-    public static string DemotedForAnother(string volume) =>
-        $"volume {volume} was demoted for another standby, which may have taken its place and have newer " +
-        $"writes; see 'qublk volume explain {volume}' there";
+    /// <summary>Why a demoted source refuses a standby that is not recorded as its successor.</summary>
+    public static string DemotedFor(string volume, string? successor) => successor is null or UnnamedSuccessor
+        ? $"volume {volume} {WasDemoted} a standby that an older program did not record. If no other " +
+            "standby has taken its place, make it writable again, which loses nothing: run 'qublk standby " +
+            $"promote {volume} --force' in the source cluster, not here. Then repeat your command here"
+        : $"volume {volume} {WasDemoted} another standby, which may have taken its place and have newer " +
+            $"writes; see 'qublk volume explain {volume}' there";
+
+    /// <summary>Whether a round has failed with <see cref="DemotedFor"/>, so its source is there.</summary>
+    public static bool IsRefusalOfDemoted(string? problem) =>
+        problem?.Contains(WasDemoted, StringComparison.Ordinal) == true;
 
     public static string Following(string volume) =>
         $"volume {volume} is a standby of another cluster's volume; see 'qublk standby list'";

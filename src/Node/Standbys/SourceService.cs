@@ -60,6 +60,12 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
         var demote = new DemoteVolumes(request.Ids);
         if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, call.Ended))
         {
+            // The metadata would refuse it too, but only after the command has raised the cluster's level.
+            if (Array.Find(volumes, one => one is { Role: SiteRole.Demoted, Successor: null }) is { } early)
+            {
+                throw new CommandException(ExitCode.Busy, StandbyRules.DemotedFor(early.Name, null));
+            }
+
             demote = demote with
             {
                 Successors = request.Successors ?? [.. volumes.Select(_ => StandbyRules.UnnamedSuccessor)],

@@ -78,7 +78,7 @@ internal sealed class StandbyService(
 
         await UpdateAsync(
             volume,
-            (standby, _) => settings.ApplyTo(standby.Policy) is var policy && policy == standby.Policy &&
+            standby => settings.ApplyTo(standby.Policy) is var policy && policy == standby.Policy &&
                 settings.Access is null ? null
                 : new ChangeStandby(standby.Id, standby.Version)
                 {
@@ -101,8 +101,8 @@ internal sealed class StandbyService(
             return new PromotionView([volume]);
         }
 
-        StandbyRecord standby = await UpdateAsync(
-            volume, (now, state) => request.IsForced ? now.Promotion(state) : SwitchOf(now, volume), ended);
+        StandbyRecord standby = request.IsForced ? await ForceAsync(volume, ended)
+            : await UpdateAsync(volume, now => SwitchOf(now, volume), ended);
         if (standby.Point!.IsFallback)
         {
             return await FallBackAsync(volume, standby, ended);
@@ -124,15 +124,55 @@ internal sealed class StandbyService(
         return await FinishAsync(view, volumes, ended);
     }
 
+    private async Task<StandbyRecord> ForceAsync(string volume, CancellationToken ended)
+    {
+        StandbyRecord? standby = null;
+        await _cluster.UpdateAsync(
+            state => PromotionOfAsync(standby = StandbyIn(state, volume), state, ended), ended);
+        return standby!;
+    }
+
+    private async Task<ClusterCommand?> PromotionOfAsync(
+        StandbyRecord standby, ClusterState state, CancellationToken ended)
+    {
+        PromoteStandby promotion = standby.Promotion(state);
+        VolumeRecord[] empty = Array.FindAll(standby.VolumesIn(state), standby.HasNothingFor);
+        if (empty is [] || standby.WholeStateIn(state) is null)
+        {
+            return promotion;
+        }
+
+        if (Array.Find(empty, one => one.Policies.IsProtected) is { Name: var name })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"nothing was promoted: volume {name} has no contents yet and would be deleted, but is " +
+                $"protected; allow it with: qublk volume set {name} --protection off")
+            {
+                Reason = Reasons.Protected,
+            };
+        }
+
+        // Below the level, only a failed rollback keeps an empty volume from being served.
+        if (promotion.Rollbacks.Count > 0 &&
+            !await _cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, ended))
+        {
+            return promotion;
+        }
+
+        await _cluster.NeedLevelAsync(state, ClusterRules.SafeguardsLevel, ended);
+        return promotion with { AbandonsEmpty = true };
+    }
+
     // The volumes that were made for this standby never had whole contents, and must not seem to have them.
     private async Task<PromotionView> FallBackAsync(
         string volume, StandbyRecord standby, CancellationToken ended)
     {
         VolumeRecord[] all = [.. standby.VolumesIn(_cluster.Metadata.State).OfType<VolumeRecord>()];
-        VolumeRecord[] old = [.. all.Where(one => one.Common is not null)];
+        VolumeRecord[] old = [.. all.Where(one => !standby.HasNothingFor(one))];
         Tell(volume, "standby-promoted",
             $"standby {volume} was promoted by force, with what it held before it began to follow");
         PromotionView view = await FinishAsync(new([.. old.Select(one => one.Name)]), old, ended);
+        List<string> problems = [];
         foreach (VolumeRecord empty in all.Except(old))
         {
             try
@@ -142,10 +182,17 @@ internal sealed class StandbyService(
             }
             catch (CommandException failure)
             {
-                // The other volumes are promoted, and their operator must learn that.
-                Tell(empty.Name, "standby-failed",
-                    $"volume {empty.Name} has no contents, but is not deleted yet: {failure.Message}");
+                problems.Add($"volume {empty.Name} has no contents, and is not deleted yet " +
+                    $"({failure.Message}); delete it with 'qublk volume delete {empty.Name}'");
+                Tell(empty.Name, "standby-failed", problems[^1]);
             }
+        }
+
+        if (problems.Count > 0)
+        {
+            string job = view.Job is { } begun ? $" (wait for it with 'qublk job {begun.Id}')" : "";
+            throw new CommandException(ExitCode.Failure,
+                $"promoted {Phrase.And(view.Volumes)}{job}, but {string.Join("; ", problems)}");
         }
 
         return view;
@@ -175,10 +222,16 @@ internal sealed class StandbyService(
         ClusterState state = _cluster.Metadata.State;
         while (state.StandbyOf(standby.Members[0].Volume) is { } now)
         {
-            state = now.IsSwitching ? await _cluster.Metadata.ChangedAsync(state.Revision, ended)
-                : throw new CommandException(ExitCode.Failure,
-                    $"standby {volume} was not promoted, and goes on following: {now.Problem}. If the " +
-                    $"source is lost, take the newest point: qublk standby promote {volume} --force");
+            if (!now.IsSwitching)
+            {
+                string advice = StandbyRules.IsRefusalOfDemoted(now.Problem) ? ""
+                    : $". If the source is lost, take the newest point: qublk standby promote {volume} " +
+                        "--force";
+                throw new CommandException(ExitCode.Failure,
+                    $"standby {volume} was not promoted, and goes on following: {now.Problem}{advice}");
+            }
+
+            state = await _cluster.Metadata.ChangedAsync(state.Revision, ended);
         }
 
         VolumeRecord[] volumes = standby.VolumesIn(state);
@@ -189,18 +242,18 @@ internal sealed class StandbyService(
     private async Task DeleteAsync(string volume, CancellationToken ended)
     {
         StandbyRecord standby =
-            await UpdateAsync(volume, (now, _) => new AbandonStandby(now.Id, now.Version), ended);
+            await UpdateAsync(volume, now => new AbandonStandby(now.Id, now.Version), ended);
         await Task.WhenAll(standby.VolumesIn(_cluster.Metadata.State).OfType<VolumeRecord>()
             .Select(one => operations.Volumes.DeleteVolumeAsync(one, CancellationToken.None)));
     }
 
     // Returns the record on which the command was based.
     private async Task<StandbyRecord> UpdateAsync(
-        string volume, Func<StandbyRecord, ClusterState, ClusterCommand?> decide, CancellationToken ended)
+        string volume, Func<StandbyRecord, ClusterCommand?> decide, CancellationToken ended)
     {
         StandbyRecord? standby = null;
         await _cluster.UpdateAsync(
-            state => Task.FromResult(decide(standby = StandbyIn(state, volume), state)), ended);
+            state => Task.FromResult(decide(standby = StandbyIn(state, volume))), ended);
         return standby!;
     }
 

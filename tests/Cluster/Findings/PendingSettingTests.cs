@@ -30,7 +30,8 @@ public sealed class PendingSettingTests
             string file = Path.Combine(node.Run, "volumes.yaml");
             await File.WriteAllTextAsync(file, "volumes:\n- name: db\n  ack: durable\n");
             string applied = (await node.DoAsync("apply", file)).Output;
-            Assert.All([set.Output, shown, applied], text => Assert.Contains(Pending, text));
+            string status = (await node.DoAsync("status")).Output;
+            Assert.All([set.Output, shown, applied, status], text => Assert.Contains(Pending, text));
             await node.TellsAsync("db", "setting-pending", "single-acknowledgement-volatile");
             JsonElement attachment = (await node.VolumeAsync("db"))!.Value.GetProperty("attachment");
             Assert.Equal("applied", attachment.GetProperty("acknowledges").GetString());

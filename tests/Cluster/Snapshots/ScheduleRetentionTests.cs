@@ -63,6 +63,7 @@ public sealed class ScheduleRetentionTests
             List<(string Name, byte[] Bytes)> kept =
             [
                 await repository.FillAndRunAsync(seed: 1),
+                await repository.FillAndScheduleAsync(seed: 6, "--at 02:00"),
                 await repository.FillAndScheduleAsync(seed: 2, "--keep-last 7", name: "gold"),
                 await repository.FillAndScheduleAsync(seed: 3, "--keep-last 7 --keep-daily 7"),
             ];
@@ -129,6 +130,15 @@ public sealed class ScheduleRetentionTests
                     .Contains("1 of the last 3 days"),
                 () => "nothing tells of the dropped snapshots");
             AreSame(bytes, await node.BytesAsync(Assert.Single(await node.NamesAsync())));
+
+            // What a cleared schedule has left does not give way to the next one's.
+            int Drops() => node.ReadLog().Split("snapshot-dropped").Length;
+            (string left, int drops) = (Assert.Single(await node.NamesAsync()), Drops());
+            Assert.Contains("takes over", (await node.TypeAsync("snapshot schedule clear db")).Done().Output);
+            _ = await ServeAsync(node, "log", mebibytes: 2);
+            (await node.TypeAsync("snapshot schedule set log --hourly 2")).Done();
+            await Wait.UntilAsync(() => Task.FromResult(Drops() > drops), () => "the share is not kept");
+            AreSame(bytes, await node.BytesAsync(left));
         });
     }
 

@@ -21,6 +21,9 @@ public sealed class WayBackTests
         await a.UntilHalfWrittenAsync();
         await b.KillAsync();
         Assert.Null((await TwoSites.StandbyAsync(a)).Member("point"));
+        await a.DoAsync("volume", "set", "log", "--protection", "on");
+        (await a.AskAsync("standby", "promote", "db", "--force", "--yes")).Refused(6, "log --protection off");
+        await a.DoAsync("volume", "set", "log", "--protection", "off");
         await a.DoAsync("standby", "promote", "db", "--force", "--yes");
         AreSame(own, await a.BytesAsync("db"));
         Assert.Null(await a.VolumeAsync("log"));

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
 
@@ -109,6 +110,11 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         var standbys = state.Standbys.SelectMany(
             standby => standby.Members, (standby, member) => (member.Volume, standby))
             .ToDictionary(StringComparer.Ordinal);
+        var ofEndedRules = state.Volumes.SelectMany(
+            volume => new SnapshotTimetable(
+                volume.RetentionRules(state), ScheduledSnapshot.Among(volume.Snapshots),
+                host.Time.GetUtcNow()).HeldByEndedRules(),
+            (volume, one) => (volume.Id, one.Name)).ToHashSet();
         return [.. users.Select(Rank)];
 
         SpaceUser Rank(SpaceUser user)
@@ -121,6 +127,12 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
             StandbyRecord? standby = standbys.GetValueOrDefault(volume.Id);
             SpaceUse use = user.Use;
+            if (ofEndedRules.Contains((volume.Id, snapshot.Name)))
+            {
+                // Its operator was told that it stays, and no newer one takes its place.
+                use = use == SpaceUse.ScheduledAndRead ? SpaceUse.ManualAndRead : SpaceUse.Manual;
+            }
+
             if (snapshot.IsIndispensable(volume, standby))
             {
                 use = SpaceUse.Indispensable;
