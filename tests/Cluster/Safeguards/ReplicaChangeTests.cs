@@ -48,6 +48,8 @@ public sealed class ReplicaChangeTests
         Outcome ended = await alpha.AskAsync("job", job);
         AreSame(bytes, ImageFile.BytesOf(old));
         _ = ended.Refused(6, "is unavailable now", "as an orphan");
+        await cluster.Beta.KillAsync();
+        (await alpha.AskAsync("node", "drain", "gamma")).Refused(6, "is still needed");
     });
 
     [Fact]
