@@ -153,7 +153,7 @@ internal sealed class ReplicaChange(
         if (FreshIn(volume) is null)
         {
             ReplicaSpecification place = await cluster.PlaceAsync(volume, step, work.Ending);
-            await (step.IsLeavingLost ? Task.CompletedTask : cluster.AdmitAsync(volume, place, work.Ending));
+            await cluster.AdmitAsync(volume, place, step.Leaving, work.Ending);
             await target.ExecuteAsync(
                 new AddReplica(volume.Name, volume.Version, place));
             volume = await target.ReadAsync();

@@ -128,26 +128,24 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     public async Task<JobView> DrainAsync(
         string node, DrainRequest request, CancellationToken cancellationToken)
     {
+        ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
+        uint id = NodeIn(observed.State, node).Id;
+        if (!observed.State.Volumes.Any(volume => volume.Replicas.Any(one => one.Node == id)))
+        {
+            SnapshotInventory.GuardLeftFiles(observed, id);
+        }
+
         if (!request.DropSnapshots)
         {
-            ClusterState now = await cluster.Metadata.ReadAsync(cancellationToken);
-            NodeView view = await cluster.NodeAsync(node, cancellationToken);
-            SnapshotInventory.GuardLeftCopies(now, view.Id, isLost: !view.IsReachable);
-            await SnapshotInventory.GuardAsync(
-                cluster, NodeIn(now, node).Id, _ => true, cancellationToken);
+            SnapshotInventory.GuardLeftCopies(observed.State, id, isLost: observed.ReportOf(id) is null);
+            await SnapshotInventory.GuardAsync(cluster, id, _ => true, cancellationToken);
         }
 
         await cluster.StandAsync(node, NodeStanding.Draining, cancellationToken);
         ClusterState state = cluster.Metadata.State;
-        uint id = NodeIn(state, node).Id;
 
         // Attachments go first: on the new node they may be able to read from a local replica.
         JobStep[] steps = [.. JobStep.MovesFrom(state, id), .. Replacements(one => one.Node == id, request)];
-        if (steps.Length == 0)
-        {
-            SnapshotInventory.GuardLeftFiles(await cluster.ReadAsync(cancellationToken), id);
-        }
-
         var job = new JobRecord(node, $"drain of node {node}", steps)
         {
             Result = $"node {node} is drained; remove it: qublk node remove {node}",

@@ -1,5 +1,4 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Snapshots;

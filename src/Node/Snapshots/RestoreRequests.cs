@@ -33,20 +33,32 @@ internal static class RestoreRequests
         return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
     }
 
-    /// <summary>Refuses a new replica whose data would cost a snapshot on its disk.</summary>
+    /// <summary>Refuses a new replica that would cost a snapshot, unless it replaces a lost one.</summary>
     public static async Task AdmitAsync(
-        this ClusterAccess cluster, VolumeRecord volume, ReplicaSpecification place, CancellationToken ended)
+        this ClusterAccess cluster, VolumeRecord volume, ReplicaSpecification place, ReplicaRecord? leaving,
+        CancellationToken ended)
     {
-        ObservedCluster observed = await cluster.ReadAsync(ended);
-        long bytes = volume.Replicas.Max(one => observed.StatusOf(volume, one)?.AllocatedBytes ?? 0);
-        if (!(observed.ReportOf(place.Node)?.Level >= ClusterRules.SafeguardsLevel))
+        ObservedCluster observed = await cluster.ReadForAsync(volume.Name, ended);
+        if (observed.State.Node(place.Node) is not { } node ||
+            (leaving is not null && observed.StatusOf(volume, leaving) is not { IsOpen: true }))
         {
             return;
         }
 
-        ReplicaSpace space = await cluster.Node.Rpcs.AskAsync(
-            observed.State.Node(place.Node)!, SnapshotRpcs.Space,
-            new(new(volume.Id, 0), null, false) { Disk = place.Disk ?? DiskRecord.FirstName }, ended);
+        ReplicaSpace space;
+        try
+        {
+            string disk = place.Disk ?? DiskRecord.FirstName;
+            space = await cluster.Node.Rpcs.AskAsync(
+                node, SnapshotRpcs.Space, new(new(volume.Id, 0), null, false) { Disk = disk }, ended);
+        }
+        catch (CommandException)
+        {
+            // An older release cannot tell, and a node or disk that is out of order fails the next step.
+            return;
+        }
+
+        long bytes = volume.Replicas.Max(one => observed.StatusOf(volume, one)?.AllocatedBytes ?? 0);
         ReplicaSpace[] disks = [space with { Cost = new(bytes), OlderPointBytes = null }];
         if (SpaceAdmission.ProblemOf(disks, writeQuorum: 0, disks) is { } problem)
         {

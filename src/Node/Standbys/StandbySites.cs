@@ -156,7 +156,8 @@ internal sealed class StandbySites(
                     ? await _cluster.Node.Rpcs.AskAsync(
                         node, SnapshotRpcs.Delete, new PeerDeleteRequest(id, SparesRead: false), ended)
                     : throw new CommandException(ExitCode.Failure,
-                        $"node {node.Name} has no room for a round beside the newest point; free some there");
+                        $"there is not enough space on node {node.Name} for a round beside the newest " +
+                        "point; free some there");
             }
         }
     }

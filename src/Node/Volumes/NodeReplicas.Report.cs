@@ -50,7 +50,7 @@ internal sealed partial class NodeReplicas
             group => group.Key.Loop.InvokeAsync(() => group
                 .Where(pair => pair.Value.Replica.Damage is not null)
                 .Select(pair => (pair.Key, pair.Value.Replica.Damage!)).ToArray()))))
-        .SelectMany(each => each).ToDictionary();
+        .SelectMany(each => each).ToDictionary(pair => pair.Key, pair => pair.Item2);
 
     /// <summary>The counters of the replicas that are served.</summary>
     public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>

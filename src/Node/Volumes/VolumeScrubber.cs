@@ -76,7 +76,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
     }
 
     // With checksums, a replica knows by itself which of its blocks are damaged.
-    private ScrubOptions OptionsFor(VolumeRecord? volume)
+    private static ScrubOptions OptionsFor(VolumeRecord? volume)
     {
         ReplicaMask Where(Func<uint, bool> holds) =>
             volume!.Replicas.Aggregate(default(ReplicaMask), (all, one) => all.Set(one.Place, holds(one.Id)));

@@ -336,8 +336,14 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
         ReplicaMask voters = readable.Outside(world.Options.Copies);
         ReplicaMask trusted = voters.Outside(world.Options.Suspects);
-        ReplicaMask most = MostOf(block, trusted, readable);
-        return most.IsEmpty && !trusted.IsEmpty ? MostOf(block, voters, readable) : most;
+        if (trusted.IsEmpty && voters.Count < 2)
+        {
+            return default;
+        }
+
+        ReplicaMask most = MostOf(block, voters, readable);
+        bool isTie = most.IsEmpty && _compared.HasAll(world.Membership.Current.Members);
+        return isTie ? MostOf(block, trusted, readable) : most;
     }
 
     private ReplicaMask MostOf(int block, ReplicaMask voters, ReplicaMask readable)

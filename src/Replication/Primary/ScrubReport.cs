@@ -13,7 +13,7 @@ public sealed record ScrubOptions
     /// <summary>Shortest time from the beginning of one region to that of the next, in nanoseconds.</summary>
     public long IntervalNs { get; init; }
 
-    /// <summary>Replicas with known damage. They vote only if the others have no majority.</summary>
+    /// <summary>Replicas with known damage. They lose a tie.</summary>
     public ReplicaMask Suspects { get; init; }
 
     /// <summary>Replicas that may have copied known damage. They do not vote.</summary>

@@ -197,7 +197,7 @@ internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapsho
     /// <summary>Why that is nothing; null if there is room, or from an older release.</summary>
     public string? Shortage { get; init; }
 
-    /// <summary>Whether its disk is full. Only a leader of release 788a804 reads this.</summary>
+    /// <inheritdoc cref="SnapshotQuota.IsDiskFull"/>
     public bool IsDiskFull { get; init; }
 }
 

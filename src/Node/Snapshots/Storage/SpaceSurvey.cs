@@ -49,7 +49,7 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
             .Select(volume => volume.Restore!.Source).ToHashSet();
         bool mayDrop = quota.Users.ExceptBy(
             copies.Where(copy => sources.Contains(copy.Key)).Select(copy => copy.Files.Id), user => user.Id,
-            StringComparer.Ordinal).Any();
+            StringComparer.Ordinal).Any(user => user.Use != SpaceUse.Cut);
         return new(
             $"disk {disk.Name} of node {store.NodeName}", quota.FreeBytes, mayDrop ? quota.ReserveBytes : 0)
         {
