@@ -63,14 +63,15 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
 
     private async Task<string> RemoveNodeAsync(ClusterState state, uint id, JobWork work)
     {
-        if (state.Node(id) is { IsMember: true } node)
+        if (state.Node(id) is { Standing: not NodeStanding.Removed } node)
         {
             _ = await cluster.ExecuteAsync(
                 new ChangeNode(id, node.Version) { Standing = NodeStanding.Removed }, work.Ending);
             foreach ((string volume, string snapshot) in
                 from volume in state.Volumes
                 from snapshot in volume.Snapshots
-                where snapshot.CopiesIn(state).Select(place => place.Node).Distinct().SequenceEqual([id])
+                where snapshot.Copies.Any(place => place.Node == id) &&
+                    snapshot.CopiesIn(state).All(place => place.Node == id)
                 select (volume.Name, snapshot.Name))
             {
                 cluster.Node.Services.Tell(volume, "snapshot-lost",
