@@ -142,7 +142,7 @@ groups:
             code!~"replica-(file-missing|disk-failed|store-damaged|wrong|damaged|node-silent)",
             code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
             code!~"metadata-no-leader|node-disk-(nearly-full|unwritable)|node-certificate-expire[sd]",
-            code!~"snapshot-overdue|snapshots-too-few",
+            code!~"snapshot-overdue|snapshots-too-few|snapshots-damaged",
             code!~"backup-overdue|backup-failed|trial-restore-failed|standby-behind"}
         for: 1h
         annotations:

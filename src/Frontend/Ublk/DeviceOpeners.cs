@@ -26,10 +26,16 @@ public static class DeviceOpeners
     private static string? Find(string disk, int? ignoredProcess)
     {
         HashSet<string> numbers = NumbersOf(disk);
+
+        // Without a device node at that path, only the name is known.
+        bool IsDisk(string link) => numbers.Count == 0
+            ? UnlessGone(() => new FileInfo(link).LinkTarget) == disk
+            : PathStatus.BlockDeviceAt(link) is { } found && numbers.Contains(found);
+
         foreach (string process in Directory.EnumerateDirectories("/proc"))
         {
             if (int.TryParse(Path.GetFileName(process), out int id) && id != ignoredProcess &&
-                HasOpen(process, numbers))
+                HasOpen(process, IsDisk))
             {
                 return $"process {id}";
             }
@@ -67,10 +73,9 @@ public static class DeviceOpeners
     }
 
     // Lists fdinfo, because a listing of fd would ask the filesystem of each open file, which may hang.
-    private static bool HasOpen(string process, HashSet<string> numbers) => Array.Exists(
+    private static bool HasOpen(string process, Func<string, bool> isDisk) => Array.Exists(
         UnlessGone(() => Directory.GetFiles($"{process}/fdinfo")) ?? [],
-        info => PathStatus.BlockDeviceAt($"{process}/fd/{Path.GetFileName(info)}") is { } number &&
-            numbers.Contains(number));
+        info => isDisk($"{process}/fd/{Path.GetFileName(info)}"));
 
     // The kubelet keeps a loop device on each raw block volume of a pod, at volumeDevices/NAME/dev/POD.
     private static string? DeviceUnder(string loop)

@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Snapshots;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
@@ -153,7 +152,7 @@ internal sealed class ReplicaChange(
         if (FreshIn(volume) is null)
         {
             ReplicaSpecification place = await cluster.PlaceAsync(volume, step, work.Ending);
-            await cluster.AdmitAsync(volume, place, step.Leaving, work.Ending);
+            await new SnapshotSteps(cluster, target, work).AdmitAsync(volume, place, step.Leaving);
             await target.ExecuteAsync(
                 new AddReplica(volume.Name, volume.Version, place));
             volume = await target.ReadAsync();

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Snapshots;
@@ -64,6 +65,37 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
         {
             work.Say($"copying snapshots: {pending} left");
             await work.PauseAsync(JobWork.LookPause / 2);
+        }
+    }
+
+    /// <summary>Refuses a new replica that would cost a snapshot, unless it replaces a lost one.</summary>
+    public async Task AdmitAsync(VolumeRecord volume, ReplicaSpecification place, ReplicaRecord? leaving)
+    {
+        ObservedCluster observed = await cluster.ReadForAsync(volume.Name, work.Ending);
+        if (observed.State.Node(place.Node) is not { } node ||
+            (leaving is not null && observed.StatusOf(volume, leaving) is not { IsOpen: true }))
+        {
+            return;
+        }
+
+        ReplicaSpace space;
+        try
+        {
+            string disk = place.Disk ?? DiskRecord.FirstName;
+            space = await cluster.Node.Rpcs.AskAsync(
+                node, SnapshotRpcs.Space, new(new(volume.Id, 0), null, false) { Disk = disk }, work.Ending);
+        }
+        catch (CommandException)
+        {
+            // An older release cannot tell, and a node or disk that is out of order fails the next step.
+            return;
+        }
+
+        long bytes = volume.Replicas.Max(one => observed.StatusOf(volume, one)?.AllocatedBytes ?? 0);
+        ReplicaSpace[] disks = [space with { Cost = new(bytes), OlderPointBytes = null }];
+        if (SpaceAdmission.ProblemOf(disks, writeQuorum: 0, disks) is { } problem)
+        {
+            throw new CommandException(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
         }
     }
 

@@ -33,39 +33,6 @@ internal static class RestoreRequests
         return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
     }
 
-    /// <summary>Refuses a new replica that would cost a snapshot, unless it replaces a lost one.</summary>
-    public static async Task AdmitAsync(
-        this ClusterAccess cluster, VolumeRecord volume, ReplicaSpecification place, ReplicaRecord? leaving,
-        CancellationToken ended)
-    {
-        ObservedCluster observed = await cluster.ReadForAsync(volume.Name, ended);
-        if (observed.State.Node(place.Node) is not { } node ||
-            (leaving is not null && observed.StatusOf(volume, leaving) is not { IsOpen: true }))
-        {
-            return;
-        }
-
-        ReplicaSpace space;
-        try
-        {
-            string disk = place.Disk ?? DiskRecord.FirstName;
-            space = await cluster.Node.Rpcs.AskAsync(
-                node, SnapshotRpcs.Space, new(new(volume.Id, 0), null, false) { Disk = disk }, ended);
-        }
-        catch (CommandException)
-        {
-            // An older release cannot tell, and a node or disk that is out of order fails the next step.
-            return;
-        }
-
-        long bytes = volume.Replicas.Max(one => observed.StatusOf(volume, one)?.AllocatedBytes ?? 0);
-        ReplicaSpace[] disks = [space with { Cost = new(bytes), OlderPointBytes = null }];
-        if (SpaceAdmission.ProblemOf(disks, writeQuorum: 0, disks) is { } problem)
-        {
-            throw NoSpace(problem);
-        }
-    }
-
     public static CommandException NoSpace(string problem) =>
         new(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
 

@@ -11,8 +11,8 @@ namespace Ublk.Tests.Cluster.Judge;
 [Trait("Kind", "Judge")]
 public sealed class JudgeTests
 {
-    // The tour, and three histories.
-    private const string UsualSeeds = "0,3,101,3540";
+    // The tour, and two histories. The second has a full disk.
+    private const string UsualSeeds = "0,3,6352";
 
     private readonly VerbCounts _counts = new();
 
