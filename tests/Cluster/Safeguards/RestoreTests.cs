@@ -77,9 +77,9 @@ public sealed class RestoreTests
         TestNode alpha = cluster.Alpha;
         byte[] golden = await alpha.ServeFullAsync("small", 1, "alpha");
         _ = await alpha.TakeAsync(Of("small", "monday"));
-        _ = await alpha.ServeFullAsync("db", 24, "beta");
+        string image = Path.Combine(cluster.Beta.Run, "db.raw");
+        await File.WriteAllBytesAsync(image, await alpha.ServeFullAsync("db", 24, "beta"));
         await LeaveAsync(cluster.Disks[0], 12);
-        string image = (await cluster.ImagesAsync("db"))[0];
 
         Outcome import =
             await alpha.AskAsync("volume", "create", "copy", "--from-image", image, "--replicas", "2");
