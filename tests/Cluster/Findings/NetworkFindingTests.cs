@@ -53,6 +53,7 @@ public sealed class NetworkFindingTests
             await delta.ServeAsync("db", "--node", "alpha", "--node", "beta", "--node", "delta");
             await delta.ServeAsync("grown", s_voters);
             await delta.ServeAsync("left", s_voters);
+            await delta.ServeAsync("fewer", s_voters);
             await BlockDeltasQuestionsAsync(cluster);
             await delta.TellsAsync("db", "node-unseen-from-here");
             _ = alpha.AskAsync("volume", "detach", "left");
@@ -61,8 +62,8 @@ public sealed class NetworkFindingTests
 
             _ = alpha.AskAsync("volume", "replace-replica", "db", "2", "--node", "gamma");
             await alpha.TellsAsync("db", "replica-learning");
-            await cluster.Beta.KillAsync();
-            await alpha.TellsAsync("db", "change-under-way", "replica-unknown");
+            _ = alpha.AskAsync("volume", "remove-replica", "fewer", "2", "--yes");
+            await alpha.TellsAsync("fewer", "change-under-way");
             await alpha.TellsAsync("left", "attached-not-running");
         });
     }

@@ -21,10 +21,12 @@ public sealed class NodeFindingTests
         MatchCollection all = Regex.Matches(codes, "\"[a-z-]+\"");
         Assert.NotEmpty(all);
 
-        // That one takes a day. ClusterFindingTests awaits it with a clock of its own.
+        // The first takes a day, and the second a writer of a later release. ClusterFindingTests and
+        // ReplicaFindingTests await them.
         Assert.Equal(
-            ["\"maintenance-forgotten\""],
-            all.Select(code => code.Value).Where(code => !waits.Contains(code, StringComparison.Ordinal)),
+            ["\"maintenance-forgotten\"", "\"replica-unknown\""],
+            all.Select(code => code.Value).Where(code => !waits.Contains(code, StringComparison.Ordinal))
+                .Order(StringComparer.Ordinal),
             StringComparer.Ordinal);
     }
 
