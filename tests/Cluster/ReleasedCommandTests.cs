@@ -9,7 +9,6 @@ namespace Ublk.Tests.Cluster;
 /// and QUBLK_BINARY, that binary's output is recorded and the run fails; for values that differ between two
 /// such runs only the kind is recorded. Remove by hand what is not guaranteed.
 /// </summary>
-[Collection(nameof(Alone))] // Status gives a node only a third of a second, and shows less of a slower one.
 public sealed partial class ReleasedCommandTests
 {
     private const string Endless = "^C";

@@ -60,7 +60,11 @@ internal sealed class TestNode(string name, string address, string directory, st
     public string SocketOf(string volume) => Path.Combine(Run, "volumes", $"{volume}.nbd");
 
     /// <summary>Additional settings of the daemon, used from its next start.</summary>
-    public Dictionary<string, string> Settings { get; } = new(StringComparer.Ordinal);
+    public Dictionary<string, string> Settings { get; } = new(StringComparer.Ordinal)
+    {
+        // Beside the daemons of other tests, a healthy node may need longer than the default.
+        ["status_timeout"] = "2s",
+    };
 
     /// <summary>The command that starts this node's program, used from its next start.</summary>
     public string[] Program { get; set; } = Qublk.Command;

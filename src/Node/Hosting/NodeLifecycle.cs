@@ -19,6 +19,8 @@ internal sealed class NodeLifecycle(
     private volatile RunningNode? _runtime;
     private (NodeRequest Request, NewKey Key)? _asked;
 
+    public NodeSettings Settings => settings;
+
     /// <summary>The running node; null before it belongs to a cluster.</summary>
     public RunningNode? Runtime => _runtime;
 

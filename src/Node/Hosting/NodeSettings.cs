@@ -89,6 +89,9 @@ internal sealed record NodeSettings
     /// <summary>Delays before volumes fail over and replicas are rebuilt.</summary>
     public required ControlOptions Control { get; init; }
 
+    /// <summary>How long status, lists and metrics wait for another node.</summary>
+    public required TimeSpan StatusTimeout { get; init; }
+
     /// <summary>The drills in which this node takes part.</summary>
     public DrillConsent Drills { get; init; }
 
@@ -116,28 +119,7 @@ internal sealed record NodeSettings
     /// <exception cref="CommandException">A value is wrong, or a name is unknown.</exception>
     public static NodeSettings Read(string? file, IReadOnlyDictionary<string, string?> options)
     {
-        if (file is not null && !File.Exists(file))
-        {
-            throw new CommandException(ExitCode.NotFound, $"there is no configuration file {file}");
-        }
-
-        string path = Path.GetFullPath(file ?? DefaultConfiguration);
-        IConfigurationRoot configuration;
-        try
-        {
-            RefuseUnknown(path);
-            configuration = new ConfigurationBuilder()
-                .AddJsonFile(path, optional: true, reloadOnChange: false)
-                .AddEnvironmentVariables(Prefix)
-                .AddInMemoryCollection(options)
-                .Build();
-        }
-        catch (Exception damaged) when (damaged is InvalidDataException or FormatException)
-        {
-            throw new CommandException(
-                ExitCode.Usage, $"{path} is not valid JSON: {damaged.GetBaseException().Message}");
-        }
-
+        IConfigurationRoot configuration = Load(file, options);
         string usualRun = configuration["RUN_DIR"] is { Length: > 0 } given ? given : "/run/qublk";
         IPAddress listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address");
         return new NodeSettings
@@ -173,6 +155,9 @@ internal sealed record NodeSettings
             CertificateLife = Parse(
                 configuration, "certificates", ClusterAuthority.NodeLife, TryLife, "1m to 365d"),
             Control = ControlOf(configuration),
+            StatusTimeout = Parse(
+                configuration, Spelled(configuration, "status-timeout"), TimeSpan.FromMilliseconds(350),
+                TryStatusTimeout, "0.1s to 2s"),
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
             Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
                 $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),
@@ -183,6 +168,30 @@ internal sealed record NodeSettings
                 "note, warning or critical"),
             Telemetry = Parse(configuration, "telemetry", Telemetry.Off, TryEnum, "off or otlp"),
         };
+    }
+
+    private static IConfigurationRoot Load(string? file, IReadOnlyDictionary<string, string?> options)
+    {
+        if (file is not null && !File.Exists(file))
+        {
+            throw new CommandException(ExitCode.NotFound, $"there is no configuration file {file}");
+        }
+
+        string path = Path.GetFullPath(file ?? DefaultConfiguration);
+        try
+        {
+            RefuseUnknown(path);
+            return new ConfigurationBuilder()
+                .AddJsonFile(path, optional: true, reloadOnChange: false)
+                .AddEnvironmentVariables(Prefix)
+                .AddInMemoryCollection(options)
+                .Build();
+        }
+        catch (Exception damaged) when (damaged is InvalidDataException or FormatException)
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"{path} is not valid JSON: {damaged.GetBaseException().Message}");
+        }
     }
 
     private static SnapshotRoom SnapshotRoomOf(IConfigurationRoot configuration) => Parse(
@@ -228,7 +237,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records",
+            "fast-records", "status-timeout",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -337,6 +346,13 @@ internal sealed record NodeSettings
         milliseconds = Durations.SecondsOf(text) is >= 1.8m and <= 600 and { } seconds
             ? (int)(seconds * 1000) : 0;
         return milliseconds > 0;
+    }
+
+    private static bool TryStatusTimeout(string text, out TimeSpan timeout)
+    {
+        decimal seconds = Durations.SecondsOf(text) is >= 0.1m and <= 2 and { } given ? given : 0;
+        timeout = TimeSpan.FromSeconds((double)seconds);
+        return seconds > 0;
     }
 
     private static bool TryRebuild(string text, out long milliseconds)

@@ -76,7 +76,7 @@ internal sealed class LoadService
     public async Task<LoadView> AskAsync(CancellationToken cancellationToken)
     {
         (NodeRecord Node, NodeCounters? Counters)[] answers = await _cluster.AskAllAsync(
-            s_counters, Nothing.Value, NodeReportQuery.ShortLimit, cancellationToken);
+            s_counters, Nothing.Value, _cluster.StatusTimeout, cancellationToken);
 
         // A node that is still starting answers without a name.
         return new LoadView(
@@ -91,7 +91,7 @@ internal sealed class LoadService
     {
         string? id = volume is null ? null : ClusterAccess.VolumeIn(_cluster.Metadata.State, volume).Id;
         (NodeRecord Node, LoadStep[]? Steps)[] answers = await _cluster.AskAllAsync(
-            s_history, new(id), NodeReportQuery.ShortLimit, cancellationToken);
+            s_history, new(id), _cluster.StatusTimeout, cancellationToken);
         return LoadHistory.HourOf(answers.SelectMany(one => one.Steps ?? []), _time.GetUtcNow());
     }
 

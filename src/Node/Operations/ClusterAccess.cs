@@ -17,7 +17,9 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     private static readonly TimeSpan s_attachPause = TimeSpan.FromMilliseconds(200);
 
-    private readonly NodeReportQuery _rpcs = new(time);
+    private readonly NodeReportQuery _rpcs = new(host.Settings.StatusTimeout, time);
+
+    public TimeSpan StatusTimeout => host.Settings.StatusTimeout;
 
     public RunningNode Node => host.Required;
 

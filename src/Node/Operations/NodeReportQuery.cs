@@ -9,7 +9,7 @@ namespace Ublk.Node.Operations;
 internal enum QueryTimeout
 {
     /// <summary>
-    /// For interactive or repeated queries, which must finish within half a second in total.
+    /// For interactive or repeated queries: as long as the setting status-timeout says.
     /// </summary>
     Short,
     /// <summary>
@@ -23,11 +23,8 @@ internal enum QueryTimeout
 /// Requests reports from nodes in parallel. A node that times out is marked silent, and later queries wait
 /// for it only briefly until it answers. Thread-safe.
 /// </summary>
-internal sealed class NodeReportQuery(TimeProvider time)
+internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
 {
-    /// <summary>Timeout of a short query.</summary>
-    public static readonly TimeSpan ShortLimit = TimeSpan.FromMilliseconds(350);
-
     /// <summary>Timeout of a long query.</summary>
     public static readonly TimeSpan LongLimit = TimeSpan.FromSeconds(2);
 
@@ -68,7 +65,7 @@ internal sealed class NodeReportQuery(TimeProvider time)
         INodeAgents agents, NodeRecord node, QueryTimeout timeout, ReportScope? only,
         CancellationToken cancellationToken)
     {
-        TimeSpan limit = timeout == QueryTimeout.Short ? ShortLimit : LongLimit;
+        TimeSpan limit = timeout == QueryTimeout.Short ? shortLimit : LongLimit;
         if (_silent.TryGetValue(node.Id, out (Task<NodeReport> Last, long Since) before))
         {
             // This reply may be stale: it only shows that the node is back.

@@ -29,7 +29,8 @@ public sealed class ExplanationTests
     [Fact]
     public async Task ANodeThatStandsStillHoldsNobodyUp()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync();
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(set: node => node.Settings.Remove("status_timeout"));
         await cluster.GuardAsync(async () =>
         {
             await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "64M");

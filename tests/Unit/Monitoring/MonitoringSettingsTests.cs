@@ -25,6 +25,10 @@ public sealed class MonitoringSettingsTests
         Assert.Equal(milliseconds, Read("silence", text).Control.SilenceMs);
 
     [Fact]
+    public void TheTimeoutOfStatusCanBeSet() =>
+        Assert.Equal(TimeSpan.FromSeconds(1.5), Read("status-timeout", "1.5s").StatusTimeout);
+
+    [Fact]
     public void ReceiversAreWebhooksAndPrograms() => Assert.Equal(
         ["https://example.org/hook?a=1%2C2", "file:///bin/sh", "http://example.org/"],
         Read("notify", "https://example.org/hook?a=1%2C2, /bin/sh,http://example.org").Notify
@@ -39,6 +43,8 @@ public sealed class MonitoringSettingsTests
     [InlineData("notify-severity", "loud")]
     [InlineData("telemetry", "1")]
     [InlineData("silence", "1.7s")]
+    [InlineData("status-timeout", "0.05s")]
+    [InlineData("status-timeout", "3s")]
     public void AWrongValueIsNamed(string name, string text) => Assert.StartsWith(
         $"{name}: ", Assert.Throws<CommandException>(() => Read(name, text)).Message,
         StringComparison.Ordinal);

@@ -7,11 +7,13 @@ namespace Ublk.Tests.Unit.Operations;
 /// <summary>Nodes are queried in parallel, and a silent one delays no other.</summary>
 public sealed class NodeReportQueryTests
 {
+    private static readonly TimeSpan s_shortLimit = TimeSpan.FromMilliseconds(350);
+
     private readonly FakeTimeProvider _time = new();
     private readonly ScriptedNodes _nodes = new("alpha", "beta", "gamma");
     private readonly NodeReportQuery _questions;
 
-    public NodeReportQueryTests() => _questions = new NodeReportQuery(_time);
+    public NodeReportQueryTests() => _questions = new NodeReportQuery(s_shortLimit, _time);
 
     [Theory]
     [InlineData(nameof(QueryTimeout.Short), "0.35 s")]
@@ -35,7 +37,7 @@ public sealed class NodeReportQueryTests
         _nodes.Freeze("gamma");
         Task<NodeReports> quick = _questions.AskAsync(
             _nodes, _nodes.All, QueryTimeout.Short, CancellationToken.None);
-        _time.Advance(NodeReportQuery.ShortLimit);
+        _time.Advance(s_shortLimit);
         Assert.Equal(2, (await quick).Reports.Count);
 
         Task<NodeReports> patient = _questions.AskAsync(
