@@ -68,19 +68,23 @@ cluster_spawn() {
     )
 }
 
-# cluster_start I: starts the daemon of a node, and waits until it answers.
+# cluster_start I...: starts the daemons of nodes, and waits until they answer.
 cluster_start() {
-    local i=$1 limit=$((SECONDS + ${cluster_limit:-30}))
-    mkdir -p "$cluster/$i/run"
-    rm -f "$cluster/$i/run/admin.sock"
-    cluster_spawn "$i" daemon serve --data "$cluster/$i/data" --listen "$(cluster_address "$i")" --log text
-    until [[ -S $cluster/$i/run/admin.sock ]] && node "$i" status >/dev/null 2>&1; do
-        if ((SECONDS > limit)); then
-            cat "$cluster/$i/log" >&2
-            echo "the daemon of node $i does not answer" >&2
-            return 1
-        fi
-        sleep 0.02
+    local i limit=$((SECONDS + $# * ${cluster_limit:-30}))
+    for i; do
+        mkdir -p "$cluster/$i/run"
+        rm -f "$cluster/$i/run/admin.sock"
+        cluster_spawn "$i" daemon serve --data "$cluster/$i/data" --listen "$(cluster_address "$i")" --log text
+    done
+    for i; do
+        until [[ -S $cluster/$i/run/admin.sock ]] && node "$i" status >/dev/null 2>&1; do
+            if ((SECONDS > limit)); then
+                cat "$cluster/$i/log" >&2
+                echo "the daemon of node $i does not answer" >&2
+                return 1
+            fi
+            sleep 0.1
+        done
     done
 }
 
@@ -115,7 +119,8 @@ cluster_begin() {
         : >"$cluster/apart"
         cluster_wire
     fi
-    for ((i = 1; i <= nodes; i++)); do cluster_start "$i"; done
+    # shellcheck disable=SC2046 # one word for each node
+    cluster_start $(seq "$nodes")
     node 1 node init --address "$(cluster_address 1)" --name "${cluster_names[1]}"
     ((nodes > 1)) || return 0
     token=$(node 1 token create --uses $((nodes - 1)) --json | sed -n 's/^ *"token": "\(.*\)",*$/\1/p')

@@ -86,18 +86,3 @@ compile() {
 need_native_toolchain() {
     need_packages 'clang|gcc:gcc' '/usr/include/zlib.h:zlib1g-dev'
 }
-
-# Host programs that the scenarios of tests/Vm need: the guest runs on the host's files.
-need_scenario_tools() {
-    need_packages fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs mkfs.btrfs:btrfs-progs \
-        dmsetup:dmsetup sfdisk:fdisk /lib/systemd/systemd:systemd nbd-client:nbd-client nbdfuse:libnbd-bin \
-        nbdkit:nbdkit /usr/bin/python3:python3 '/usr/lib/postgresql/*/bin/postgres:postgresql' sqlite3:sqlite3 \
-        nft:nftables
-}
-
-# What tests/Cluster/Hypervisors needs. These packages of libvirt bring no service and no network.
-need_hypervisor_tools() {
-    need_packages qemu-system-x86_64:qemu-system-x86 qemu-io:qemu-utils as:binutils prove:perl \
-        libvirtd:libvirt-daemon virsh:libvirt-clients /usr/bin/python3:python3 \
-        '/usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so:libvirt-daemon-driver-qemu'
-}

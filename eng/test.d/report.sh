@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What eng/test says: its progress, the outcome of each step, and the failures once more at the end, because people
-# read the end first and sometimes only the end is kept. "again" is the command that began this run.
+# read the end first and sometimes only the end is kept. "again" is the command that repeats a failure.
 
 passed=0 failed=0 skipped=0 failures=''
 
@@ -24,12 +24,12 @@ add_skip() {
         add_failure "$1" "it was skipped: $2"
     else
         skipped=$((skipped + 1))
-        echo "eng/test: left out $1: $2"
+        echo "eng/test: skipped $1: $2"
     fi
 }
 
 # Prints each test of xunit's XML report as: RESULT CLASS.METHOD MESSAGE.
-read_results() {
+read_report() {
     paste --serial --delimiters=' ' "$1" | sed 's/<test /\n/g' | sed -nE '2,$ {
         s/^[^>]* result="(\w+)"[^>]* type="[^"]*\.([^".]+)" method="(\w+)"[^>]*>/\1 \2.\3 /
         s/^(\S+ \S+) .*<(message|reason)>([^<]*)<.*/\1 \3/
@@ -38,10 +38,11 @@ read_results() {
     }'
 }
 
-# report_step NAME EXIT_CODE SECONDS LOG RESULTS: RESULTS is the report of a suite; another step counts as one test.
+# report_step NAME EXIT_CODE SECONDS LOG REPORT: REPORT is the report of a suite; another step counts as one test.
 report_step() {
-    local name=$1 code=$2 log=$4 results=$5 before=("$passed" "$failed" "$skipped") result test message
-    if [[ -s $results ]]; then
+    local name=$1 code=$2 log=$4 report=$5 before=("$passed" "$failed" "$skipped") result test message
+    local verdict=passed
+    if [[ -s $report ]]; then
         while read -r result test message; do
             case $result in
                 Pass) passed=$((passed + 1)) ;;
@@ -49,10 +50,10 @@ report_step() {
                 NotRun) ;; # Only eng/bench runs measurements.
                 *) add_failure "$test" "$message" ;;
             esac
-        done < <(read_results "$results")
-    elif [[ -z $results ]] && ((code == 0)); then
+        done < <(read_report "$report")
+    elif [[ -z $report ]] && ((code == 0)); then
         passed=$((passed + 1))
-    elif [[ -z $results ]] && ((code == 3 || code == 77)); then
+    elif [[ -z $report ]] && ((code == 3 || code == 77)); then
         add_skip "$name" "$(tail -n 1 "$log")"
         code=0
     fi
@@ -67,6 +68,10 @@ report_step() {
     fi
     echo "eng/test: $name took $3 s: $((passed - before[0])) passed, $((failed - before[1])) failed," \
         "$((skipped - before[2])) skipped"
+    if ((skipped > before[2])); then verdict=skipped; fi
+    if ((skipped > before[2] && passed > before[0])); then verdict=partly-skipped; fi
+    if ((failed > before[1])); then verdict=FAILED; fi
+    record_result "$name" "$verdict" "$3" $((passed - before[0]))
 }
 
 report_all() {

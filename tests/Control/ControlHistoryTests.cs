@@ -5,8 +5,7 @@ namespace Ublk.Tests.Control;
 
 /// <summary>
 /// Controllers in simulated clusters: none does harm, each volume ends up on a node that can serve it, and
-/// planted mistakes are detected. QUBLK_CONTROL_SEED runs one seed, QUBLK_CONTROL_SEEDS that many seeds
-/// starting from it.
+/// planted mistakes are detected.
 /// </summary>
 public sealed class ControlHistoryTests
 {
@@ -30,8 +29,7 @@ public sealed class ControlHistoryTests
     [Fact]
     public void NoHistoryEndsInHarm()
     {
-        int first = Number("QUBLK_CONTROL_SEED") ?? 1;
-        int count = Number("QUBLK_CONTROL_SEEDS") ?? (first > 1 ? 1 : Seeds);
+        (int first, int count) = HistorySeeds.Choose(Seeds);
         (int moves, int rebuilds) = (0, 0);
         for (int seed = first; seed < first + count; seed++)
         {
@@ -46,15 +44,19 @@ public sealed class ControlHistoryTests
             }
         }
 
-        // Histories without failovers and rebuilds would prove nothing.
-        Assert.True(count < Seeds || (moves > Seeds && rebuilds > Seeds / 10), $"{moves}, {rebuilds}");
+        // Histories without failovers and rebuilds would prove nothing. Other seeds may have few by chance.
+        if (first == 1 && count >= Seeds)
+        {
+            Assert.True(moves > Seeds && rebuilds > Seeds / 10, $"{moves}, {rebuilds}");
+        }
     }
 
     [Fact]
     public void NoHistoryWithAWitnessEndsInHarm()
     {
         int alone = 0;
-        foreach (int seed in Enumerable.Range(ControlHistory.FirstWithWitness, Seeds / 2))
+        int first = ControlHistory.FirstWithWitness + (HistorySeeds.Fresh ?? 0);
+        foreach (int seed in Enumerable.Range(first, Seeds / 2))
         {
             try
             {
@@ -66,7 +68,8 @@ public sealed class ControlHistoryTests
             }
         }
 
-        Assert.True(alone > Seeds, $"only {alone} failovers needed an exclusion");
+        Assert.True(
+            HistorySeeds.Fresh.HasValue || alone > Seeds, $"only {alone} failovers needed an exclusion");
     }
 
     [Fact]
@@ -116,7 +119,4 @@ public sealed class ControlHistoryTests
             ControlMistakes.Made = ControlMistake.None;
         }
     }
-
-    internal static int? Number(string variable) =>
-        int.TryParse(Environment.GetEnvironmentVariable(variable), out int number) ? number : null;
 }

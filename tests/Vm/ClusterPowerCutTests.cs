@@ -18,6 +18,8 @@ public sealed class ClusterPowerCutTests : IDisposable
     private const int FlushesBeforeCut = 10;
 
     private static readonly int s_rounds = Thoroughness.Of(1, 10);
+    // A heavier load takes the processors from the machines that boot.
+    private static readonly int s_restMs = Thoroughness.Of(1200, 400);
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
 
@@ -137,7 +139,7 @@ public sealed class ClusterPowerCutTests : IDisposable
 
     private async Task CutRollbacksAsync(TestMachine holder)
     {
-        const string Sum = "dd if=/dev/ublkb0 bs=1M iflag=direct status=none | sha256sum";
+        const string Sum = "dd if=/dev/ublkb0 bs=1M iflag=direct status=none | md5sum";
         string first = await holder.DoAsync(Sum);
         await holder.DoAsync($"qublk snapshot create {Volume} --name first && " +
             "dd if=/dev/urandom of=/dev/ublkb0 bs=1M count=48 iflag=fullblock oflag=direct status=none");
@@ -156,7 +158,7 @@ public sealed class ClusterPowerCutTests : IDisposable
 
         Assert.All(
             await Task.WhenAll(_machines.Select(machine => machine.DoAsync(
-                "for copy in $store/data/replicas/*.snap/*.img; do sha256sum <$copy; done"))),
+                "for copy in $store/data/replicas/*.snap/*.img; do md5sum <$copy; done"))),
             sums => Assert.True(sums.Contains(first) && sums.Contains(second), sums));
     }
 
@@ -172,13 +174,13 @@ public sealed class ClusterPowerCutTests : IDisposable
     private async Task EndAsync()
     {
         string[] sums = await Task.WhenAll(_machines.Select(machine =>
-            machine.DoAsync("sha256sum <$(ls $store/data/replicas/*.img)")));
+            machine.DoAsync("md5sum <$(ls $store/data/replicas/*.img)")));
         Assert.Single(sums.Distinct(StringComparer.Ordinal));
         await Task.WhenAll(_machines.Select(machine => machine.EndAsync()));
     }
 
     private Task<string> WorkAsync(TestMachine machine) => machine.DoAsync(
-        $"setsid qublk-guest volume-work /dev/ublkb0 {Journal} 1 400 >{Journal}.output 2>&1 &");
+        $"setsid qublk-guest volume-work /dev/ublkb0 {Journal} 1 {s_restMs} >{Journal}.output 2>&1 &");
 
     private async Task CheckAsync(TestMachine machine, string owed) =>
         Say($"{machine.Name} has what was {owed}: " +

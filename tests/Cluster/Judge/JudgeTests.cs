@@ -11,8 +11,8 @@ namespace Ublk.Tests.Cluster.Judge;
 [Trait("Kind", "Judge")]
 public sealed class JudgeTests
 {
-    // The tour, and two histories. The second has a full disk.
-    private const string UsualSeeds = "0,3,6352";
+    // The tour, a history with a full disk, and the seed that eng/test takes from the commit.
+    private static readonly string s_usualSeeds = $"0,6352,{Numbers("QUBLK_FRESH_SEED", "3")[0]}";
 
     private readonly VerbCounts _counts = new();
 
@@ -22,7 +22,7 @@ public sealed class JudgeTests
         Assert.SkipUnless(Signals.IsRoot, "mounts and loop devices need root");
         TimeSpan time = TimeSpan.FromMinutes(Numbers("QUBLK_MINUTES", "0")[0]);
         long start = Stopwatch.GetTimestamp();
-        string?[] failures = await Task.WhenAll(Numbers("QUBLK_SEEDS", UsualSeeds).Select(async seed =>
+        string?[] failures = await Task.WhenAll(Numbers("QUBLK_SEEDS", s_usualSeeds).Select(async seed =>
         {
             string? failure = await PlayAsync(seed);
             while (failure is null && Stopwatch.GetElapsedTime(start) < time)

@@ -13,10 +13,14 @@ public sealed class SiteFaultTests
 {
     private static readonly string[] s_volumes = ["db", "log"];
 
-    [Theory]
-    [InlineData("xfs")]
-    [InlineData("ext4")]
-    public Task APromotionGivesOneMoment(string kind) => RunAsync(kind, async (sites, load, file) =>
+    [Fact]
+    public Task APromotionGivesOneMomentOnXfs() => PromoteAfterFaultsAsync("xfs");
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public Task APromotionGivesOneMomentOnExt4() => PromoteAfterFaultsAsync("ext4");
+
+    private static Task PromoteAfterFaultsAsync(string kind) => RunAsync(kind, async (sites, load, file) =>
     {
         Func<TestNode, Task>[] faults =
         [
@@ -48,6 +52,7 @@ public sealed class SiteFaultTests
     });
 
     [Fact]
+    [Trait("Kind", "Long")]
     public Task AStandbyGoesOnThroughChangesOnBothSides() => RunAsync("xfs", async (sites, load, file) =>
     {
         (TestNode a, TestNode b) = (sites.A.Beta, sites.B.Alpha);
@@ -85,6 +90,7 @@ public sealed class SiteFaultTests
     });
 
     [Fact]
+    [Trait("Kind", "Long")]
     public Task ARoundWithoutRoomKeepsThePoint() => TwoSites.RunAsync("xfs", async sites =>
     {
         const int Mebibytes = 64;

@@ -3,10 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Control.Snapshots;
 
-/// <summary>
-/// Snapshots, their copies and rollbacks in simulated clusters. QUBLK_CONTROL_SEED runs one seed, and
-/// QUBLK_CONTROL_SEEDS that many seeds from it on.
-/// </summary>
+/// <summary>Snapshots, their copies and rollbacks in simulated clusters.</summary>
 public sealed class SnapshotHistoryTests
 {
     private const int Seeds = 1000, MostSeeds = 5000;
@@ -16,8 +13,7 @@ public sealed class SnapshotHistoryTests
     [Fact]
     public void NoHistoryHarmsASnapshot()
     {
-        int first = ControlHistoryTests.Number("QUBLK_CONTROL_SEED") ?? 1;
-        int count = ControlHistoryTests.Number("QUBLK_CONTROL_SEEDS") ?? (first > 1 ? 1 : Seeds);
+        (int first, int count) = HistorySeeds.Choose(Seeds);
         (long snapshots, long rollbacks) = (0, 0);
         for (int seed = first; seed < first + count; seed++)
         {

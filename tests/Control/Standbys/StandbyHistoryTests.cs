@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Control.Standbys;
 
-/// <summary>Simulated standbys. QUBLK_CONTROL_SEED and QUBLK_CONTROL_SEEDS choose the histories.</summary>
+/// <summary>Simulated standbys.</summary>
 public sealed class StandbyHistoryTests
 {
     private const int Seeds = 100, MostSeeds = 1000;
@@ -13,8 +13,7 @@ public sealed class StandbyHistoryTests
     [Fact]
     public void APromotionGivesOneMomentOfTheSource()
     {
-        int first = ControlHistoryTests.Number("QUBLK_CONTROL_SEED") ?? 1;
-        int count = ControlHistoryTests.Number("QUBLK_CONTROL_SEEDS") ?? (first > 1 ? 1 : Seeds);
+        (int first, int count) = HistorySeeds.Choose(Seeds);
         foreach (int seed in Enumerable.Range(first, count))
         {
             Exception? harm = Record.Exception(() => StandbyHistory.Run(seed));

@@ -52,6 +52,19 @@ public sealed class OpenApiTests
                 s_components["parameters"]![name.Split('/')[^1]] is not null, $"add {name} to the frame"));
     }
 
+    // The tour itself needs a cluster and minutes, so it would notice a new operation much later.
+    [Fact]
+    public void TheGeneratedClientsTourNamesEveryOperation()
+    {
+        string tour = File.ReadAllText(Repository.Full("tests/Api/tour.ts"));
+        Assert.All(
+            from path in s_document["paths"]!.AsObject()
+            from method in path.Value!.AsObject()
+            select $"{method.Key.ToUpperInvariant()}(\"{path.Key}\"",
+            call => Assert.True(
+                tour.Contains(call, StringComparison.Ordinal), $"add {call}) to tests/Api/tour.ts"));
+    }
+
     [Fact]
     public void EachStatusOfAFailureIsExplained() => Assert.All(Enum.GetValues<ExitCode>(), code =>
         Assert.Contains(

@@ -10,8 +10,8 @@ public sealed class TierTests
     // Tier, name, seconds, and the words of the command.
     private static readonly string[][] s_steps =
     [
-        .. File.ReadLines(Repository.Full("tests/tiers")).Where(line => line is not ("" or ['#', ..]))
-            .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries)),
+        .. File.ReadLines(Repository.Full("tests/tiers"))
+            .Where(line => line is not ("" or ['#' or '@' or ' ', ..])).Select(Words),
     ];
 
     public static TheoryData<string> Suites() =>
@@ -26,8 +26,26 @@ public sealed class TierTests
     public void EveryStepHasAKnownTierAndANameOfItsOwn()
     {
         Assert.All(s_steps, step => Assert.Matches(
-            @"^(quick|ci|long-\d+|delivery-\d+|full) [a-z0-9.-]+ \d+ \S", string.Join(' ', step)));
+            @"^(quick|demo|ci|slow|full) [a-z0-9.-]+ \d+ \S", string.Join(' ', step)));
         Assert.Distinct(s_steps.Select(step => step[1]), StringComparer.Ordinal);
+    }
+
+    // After a rename, changes would no longer select the step.
+    [Fact]
+    public void EveryStepHasPathsAndEachMatchesAFile()
+    {
+        const string Print = ". eng/test.d/steps.sh; read_steps; " +
+            """for step in $(steps_of quick demo ci slow); do echo "$step ${paths_of[$step]}"; done""";
+        Assert.Equal(0, TestProcess.Run("env", out string text, "-C", Repository.Root, "bash", "-ec", Print));
+        string[][] steps = [.. text.Trim().Split('\n').Select(Words)];
+        Assert.All(steps, step => Assert.True(step.Length > 1, $"the step {step[0]} has no paths"));
+        Assert.All(steps.SelectMany(step => step[1..]).Distinct(StringComparer.Ordinal), path =>
+        {
+            _ = TestProcess.Run(
+                "git", out string files, "-C", Repository.Root, "ls-files", "--cached", "--others",
+                "--exclude-standard", "--", path);
+            Assert.True(files.Trim().Length > 0, $"no file matches {path} of tests/tiers");
+        });
     }
 
     [Fact]
@@ -36,7 +54,8 @@ public sealed class TierTests
         string[] run =
         [
             .. s_steps.Where(step => step[0] != "full")
-                .SelectMany(step => step.SkipWhile(word => word != "eng/vm-scenario").Skip(1).Take(1)),
+                .SelectMany(step => step.SkipWhile(word => word != "eng/vm-scenario").Skip(1).Take(1))
+                .SelectMany(names => names.Split(',')),
         ];
         Assert.All(
             Directory.GetFiles(Repository.Full("tests/Vm/scenarios"), "*.sh")
@@ -55,12 +74,15 @@ public sealed class TierTests
     public void EveryTestHasATierOrIsAMeasurementOfTheBenchmarks(string suite)
     {
         var left = MethodsOf(suite, []).ToHashSet(StringComparer.Ordinal);
-        foreach (string[] step in s_steps.Where(step =>
-            step is [not "full", _, _, "suite", string name, ..] && name == suite))
+        foreach (string[] step in s_steps.Where(step => step[0] != "full"))
         {
-            string[] selected = MethodsOf(suite, step[5..]);
-            Assert.True(selected.Length > 0, $"the step {step[1]} selects no test");
-            left.ExceptWith(selected);
+            string[] command = [.. step.SkipWhile(word => word != "suite")];
+            if (command is [_, string name, .. string[] options] && name == suite)
+            {
+                string[] selected = MethodsOf(suite, options);
+                Assert.True(selected.Length > 0, $"the step {step[1]} selects no test");
+                left.ExceptWith(selected);
+            }
         }
 
         string bench = File.ReadAllText(Repository.Full("eng/bench"));
@@ -68,6 +90,8 @@ public sealed class TierTests
             bench.Contains($"]={method.Split('.')[^1]}", StringComparison.Ordinal),
             $"no step of tests/tiers runs {method}"));
     }
+
+    private static string[] Words(string line) => line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
 
     private static string[] MethodsOf(string suite, string[] options)
     {

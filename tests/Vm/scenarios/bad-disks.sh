@@ -100,8 +100,5 @@ umount /mnt/fs
 check_fs ext4 "$dev"
 node 1 volume scrub tank
 node 1 volume detach tank
-sums=$(for i in 1 2 3; do
-    head -c 128M "$cluster/$i/data/replicas/"*.img | sha256sum
-done | sort -u | wc -l)
-[[ $sums == 1 ]] || fail 'the images differ'
+are_equal "$cluster"/{1,2,3}/data/replicas/*.img || fail 'the images differ'
 cluster_end

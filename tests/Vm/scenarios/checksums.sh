@@ -6,7 +6,7 @@
 # kernels: newest 6.12
 . "$(dirname "$0")/lib.sh"
 
-step=$(pick 8 1)
+step=$(pick 2 1)
 cluster=00000000000000000000000000000c02 volume=00000000000000000000000000000702
 disks=(/dev/vda /dev/vdb /dev/vdc)
 images=(/mnt/d0/data.img /mnt/d1/data.img /mnt/d2/data.img)
@@ -34,13 +34,13 @@ for place in 0 1 2; do
     make_fs ext4 "${disks[$place]}"
     mkdir -p "/mnt/d$place"
     mount "${disks[$place]}" "/mnt/d$place"
-    "$qublk" replica format "${images[$place]}" --size 256M --cluster "$cluster" --volume "$volume" \
+    "$qublk" replica format "${images[$place]}" --size 64M --cluster "$cluster" --volume "$volume" \
         --replica $((place + 1)) --checksums >/dev/null
-    [[ $(stat -c %s "${images[$place]}.qsums") == $((65 * 4096)) ]] || fail 'length of the checksums'
+    [[ $(stat -c %s "${images[$place]}.qsums") == $((17 * 4096)) ]] || fail 'length of the checksums'
 done
 "$qublk" replica inspect "${images[0]}" | grep -q '^block .*checksums' || fail 'inspect does not tell'
 expect_code 0 "$qublk" replica check --checksums "${images[0]}"
-says '65536 blocks sound, 0 unknown, 0 in doubt, 0 damaged'
+says '16384 blocks sound, 0 unknown, 0 in doubt, 0 damaged'
 
 say 'one without them is refused'
 "$qublk" replica format "${images[2]}" --replacement --overwrite --checksums false >/dev/null
@@ -61,19 +61,19 @@ verify_fio --name=verify --filename="$dev" --ioengine=libaio --direct=1 --iodept
 make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
-head -c 64M /dev/urandom >/mnt/fs/random
+head -c 24M /dev/urandom >/mnt/fs/random
 cp -r /usr/include/linux /mnt/fs/linux
 sync
 tree_sums /mnt/fs >/tmp/want.sums
 umount /mnt/fs
-sha256sum <"$dev" >/tmp/device.sum
+md5sum <"$dev" >/tmp/device.sum
 within 60 are_cold
 
 # Wherever the local replica is hit, the host reads what it wrote.
 say 'the local replica rots while it is in use'
-for ((mib = 1; mib < 256; mib += step)); do rot 0 $((mib * 1048576 + 5000)); done
+for ((mib = 1; mib < 64; mib += step)); do rot 0 $((mib * 1048576 + 5000)); done
 echo 3 >/proc/sys/vm/drop_caches
-sha256sum <"$dev" | cmp - /tmp/device.sum || fail 'the device shows rotten bytes'
+md5sum <"$dev" | cmp - /tmp/device.sum || fail 'the device shows rotten bytes'
 mount -o ro "$dev" /mnt/fs
 tree_sums /mnt/fs | cmp - /tmp/want.sums || fail 'a file has changed'
 umount /mnt/fs
@@ -82,7 +82,7 @@ detach "$dev"
 no_io_errors
 
 say 'and another one while nobody looks'
-for ((mib = 1; mib < 256; mib += 2 * step)); do rot 1 $((mib * 1048576 + 300000)); done
+for ((mib = 1; mib < 64; mib += 2 * step)); do rot 1 $((mib * 1048576 + 300000)); done
 expect_code 7 "$qublk" replica check --checksums "${images[1]}"
 says 'damaged: 4096 bytes at '
 expect_code 7 "$qublk" replica check --checksums --json "${images[0]}"
@@ -90,14 +90,14 @@ says '"verdict": "Damaged"'
 
 say 'what a scrub leaves'
 serve --scrub-every 0.001
-within 60 is_scrubbed ' 256 regions compared, 0 not, 0 blocks repaired, 0 not$'
+within 60 is_scrubbed ' 64 regions compared, 0 not, 0 blocks repaired, 0 not$'
 "$qublk" local show "$dev" | grep '^damage' && fail 'something is still damaged'
 [[ $(field "$dev" errors) == 0 ]] || fail "the device counted errors: $(field "$dev" errors)"
-sha256sum <"$dev" | cmp - /tmp/device.sum || fail 'the device shows rotten bytes'
+md5sum <"$dev" | cmp - /tmp/device.sum || fail 'the device shows rotten bytes'
 detach "$dev"
 for place in 0 1 2; do
     expect_code 0 "$qublk" replica check --checksums "${images[$place]}"
-    sha256sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
+    md5sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
 done
 say 'three images, byte for byte the same, and all of them sound'
 

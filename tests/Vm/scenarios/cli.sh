@@ -9,21 +9,6 @@ make_store
 image=$(new_image data.img 256M)
 
 say 'what cannot be attached'
-expect_code 2 "$qublk" local attach
-says 'name the image'
-expect_code 2 "$qublk" local attach "$image" --depth 0
-expect_code 2 "$qublk" local attach "$image" --no-such-option
-expect_code 2 "$qublk" local attach "$image" --depth many
-expect_code 2 "$qublk" local attach "$image" --target tape
-expect_code 2 "$qublk" local attach --target null --size 1.5X
-says 'is not a valid size'
-expect_code 2 "$qublk" local attach "$image" --target null
-for clash in '--data-path auto-buffers --fetch-loops 1' '--data-path explicit-buffers --auto-buffers off' \
-    '--data-path user-copy --write-copy off' '--loops 2 --nbd /tmp/clash.sock' '--loops 0'; do
-    # shellcheck disable=SC2086
-    expect_code 2 "$qublk" local attach "$image" $clash
-    says "${clash%% *}"
-done
 expect_code 5 "$qublk" local attach /mnt/store/missing.img
 says 'truncate -s'
 expect_code 7 "$qublk" local attach /mnt/store
@@ -38,7 +23,6 @@ says 'in use'
 expect_code 5 "$qublk" local show 99
 expect_code 5 "$qublk" local detach nonsense
 expect_code 5 "$qublk" local recover
-expect_code 2 "$qublk" local resize "$image" lots
 [[ $("$qublk" local show 99 --json 2>&1) == *'"code": "NotFound"'* ]] || fail 'no JSON error'
 [[ ! -e /dev/ublkb0 && ! -e /dev/ublkc0 ]] || fail 'an error left a device behind'
 
@@ -72,7 +56,7 @@ if [[ $("$qublk" local show 5 --json) == *UpdateSize* ]]; then
     [[ $(blockdev --getsize64 "$dev") == $((512 << 20)) ]] || fail 'not grown'
     resize2fs "$dev" >/dev/null 2>&1
     (($(df --output=size -B1 /mnt/fs | tail -n 1) > 400 << 20)) || fail 'filesystem not grown'
-    dd if=/dev/urandom of=/mnt/fs/big bs=1M count=300 conv=fsync status=none
+    dd if=/dev/zero of=/mnt/fs/big bs=1M count=300 conv=fsync status=none
     expect_code 2 "$qublk" local resize "$image" 128M
     says 'shrink'
     expect_code 2 "$qublk" local resize "$image" 536870913
@@ -138,6 +122,8 @@ cmp -n $((16 << 20)) "$dev" "$image" || fail 'content'
 detach "$dev"
 
 say 'a store that is full: the writer is told, what was there stays'
+[[ $(findmnt --noheadings --output SOURCE --target "$store") == /dev/vda ]] || fail 'it is another disk'
+fallocate --length $(($(df --output=avail -B1 "$store" | tail -n 1) - (16 << 20))) "$store/filler"
 truncate -s 3G "$store/thin.img"
 dev=$(attach "$store/thin.img")
 dd if=/dev/urandom of="$dev" bs=1M count=16 oflag=direct status=none

@@ -51,7 +51,7 @@ make_fs ext4 "$dev"
 mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 
-# A durable mark every few milliseconds, to measure how long I/O stalls.
+# A durable mark twice a second, to measure how long I/O stalls.
 marks() {
     local last now worst=0
     last=$(date +%s%3N)
@@ -61,7 +61,7 @@ marks() {
         ((now - last <= worst)) || worst=$((now - last))
         echo "$worst" >/tmp/worst
         last=$now
-        sleep 0.05
+        sleep 0.5
     done
 }
 load_begin /mnt/fs
@@ -120,7 +120,7 @@ echo kept >/mnt/fs/kept
 sync
 
 say 'the host is lost while it writes; another one goes on'
-load_begin /mnt/fs
+load_begin /mnt/fs 100
 load_goes_on 'before the loss of the host'
 no_io_errors
 allow_hung_tasks
@@ -166,10 +166,7 @@ within 60 test -s /tmp/host
 [[ $(cat /tmp/host) == 2 && $(ls /dev/ublkb*) == "$(device 2)" ]] || fail 'not moved'
 node 2 volume scrub tank
 node 2 volume detach tank
-sums=$(for i in 1 2 3; do
-    head -c $((160 << 20)) "$cluster/$i/data/replicas/"*.img | sha256sum
-done | sort -u | wc -l)
-[[ $sums == 1 ]] || fail "the images differ"
+are_equal "$cluster"/{1,2,3}/data/replicas/*.img || fail "the images differ"
 
 say 'the metadata forget who wrote last; a device of before does not go on'
 rm /tmp/hook
@@ -182,8 +179,7 @@ echo before >/mnt/old/state
 sync
 for i in 1 2 3; do cluster_signal KILL "$i"; done
 for i in 1 2 3; do cp -a "$cluster/$i/data/metadata" "$cluster/$i/saved"; done
-cluster_start 2
-cluster_start 3
+cluster_start 2 3
 node 2 volume attach tank --ublk --takeover --yes
 mount "$(device 2)" /mnt/fs2
 [[ $(cat /mnt/fs2/state) == before ]] || fail 'what was flushed is lost'
@@ -195,7 +191,7 @@ for i in 1 2 3; do
     rm -r "$cluster/$i/data/metadata"
     mv "$cluster/$i/saved" "$cluster/$i/data/metadata"
 done
-for i in 1 2 3; do cluster_start "$i"; done
+cluster_start 1 2 3
 within 90 is_served 1
 grep -q 'was written to elsewhere' "$cluster/1/log" || fail 'the old host does not say why'
 umount /mnt/old 2>/dev/null || umount -l /mnt/old

@@ -3,7 +3,6 @@
 # disk: 3G
 # memory: 2G
 # modules: nbd
-# packages: curl:curl protoc:protobuf-compiler /usr/include/google/protobuf/wrappers.proto:libprotobuf-dev cryptsetup:cryptsetup-bin mkfs.ext4:e2fsprogs
 # timeout: 1200
 # full-timeout: 3000
 # kernels: newest 6.12 6.1

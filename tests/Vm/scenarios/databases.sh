@@ -81,6 +81,8 @@ commit() {
         read -r last <&"${COPROC[0]}" || return 1
         echo "$last" >"/tmp/$1.new"
         mv "/tmp/$1.new" "/tmp/$1.last"
+        # Commits without a pause take the processors from the daemons that restart.
+        [[ $full == 1 ]] || sleep 0.3
     done
 }
 
@@ -111,7 +113,7 @@ databases_go_on() {
         until (($(cat "/tmp/$database.last") >= wanted)); do
             kill -0 "${committing[$database]}" 2>/dev/null || fail "$database had an error: $1"
             ((SECONDS < limit)) || fail "$database stands still: $1"
-            sleep 0.2
+            sleep 0.5
         done
     done
     say "both go on: $1"
@@ -141,7 +143,7 @@ as_postgres initdb -D "$store/postgres" --no-sync --data-checksums --auth trust 
     --wal-segsize 1 >/dev/null
 cluster_begin
 within 60 cluster_has_voters 3
-node 1 volume create db --size 256M
+node 1 volume create db --size 128M
 node 1 volume attach db --ublk
 within 90 test -s /tmp/host
 databases_begin
@@ -185,10 +187,7 @@ node 1 volume detach db
 for i in 1 2 3; do
     ! mountpoint --quiet "/mnt/$i" || fail "still mounted on node $i"
 done
-sums=$(for i in 1 2 3; do
-    head -c 256M "$cluster/$i/data/replicas/"*.img | sha256sum
-done | sort -u | wc -l)
-[[ $sums == 1 ]] || fail "the images differ"
+are_equal "$cluster"/{1,2,3}/data/replicas/*.img || fail "the images differ"
 image=$(find "$cluster/1/data/replicas" -name '*.img')
 cluster_end
 dev=$(attach "$image")

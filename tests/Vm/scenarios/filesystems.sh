@@ -10,7 +10,7 @@ make_store
 tree=/tmp/tree
 mkdir -p "$tree"
 cp -r /usr/include/linux "$tree/linux"
-cp "$qublk" "$tree/program"
+head -c 20M "$qublk" >"$tree/program"
 head -c 20M /dev/urandom >"$tree/random"
 tree_sums "$tree" >/tmp/want.sums
 say "tree of $(wc -l </tmp/want.sums) files"

@@ -4,7 +4,6 @@
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400
-# hypervisors: yes
 # kernels: newest
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=../../../eng/lib/cluster.sh

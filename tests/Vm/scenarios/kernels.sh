@@ -56,6 +56,8 @@ unaligned_memory() {
         [[ $(field "$dev" errors) == 0 ]] || fail "$dev counted errors"
         detach "$dev"
     done
+    umount /mnt/4k
+    losetup --detach "$disk"
 }
 
 hung_disk() {
@@ -69,6 +71,7 @@ hung_disk() {
     dmsetup resume hung
     dd if="$dev" of=/dev/null bs=4k count=1 iflag=direct status=none
     detach "$dev"
+    within 20 dmsetup remove hung
 }
 
 # The server is process 1 of its namespace, and so is the one that takes over.

@@ -4,7 +4,6 @@
 # memory: 1G
 # timeout: 900
 # kernels: newest 7.2 6.18 6.17 6.16 6.12
-# packages: fio:fio mkfs.ext4:e2fsprogs /usr/include/linux:linux-libc-dev
 . "$(dirname "$0")/lib.sh"
 
 say "kernel $(uname -r)"

@@ -11,6 +11,8 @@ guest=$root/artifacts/guest/qublk-guest
 seed=${SEED:-1}
 full=${FULL:-0}
 store=/mnt/store
+# An emulated daemon that is healthy may need longer than the default.
+export QUBLK_STATUS_TIMEOUT=2s
 
 # With the time since the beginning.
 say() { printf -- '--- %3d s: %s\n' "$SECONDS" "$*"; }
@@ -73,12 +75,12 @@ expect_code() {
 
 # within SECONDS COMMAND...: waits until the command succeeds.
 within() {
-    local limit=$((SECONDS + $1))
+    local limit=$((SECONDS + $1)) tries=0
     shift
     until "$@" >/dev/null 2>&1; do
         ((SECONDS < limit)) || fail "not within time: $*"
-        # Polling without a pause would take CPU time from the awaited work.
-        sleep 0.2
+        # Each try takes processor time from the awaited work.
+        if ((++tries < 3)); then sleep 0.2; else sleep 0.8; fi
     done
 }
 
@@ -93,12 +95,19 @@ is_gone() { [[ ! -d /proc/$1 ]]; }
 # says TEXT: the last expect_code must have said it.
 says() { [[ $message == *"$1"* ]] || fail "expected '$1' in: $message"; }
 
-# tree_sums DIR: a checksum of every file, by path.
-tree_sums() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 sha256sum); }
+# tree_sums DIR: a checksum of every file, by path. Under emulation, MD5 takes a third of the time of SHA-256.
+tree_sums() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 md5sum); }
 
 # has_sums DIR FILE: the device under DIR, not the page cache, holds the tree whose tree_sums are in FILE.
 has_sums() {
     sync --file-system "$1" && echo 3 >/proc/sys/vm/drop_caches && tree_sums "$1" | cmp - "$2"
+}
+
+# are_equal FILE FILE...
+are_equal() {
+    local file
+    (($# > 1)) || return 1
+    for file in "${@:2}"; do cmp "$1" "$file" || return 1; done
 }
 
 make_fs() {
@@ -156,7 +165,7 @@ verify_fio() { run_fio --verify=pattern --verify_pattern="\"run $((++fio_runs))\
 load_begin() {
     rm -f /tmp/load /tmp/load.*
     dd if=/dev/zero of="$1/load" bs=1M count=8 oflag=direct conv=fsync status=none
-    "$guest" volume-work "$1/load" /tmp/load "$seed" "${2:-200}" >/tmp/load.log 2>&1 &
+    "$guest" volume-work "$1/load" /tmp/load "$seed" "${2:-$(pick 800 200)}" >/tmp/load.log 2>&1 &
     load=$! load_directory=$1
     load_device=$(findmnt --noheadings --output SOURCE --target "$1")
 }
@@ -188,7 +197,7 @@ load_goes_on() {
     until (($(load_requests) >= wanted)); do
         load_is_well "$1"
         ((SECONDS < limit)) || fail "the load stands still: $1"
-        sleep 0.2
+        sleep 0.5
     done
     say "goes on: $1"
 }

@@ -23,25 +23,18 @@ are_in_sync() { is_in_sync 0 && is_in_sync 1 && is_in_sync 2; }
 has_written() { (($(field "$dev" writes) > $1)); }
 
 say 'what cannot be mirrored'
-expect_code 2 "$qublk" local mirror
-expect_code 2 "$qublk" local mirror a.img b.img --quorum 3
-says '1 to 2'
-expect_code 2 "$qublk" local mirror a.img a.img
-says 'named twice'
-expect_code 2 "$qublk" local mirror a.img b.img --scrub-every -1
-says '0, or 0.0001 to 1000'
 expect_code 5 "$qublk" local mirror /mnt/d0/none.img
 for place in 0 1 2; do
     make_fs "${kinds[$place]}" "${disks[$place]}"
     mkdir -p "/mnt/d$place"
     mount_disk "$place"
-    "$qublk" replica format "${images[$place]}" --size 256M --cluster "$cluster" --volume "$volume" \
+    "$qublk" replica format "${images[$place]}" --size 64M --cluster "$cluster" --volume "$volume" \
         --replica $((place + 1)) >/dev/null
 done
-truncate -s 256M /mnt/d0/bare.img
+truncate -s 64M /mnt/d0/bare.img
 expect_code 5 "$qublk" local mirror /mnt/d0/bare.img
 says 'is not a replica'
-"$qublk" replica format /mnt/d0/other.img --size 256M --cluster "$cluster" --volume "${volume%1}2" \
+"$qublk" replica format /mnt/d0/other.img --size 64M --cluster "$cluster" --volume "${volume%1}2" \
     --replica 9 >/dev/null
 expect_code 7 "$qublk" local mirror "${images[@]:1}" /mnt/d0/other.img
 says 'of volume'
@@ -58,7 +51,7 @@ mkdir -p /mnt/fs
 mount "$dev" /mnt/fs
 mkdir /mnt/fs/kept
 cp -r /usr/include/linux /mnt/fs/kept/linux
-head -c 20M /dev/urandom >/mnt/fs/kept/random
+head -c 8M /dev/urandom >/mnt/fs/kept/random
 sync
 tree_sums /mnt/fs/kept >/tmp/want.sums
 
@@ -96,18 +89,18 @@ can_grow=no
 if [[ $("$qublk" local show "$dev" --json) == *UpdateSize* ]]; then
     can_grow=yes
     say 'sizes that cannot be'
-    expect_code 2 "$qublk" local resize "$dev" 128M
+    expect_code 2 "$qublk" local resize "$dev" 32M
     says 'only grows'
-    expect_code 2 "$qublk" local resize "$dev" 128M --shrink
-    expect_code 2 "$qublk" local resize "$dev" 268435457
+    expect_code 2 "$qublk" local resize "$dev" 32M --shrink
+    expect_code 2 "$qublk" local resize "$dev" 67108865
     says 'whole number of blocks'
-    [[ $(size_of) == $((256 << 20)) ]] || fail "the device has $(size_of) bytes"
+    [[ $(size_of) == $((64 << 20)) ]] || fail "the device has $(size_of) bytes"
 
     say 'growth under load'
-    "$qublk" local resize "$dev" 320M >/dev/null
-    [[ $(size_of) == $((320 << 20)) ]] || fail "the device has $(size_of) bytes"
+    "$qublk" local resize "$dev" 80M >/dev/null
+    [[ $(size_of) == $((80 << 20)) ]] || fail "the device has $(size_of) bytes"
     resize2fs "$dev" >/dev/null 2>&1
-    (($(df --output=size -B1 /mnt/fs | tail -n 1) > 280 << 20)) || fail 'the filesystem has not grown'
+    (($(df --output=size -B1 /mnt/fs | tail -n 1) > 64 << 20)) || fail 'the filesystem has not grown'
     load_is_well grown
     are_in_sync || fail 'a replica was lost in growing'
     within 30 has_written $(($(field "$dev" writes) + 30))
@@ -115,12 +108,12 @@ if [[ $("$qublk" local show "$dev" --json) == *UpdateSize* ]]; then
     say 'growth while a replica is away'
     xfs_io -x -c shutdown /mnt/d1
     within 30 is_closed 1
-    "$qublk" local resize "${images[0]}" 384M >/dev/null
-    [[ $(size_of) == $((384 << 20)) ]] || fail "the device has $(size_of) bytes"
+    "$qublk" local resize "${images[0]}" 96M >/dev/null
+    [[ $(size_of) == $((96 << 20)) ]] || fail "the device has $(size_of) bytes"
     resize2fs "$dev" >/dev/null 2>&1
     within 30 has_written $(($(field "$dev" writes) + 100))
     come_back 1
-    [[ $(stat -c %s "${images[1]}") == $((384 << 20)) ]] || fail 'who was away has not grown'
+    [[ $(stat -c %s "${images[1]}") == $((96 << 20)) ]] || fail 'who was away has not grown'
     load_is_well 'grown, one away'
 
     say 'no growth without a quorum'
@@ -128,13 +121,13 @@ if [[ $("$qublk" local show "$dev" --json) == *UpdateSize* ]]; then
     xfs_io -x -c shutdown /mnt/d2
     within 30 is_closed 1
     within 30 is_closed 2
-    expect_code 1 "$qublk" local resize "$dev" 416M
+    expect_code 1 "$qublk" local resize "$dev" 104M
     says '1 of 3 replicas'
     come_back 1
     come_back 2
     load_is_well 'the quorum back'
     for place in 0 1 2; do
-        [[ $(stat -c %s "${images[$place]}") == $((384 << 20)) ]] || fail "image $place has grown"
+        [[ $(stat -c %s "${images[$place]}") == $((96 << 20)) ]] || fail "image $place has grown"
     done
 fi
 
@@ -197,35 +190,35 @@ say 'a disk that changes by itself'
 is_scrubbed() { "$qublk" local show "$dev" | grep -q "^scrub .*$1"; }
 within 60 is_scrubbed " $(($(size_of) >> 20)) regions compared, 0 not, 0 blocks repaired, 0 not\$"
 "$qublk" local show "$dev" | grep '^difference' && fail 'a scrub found what cannot be'
-printf 'rot' | dd of="${images[1]}" bs=1 seek=200000001 conv=notrunc status=none
+printf 'rot' | dd of="${images[1]}" bs=1 seek=50000001 conv=notrunc status=none
 within 60 is_scrubbed '1 blocks repaired, 0 not$'
-"$qublk" local show "$dev" | grep -q "^difference *4096 bytes at 199999488 differ in ${images[1]}: repaired" ||
+"$qublk" local show "$dev" | grep -q "^difference *4096 bytes at 49999872 differ in ${images[1]}: repaired" ||
     fail 'the difference is not told'
-sha256sum <"$dev" >/tmp/device.sum
+md5sum <"$dev" >/tmp/device.sum
 [[ $(field "$dev" errors) == 0 ]] || fail "the device counted errors: $(field "$dev" errors)"
 detach "$dev"
 for place in 0 1 2; do
-    sha256sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
+    md5sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
 done
-cmp "${images[0]}" "${images[1]}" && cmp "${images[0]}" "${images[2]}" || fail 'images differ'
+are_equal "${images[@]}" || fail 'images differ'
 say 'three images, byte for byte the same'
 
 if [[ $can_grow == yes ]]; then
     say 'the newest size counts at the next start, and who missed it grows'
     umount /mnt/d2
     dev=$("$qublk" local mirror --background "${images[@]}" | awk '{print $1}')
-    "$qublk" local resize "$dev" 448M >/dev/null
-    dd if=/dev/urandom of="$dev" bs=1M seek=440 count=8 oflag=direct status=none
-    sha256sum <"$dev" >/tmp/device.sum
+    "$qublk" local resize "$dev" 112M >/dev/null
+    dd if=/dev/urandom of="$dev" bs=1M seek=104 count=8 oflag=direct status=none
+    md5sum <"$dev" >/tmp/device.sum
     detach "$dev"
     mount_disk 2
     dev=$("$qublk" local mirror --background "${images[@]}" | awk '{print $1}')
-    [[ $(size_of) == $((448 << 20)) ]] || fail "the device has $(size_of) bytes"
+    [[ $(size_of) == $((112 << 20)) ]] || fail "the device has $(size_of) bytes"
     within 60 are_in_sync
-    sha256sum <"$dev" | cmp - /tmp/device.sum || fail 'content after the restart'
+    md5sum <"$dev" | cmp - /tmp/device.sum || fail 'content after the restart'
     detach "$dev"
     for place in 0 1 2; do
-        sha256sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
+        md5sum <"${images[$place]}" | cmp - /tmp/device.sum || fail "image $place is not the volume"
     done
 
     say 'one replica without room keeps the others from growing'

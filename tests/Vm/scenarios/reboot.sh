@@ -199,7 +199,7 @@ case ${1:-} in
             sleep 15
             mv "$store/late" "$store/disk"
         fi
-        for i in 2 3; do cluster_start "$i"; done
+        cluster_start 2 3
         say 'the other nodes are there'
         if ! (cd / && nsenter --target "$init" --pid --mount --root --wd=/ "$root/tests/Vm/scenarios/reboot.sh" host)
         then

@@ -44,7 +44,7 @@ make_fs ext4 "$dev"
 mount "$dev" /mnt/fs
 mkdir /mnt/fs/files
 add_file first
-load_begin /mnt/fs 600
+load_begin /mnt/fs
 node 1 access create second --role standby --volumes tank --output /tmp/first.json
 node 2 standby create copy --source tank --from /tmp/first.json --every 5m --keep 2 --wait
 # shellcheck disable=SC2016 # for the drill's shell
@@ -74,7 +74,7 @@ has_sums /mnt/fs2/files /tmp/sums
 dd if=/dev/urandom of=/mnt/fs2/files/third bs=1M count=4 status=none
 umount /mnt/fs2
 check_fs ext4 "$dev2"
-sum=$(sha256sum <"$dev2")
+sum=$(md5sum <"$dev2")
 
 say 'site 1 returns, keeps its own writes in a snapshot, and gets the volume back'
 cluster_signal CONT 1
@@ -82,15 +82,15 @@ load_goes_on 'site 1 is back'
 forbid_hung_tasks
 load_end
 umount /mnt/fs
-own=$(sha256sum <"$dev")
+own=$(md5sum <"$dev")
 node 1 volume detach tank
 node 2 access create first --role standby --volumes copy --output /tmp/second.json
 kept=$(node 1 standby create tank --source copy --from /tmp/second.json --wait --json | member diverged)
 node 2 volume detach copy
 node 1 standby promote tank
-[[ $(sha256sum <"$(serve 1 tank)") == "$sum" ]] || fail "site 1 does not have site 2's bytes"
+[[ $(md5sum <"$(serve 1 tank)") == "$sum" ]] || fail "site 1 does not have site 2's bytes"
 node 1 volume create saved --from "tank@$kept" --wait
-[[ $(sha256sum <"$(serve 1 saved)") == "$own" ]] || fail "snapshot $kept does not have site 1's bytes"
+[[ $(md5sum <"$(serve 1 saved)") == "$own" ]] || fail "snapshot $kept does not have site 1's bytes"
 node 1 volume detach tank
 node 1 volume detach saved
 cluster_end

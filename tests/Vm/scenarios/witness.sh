@@ -29,8 +29,7 @@ mkdir "$small"
 echo 256000000 >"$small/memory.max"
 : >"$cluster/apart"
 cluster_wire
-cluster_start 1
-cluster_start 2
+cluster_start 1 2
 (
     echo "$BASHPID" >"$small/cgroup.procs"
     cluster_start 3
@@ -78,8 +77,7 @@ umount /mnt/fs 2>/dev/null || umount -l /mnt/fs
 within 120 is_healthy
 check_fs ext4 "$dev2"
 node 2 volume detach tank
-sums=$(for i in 1 2; do sha256sum <"$(echo "$cluster/$i/data/replicas/"*.img)"; done | sort -u | wc -l)
-[[ $sums == 1 ]] || fail 'the images differ'
+are_equal "$cluster"/{1,2}/data/replicas/*.img || fail 'the images differ'
 
 grep -qx 'oom 0' "$small/memory.events" || fail "the witness ran out of memory: $(cat "$small/memory.events")"
 say "the witness's peak: $(($(cat "$small/memory.peak") >> 20)) MiB charged," \
