@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # the arrays are those of steps.sh
+# shellcheck shell=bash disable=SC2004,SC2154 # the arrays are the associative ones of steps.sh
 # Which steps eng/test runs, and in which order. Each choose_ function sets the array "steps".
 
 # A clone does not know what landed before, so "recent" is a time before its last commit.
@@ -6,10 +6,11 @@ recent_seconds=$((4 * 3600))
 
 # concerns STEP GIT_ARGUMENT...: whether git prints anything for the paths of the step.
 concerns() {
-    local paths scenario
+    local paths scenario found
     read -r -a paths <<<"${paths_of[$1]}"
     for scenario in $(scenarios_of "$1"); do paths+=("tests/Vm/scenarios/$scenario.sh"); done
-    [[ -n $(git "${@:2}" -- "${paths[@]}") ]]
+    found=$(git "${@:2}" -- "${paths[@]}") || exit
+    [[ -n $found ]]
 }
 
 choose_tiers() { mapfile -t steps < <(steps_of "$@"); }
@@ -22,17 +23,25 @@ choose_changed() {
     done
 }
 
-choose_landing() {
-    local slow first since step others=()
-    choose_tiers quick demo ci
-    mapfile -t slow < <(steps_of slow)
-    # Each commit turns the circle by the golden ratio, which spreads the beginnings most evenly.
-    first=$(($(git rev-list --count HEAD) * 618 % 1000 * ${#slow[@]} / 1000))
+# add_recent_first STEP...: adds those that recent commits concern, and then the others.
+add_recent_first() {
+    local since step others=()
     since=$(($(git log -1 --format=%ct) - recent_seconds))
-    for step in "${slow[@]:first}" "${slow[@]:0:first}"; do
+    for step; do
         if concerns "$step" rev-list -1 "--max-age=$since" HEAD; then steps+=("$step"); else others+=("$step"); fi
     done
     steps+=("${others[@]}")
+}
+
+choose_landing() {
+    local ci slow first
+    mapfile -t ci < <(steps_of ci)
+    mapfile -t slow < <(steps_of slow)
+    # Each commit moves the first step by 0.618 of the list, which spreads the beginnings most evenly.
+    first=$(($(git rev-list --count HEAD) * 618 % 1000 * ${#slow[@]} / 1000))
+    choose_tiers quick demo
+    add_recent_first "${ci[@]}"
+    add_recent_first "${slow[@]:first}" "${slow[@]:0:first}"
 }
 
 # Each scenario gets a step for each of its kernels, and the full counts on the first.

@@ -4,21 +4,31 @@
 
 declare -A verdict_of=() time_of=()
 
-# open_results WORD...: the words are what else the results depend on.
-open_results() {
+# results_file: prints the file's name for the present state. Variables such as QUBLK_FULL change what a step checks.
+results_file() {
     local state
     state=$({
-        echo "$@"
+        echo "${fresh_seed:?}"
+        env | grep '^QUBLK_' | grep -v '^QUBLK_ANALYZERS=' | sort
         git rev-parse HEAD
         git diff --no-ext-diff --binary HEAD
         git ls-files -z --others --exclude-standard | { xargs -0 --no-run-if-empty sha256sum 2>&1 || true; }
     } | sha256sum)
-    results=${logs:?}/results-${state:0:12}
+    echo "${logs:?}/results-${state:0:12}"
+}
+
+open_results() {
+    results=$(results_file)
     touch "$results"
 }
 
 # record_result STEP VERDICT SECONDS PASSED_TESTS
 record_result() {
+    if [[ $results != *-edited && $results != "$(results_file)" ]]; then
+        echo 'eng/test: the working tree has changed, so a later run will repeat the steps from here on'
+        cp "$results" "$results-edited"
+        results+=-edited
+    fi
     verdict_of[$1]=$2 time_of[$1]=$3
     echo "$1 $2 $3 ${seconds_of[$1]} $4" >>"$results"
 }
@@ -39,17 +49,20 @@ expected_seconds() {
         END { print int(usual ? seconds * taken / usual : seconds) }' "$results"
 }
 
+print_row() { printf '%-20s %-6s %7s %7s  %s\n' "$@"; }
+
 # print_results STEP...
 print_results() {
-    local step verdict row='%-20s %-6s %7s %7s  %s\n'
-    # shellcheck disable=SC2059 # one format for all rows
-    {
-        printf "\n$row" STEP TIER SECONDS USUAL RESULT
-        for step; do
-            verdict=${verdict_of[$step]:-left out}
-            if [[ $verdict == passed* ]] && grep -q "^$step FAILED " "$results"; then verdict+=', but failed before'; fi
-            printf "$row" "$step" "${tier_of[$step]}" "${time_of[$step]:--}" "${seconds_of[$step]}" "$verdict"
-        done
-    }
+    local step
     echo
+    print_row STEP TIER SECONDS USUAL RESULT
+    for step; do
+        print_row "$step" "${tier_of[$step]}" "${time_of[$step]:--}" "${seconds_of[$step]}" "${verdict_of[$step]:-left out}"
+    done
+    echo
+    for step; do
+        if [[ ${verdict_of[$step]:-} == passed* ]] && grep -q "^$step FAILED " "$results"; then
+            echo "eng/test: $step has failed in an earlier run of the same code; look for the cause"
+        fi
+    done
 }

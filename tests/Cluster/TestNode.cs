@@ -60,11 +60,12 @@ internal sealed class TestNode(string name, string address, string directory, st
     public string SocketOf(string volume) => Path.Combine(Run, "volumes", $"{volume}.nbd");
 
     /// <summary>Additional settings of the daemon, used from its next start.</summary>
-    public Dictionary<string, string> Settings { get; } = new(StringComparer.Ordinal)
-    {
-        // Beside the daemons of other tests, a healthy node may need longer than the default.
-        ["status_timeout"] = "2s",
-    };
+    public Dictionary<string, string> Settings { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>
+    /// Whether the daemon keeps the default status-timeout, which a healthy node may miss beside other tests.
+    /// </summary>
+    public bool HasDefaultStatusTimeout { get; set; } = Thoroughness.IsMeasured;
 
     /// <summary>The command that starts this node's program, used from its next start.</summary>
     public string[] Program { get; set; } = Qublk.Command;
@@ -89,6 +90,11 @@ internal sealed class TestNode(string name, string address, string directory, st
         start.Environment["QUBLK_RUN_DIR"] = Run;
         start.Environment["DOTNET_TieredPGO"] = "0";
         start.Environment["QUBLK_LOOPS"] = "2"; // With one, nothing would have to find the right one.
+        if (!HasDefaultStatusTimeout)
+        {
+            start.Environment["QUBLK_STATUS_TIMEOUT"] = "2s";
+        }
+
         foreach ((string setting, string value) in Settings)
         {
             start.Environment[$"QUBLK_{setting.ToUpperInvariant()}"] = value;

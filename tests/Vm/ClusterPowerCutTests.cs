@@ -19,7 +19,7 @@ public sealed class ClusterPowerCutTests : IDisposable
 
     private static readonly int s_rounds = Thoroughness.Of(1, 10);
     // A heavier load takes the processors from the machines that boot.
-    private static readonly int s_restMs = Thoroughness.Of(1200, 400);
+    private static readonly int s_restMs = Thoroughness.Of(1000, 400);
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
 

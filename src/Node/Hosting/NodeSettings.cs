@@ -157,7 +157,7 @@ internal sealed record NodeSettings
             Control = ControlOf(configuration),
             StatusTimeout = Parse(
                 configuration, Spelled(configuration, "status-timeout"), TimeSpan.FromMilliseconds(350),
-                TryStatusTimeout, "0.1s to 2s"),
+                TryStatusTimeout, "a number of seconds, from 0.1s to 2s"),
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
             Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
                 $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),

@@ -30,7 +30,7 @@ public sealed class ExplanationTests
     public async Task ANodeThatStandsStillHoldsNobodyUp()
     {
         await using TestCluster cluster =
-            await TestCluster.StartAsync(set: node => node.Settings.Remove("status_timeout"));
+            await TestCluster.StartAsync(set: node => node.HasDefaultStatusTimeout = true);
         await cluster.GuardAsync(async () =>
         {
             await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "64M");

@@ -49,7 +49,11 @@ public sealed class JudgeTests
         int nodes = 4 + (seed & 1);
         await using TestCluster daemons = await TestCluster.StartAsync(
             nodes, strangers: nodes - 1, isApart: true, diskMebibytes: JudgedDisks.Mebibytes,
-            isVolatile: true, set: node => node.Settings["polling"] = "off");
+            isVolatile: true, set: node =>
+            {
+                node.Settings["polling"] = "off";
+                node.HasDefaultStatusTimeout = true;
+            });
         await using var disks = new JudgedDisks(daemons);
         var cluster = new JudgedCluster(daemons, disks, seed);
         try

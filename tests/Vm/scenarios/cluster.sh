@@ -60,8 +60,8 @@ marks() {
         now=$(date +%s%3N)
         ((now - last <= worst)) || worst=$((now - last))
         echo "$worst" >/tmp/worst
-        last=$now
         sleep 0.5
+        last=$((now + 500))
     done
 }
 load_begin /mnt/fs
@@ -73,7 +73,7 @@ alive() {
 }
 
 for ((round = 1; round <= rounds; round++)); do
-    cluster_signal KILL 1
+    kill_in_flight "$(cluster_pid 1)"
     killed=$(date +%s%3N)
     cluster_start 1
     answers=$(date +%s%3N)

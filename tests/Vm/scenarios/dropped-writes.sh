@@ -40,7 +40,7 @@ begin() {
 has_acknowledged() { (($(grep -c '^Written' /tmp/load) >= $1)); }
 
 dmsetup create disk --table "$honest"
-mkdir /mnt/fs
+mkdir -p /mnt/fs
 
 begin 'the load, after it has written its file several times'
 load_begin /mnt/fs 0

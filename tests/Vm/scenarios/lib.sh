@@ -191,6 +191,15 @@ load_fails() {
 # load_requests: the total requests that the device of the load has completed.
 load_requests() { awk '{ print $1 + $5 }' "/sys/class/block/${load_device#/dev/}/stat"; }
 
+load_is_in_flight() { grep -q '[1-9]' "/sys/class/block/${load_device#/dev/}/inflight"; }
+
+# kill_in_flight PID: kills the server of the load's device while it has requests, which a light load leaves to chance.
+kill_in_flight() {
+    kill -STOP "$1"
+    within 30 load_is_in_flight
+    kill -KILL "$1"
+}
+
 # load_goes_on WHAT: checks that the load keeps completing requests.
 load_goes_on() {
     local wanted=$(($(load_requests) + 300)) limit=$((SECONDS + 120))

@@ -133,14 +133,14 @@ fi
 
 say 'kill -9 of the server, take-over in a new epoch'
 pid=$(field "$dev" pid)
-kill -9 "$pid"
+kill_in_flight "$pid"
 "$qublk" local recover "$dev" --background >/dev/null
 load_is_well 'taken over'
 within 60 are_in_sync
 
 say 'take-over by naming the images, as a service does'
 waits() { [[ $(field "$dev" state) == 'waiting for a server' ]]; }
-kill -9 "$(field "$dev" pid)"
+kill_in_flight "$(field "$dev" pid)"
 within 30 waits
 expect_code 6 "$qublk" local mirror "${images[@]}"
 says '--take-over'
@@ -158,7 +158,7 @@ load_is_well 'taken over by its images'
 within 60 are_in_sync
 
 say 'take-over where nothing is known any more'
-kill -9 "$(field "$dev" pid)"
+kill_in_flight "$(field "$dev" pid)"
 within 30 waits
 mv "/run/qublk/local/$(number "$dev").json" /tmp/state.json
 expect_code 5 "$qublk" local recover "$dev"

@@ -122,7 +122,7 @@ for connections in 1 4; do
     head -c 8M /dev/urandom >/mnt/fs/kept
     sync
     sha256sum /mnt/fs/kept >/tmp/kept.sum
-    load_begin /mnt/fs
+    load_begin /mnt/fs 200
     for ((round = 1; round <= rounds; round++)); do
         within 60 has_written $(($(sectors_written) + 4096))
         kill -9 "$server"

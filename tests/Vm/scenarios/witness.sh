@@ -46,7 +46,7 @@ dev=$(device 1)
 make_fs ext4 "$dev"
 mkdir -p /mnt/fs /mnt/fs2
 mount "$dev" /mnt/fs
-load_begin /mnt/fs
+load_begin /mnt/fs 200
 within 90 is_healthy
 
 cluster_signal STOP 2
