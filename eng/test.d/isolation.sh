@@ -5,7 +5,8 @@
 # others, and its mounts, network namespaces and files in /dev/shm go with them. Otherwise it has a process group.
 # Files and loop devices belong to no namespace: they lie in one directory, which is cleared before and after.
 
-scratch=${TMPDIR:-/tmp}/qublk-test-$UID
+# Loop devices are recognized by the directory's name, so a run with another TMPDIR needs another name.
+scratch=${TMPDIR:-/tmp}/qublk-$(sha256sum <<<"$UID $(realpath -m "${TMPDIR:-/tmp}")" | cut -c 1-6)
 group=
 namespaces=(unshare --pid --fork --kill-child --mount-proc bash -c
     'mkdir -p /run/netns && mount -t tmpfs netns /run/netns && mount -t tmpfs shm /dev/shm && "$@"; exit' -)

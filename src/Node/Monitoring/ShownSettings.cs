@@ -33,6 +33,7 @@ internal static class ShownSettings
         ["processor"] = settings.Processor is { } processor ? $"{processor}" : null,
         ["log"] = ValueWords.Of(settings.LogFormat),
         ["hook"] = settings.Hook,
+        ["status-timeout"] = $"{settings.StatusTimeout.TotalSeconds}s",
         ["silence"] = $"{settings.Control.SilenceMs / 1000.0}s",
         ["rebuild"] = settings.Control.RebuildMs > 0 ? $"{settings.Control.RebuildMs / 1000}s" : "never",
         ["orphans"] = settings.OrphanLife is { } life ? $"{life.TotalSeconds}s" : "never",
