@@ -26,7 +26,7 @@ build_projects() {
     local project usual=90 how=without
     need_dotnet 10
     export -f compile
-    if [[ $1 == true ]]; then usual=240 how=with; fi
+    if [[ $1 == true ]]; then usual=150 how=with; fi
     for project in "${@:2}"; do
         announce "compiling $project $how the analyzers" "$usual" 'a first build'
         if ! build bash -c 'compile "$@"' - build "$project" "-p:RunAnalyzers=$1"; then
