@@ -211,7 +211,8 @@ async function standbys() {
   await ok(() => api.PATCH("/v1/standbys/{name}", { ...promoted, body: { keep: 2 } }), (one) => one.keep === 2);
   await ok(() => api.GET("/v1/standbys"), (all) => all.length === 2 && all.every((one) => one.point));
   await ok(() => api.DELETE("/v1/standbys/{name}", of("deleted")));
-  await ok(() => api.POST("/v1/sources/demote", { body: { ids } }));
+  const successors = [(await ok(() => api.GET("/v1/volumes/{name}", promoted))).id];
+  await ok(() => api.POST("/v1/sources/demote", { body: { ids, successors } }));
   const { volumes } = await ok(() => api.POST("/v1/standbys/{name}/promote", { ...promoted, body: {} }));
   assert.deepEqual(volumes, ["promoted"]);
   for (const { volume, name } of (await ok(() => api.GET("/v1/snapshots"))).snapshots) {
