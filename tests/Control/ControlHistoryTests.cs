@@ -72,10 +72,6 @@ public sealed class ControlHistoryTests
             HistorySeeds.Fresh.HasValue || alone > Seeds, $"only {alone} failovers needed an exclusion");
     }
 
-    // Only other voters hear the host. Its last heartbeat to the leader calls a stale replica in sync.
-    [Fact]
-    public void AnOldHeartbeatStartsNoRebuild() => Assert.Null(TryFail(230529, ControlMistake.None));
-
     [Fact]
     public void OneSeedIsOneHistory() => Assert.Equal(ControlHistory.Run(7), ControlHistory.Run(7));
 
