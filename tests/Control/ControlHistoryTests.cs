@@ -15,7 +15,7 @@ public sealed class ControlHistoryTests
     // Seeds that expose mistakes that took many histories to find. The search starts there.
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
-        [ControlMistake.MinorityDecides] = 47, [ControlMistake.UnfinishedLeft] = 647,
+        [ControlMistake.MinorityDecides] = 498038, [ControlMistake.UnfinishedLeft] = 647,
         [ControlMistake.EpochNotCompared] = 435,
         [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness,
         [ControlMistake.ExcludedIsForgotten] = ControlHistory.FirstWithWitness,
@@ -71,6 +71,14 @@ public sealed class ControlHistoryTests
         Assert.True(
             HistorySeeds.Fresh.HasValue || alone > Seeds, $"only {alone} failovers needed an exclusion");
     }
+
+    // Only other voters hear the host. Its last heartbeat to the leader calls a stale replica in sync.
+    [Fact]
+    public void AnOldHeartbeatStartsNoRebuild() => Assert.Null(TryFail(230529, ControlMistake.None));
+
+    // The leader hears the host only through one voter, and then loses that voter too.
+    [Fact]
+    public void AnOldReportOfAVoterStartsNoFailover() => Assert.Null(TryFail(498038, ControlMistake.None));
 
     [Fact]
     public void OneSeedIsOneHistory() => Assert.Equal(ControlHistory.Run(7), ControlHistory.Run(7));

@@ -279,6 +279,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         bool isBegun = volume.Replicas.Any(one => !volume.IsWanted(one.Id));
         string? problem = inSync < needed
             ? $"the rebuild waits until {needed} other replicas are in sync"
+            : !_watch.IsThere(volume.Attachment!.Node, moment.NowMs)
+            ? "the rebuild waits until the leader hears from the volume's host which replicas are in sync"
             : volume.IsInDoubt() ? "the rebuild waits, because that replica may have the only correct data"
             : !hasRoom && !isBegun ? "no other node is available for the replica"
             : _work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=

@@ -15,6 +15,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     private readonly SortedDictionary<uint, Seen> _nodes = [];
     private readonly Dictionary<uint, long> _listedMs = [];
     private readonly Dictionary<uint, long> _excusedMs = [];
+    private IReadOnlyList<uint> _voters = [];
     private long _beganMs = -1;
     private long _lastMs;
     private long? _steadyMs;
@@ -29,15 +30,8 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         _beganMs = _beganMs < 0 ? nowMs : _beganMs;
         bool stoodStill = nowMs - _lastMs > options.SilenceMs / 2;
         _lastMs = nowMs;
-        int heard = 0;
-        for (int i = 0; i < voters.Count; i++)
-        {
-            bool isThere = voters[i] == self ||
-                (_nodes.TryGetValue(voters[i], out Seen? seen) && nowMs - seen.DirectMs < options.SilenceMs);
-            heard += isThere ? 1 : 0;
-        }
-
-        bool hearsMajority = heard > voters.Count / 2;
+        _voters = voters;
+        bool hearsMajority = HasHeardMajorityAfter(nowMs - options.SilenceMs);
         _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
     }
 
@@ -145,7 +139,10 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         Seen? seen = _nodes.GetValueOrDefault(node);
         long limitMs = seen is null ? options.UnheardMs
             : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
-        return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs;
+
+        // A voter that was last heard before the node missed a heartbeat says nothing about its silence.
+        return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs &&
+            HasHeardMajorityAfter(HeardMs(node) + (options.SilenceMs / 2));
     }
 
     /// <summary>How long a node has been silent (<see cref="IsSilent"/>).</summary>
@@ -161,6 +158,20 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         // After being isolated, this node must listen for a while to learn which nodes are up.
         return options.RebuildMs > 0 && IsSilent(node, nowMs) && nowMs - sinceMs >= limitMs &&
             nowMs - _steadyMs >= Math.Min(limitMs, options.UnheardMs);
+    }
+
+    private bool HasHeardMajorityAfter(long timeMs)
+    {
+        int heard = 0;
+        for (int i = 0; i < _voters.Count; i++)
+        {
+            if (_voters[i] == self || _nodes.GetValueOrDefault(_voters[i])?.DirectMs > timeMs)
+            {
+                heard++;
+            }
+        }
+
+        return heard > _voters.Count / 2;
     }
 
     private Seen Of(uint node)
