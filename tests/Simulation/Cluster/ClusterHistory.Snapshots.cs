@@ -206,6 +206,12 @@ internal sealed partial class ClusterHistory
             for (int attempt = 0; !isTaken; attempt++)
             {
                 Expect(attempt < MostAttempts, $"replica {place} takes a snapshot");
+                if (attempt > 0)
+                {
+                    // A refusal takes no time, and the writer may have yet to learn that a connection ended.
+                    Pass(attempt * 100);
+                }
+
                 RunUntil(() => IsQuiet, EndLimitNs, mustCome: true);
                 SimulatedCut cut = TrySnapshot(place, long.MaxValue);
                 isTaken = cut.IsOpen && IsConfirmed(cut);

@@ -49,6 +49,10 @@ public sealed class ClusterHistoryTests : IDisposable
         _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
 
     [Fact]
+    public void ASnapshotSucceedsOnceTheWriterHasReconnected() =>
+        _ = SimulatedHistory.Run(HistoryKind.Snapshots, 642290275, _pools);
+
+    [Fact]
     public void HistoriesThatAimAtASecondLossHaveOne()
     {
         int hits = Enumerable.Range(1, 100).Count(
