@@ -17,7 +17,7 @@ internal static class ReplicaChangeRules
                     $"qublk volume remove-replica {volume.Name} {learner.Id}";
         }
 
-        if (jobs.FirstOrDefault(job => Conflicts(job, step)) is { } rival)
+        if (jobs.FirstOrDefault(job => Conflicts(job, step, volume)) is { } rival)
         {
             return $"job {rival.Id} ({rival.Title}) is changing the number of replicas; wait for its end: " +
                 $"qublk job {rival.Id}";
@@ -34,8 +34,15 @@ internal static class ReplicaChangeRules
     }
 
     // An operator may be doing by hand what the cluster has just begun, and the two would add up.
-    private static bool Conflicts(JobRecord job, JobStep step) => job.IsUnasked && ChangesNumber(step) &&
-        job.Steps.Any(own => own.Volume == step.Volume && own.Kind == step.Kind && ChangesNumber(own));
+    private static bool Conflicts(JobRecord job, JobStep step, VolumeRecord volume) =>
+        job.IsUnasked && ChangesNumber(step) && job.Steps.Any(own =>
+            own.Volume == step.Volume && own.Kind == step.Kind && ChangesNumber(own) &&
+            !HasTakenEffect(own, volume));
+
+    // A job outlasts its change by a moment, in which 'volume set --wait' has returned already.
+    private static bool HasTakenEffect(JobStep step, VolumeRecord volume) => step.Leaving is { } leaving
+        ? !volume.IsWanted(leaving.Id)
+        : volume.Replicas.Any(one => one.Incarnation == step.Incarnation && volume.IsWanted(one.Id));
 
     private static bool ChangesNumber(JobStep step) =>
         step is { Kind: JobStepKind.RemoveReplica } or { Kind: JobStepKind.AddReplica, Leaving: null };
