@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -82,17 +83,18 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         }
 
         filling.BeginWrite();
-        bool isWritten = false;
         try
         {
             await filling.Space.TakeAsync(bytes.Length);
             await SubmitAsync(filling.Volume, offsetBytes, bytes, s_writeLimit, cancellationToken);
-            isWritten = true;
         }
-        finally
+        catch (Exception failure)
         {
-            filling.EndWrite(isWritten);
+            filling.EndWrite(failure);
+            throw;
         }
+
+        filling.EndWrite(failure: null);
     }
 
     public async Task AbandonFillAsync(string volume, string fill, CancellationToken cancellationToken)
@@ -190,7 +192,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
     {
         private readonly Lock _lock = new();
         private int _writes;
-        private bool _hasFailed;
+        private Exception? _failure;
         private bool _isClosed;
 
         public ServedVolume Volume => volume;
@@ -209,12 +211,12 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             }
         }
 
-        public void EndWrite(bool isWritten)
+        public void EndWrite(Exception? failure)
         {
             lock (_lock)
             {
                 _writes--;
-                _hasFailed |= !isWritten;
+                _failure ??= failure;
             }
         }
 
@@ -229,7 +231,15 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
         private void Refuse(string? why)
         {
-            if ((_hasFailed ? "an earlier write has failed, so it must be created anew" : why) is { } reason)
+            // Writes overtake each other, so any of them may be the one whose answer the user sees.
+            if (_failure is CommandException cause)
+            {
+                ExceptionDispatchInfo.Throw(cause);
+            }
+
+            string? reason =
+                _failure is null ? why : "an earlier write has failed, so it must be created anew";
+            if (reason is not null)
             {
                 throw new CommandException(ExitCode.Busy, $"volume {volume.Name} refuses this: {reason}");
             }

@@ -90,6 +90,24 @@ public sealed class RestoreTests
     });
 
     [Fact]
+    public Task EveryRequestAfterAFailedWriteOfAnImportNamesItsCause() =>
+        OnDisksAsync(1, "ext4", async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            _ = await alpha.RefusalOfAsync(
+                "POST", "volumes", """{"name":"copy","sizeBytes":4194304,"replicas":1,"filling":"image"}""");
+            string? id = (await alpha.VolumeAsync("copy"))!.Value.GetProperty("id").GetString();
+            _ = await alpha.RefusalOfAsync("POST", "volumes/copy/fills", $$"""{"id":"{{id}}"}""");
+            await cluster.Disks[0].LeaveAsync(Mebibyte / 2);
+
+            string write = $"volumes/copy/fills/{id}/bytes/0", bytes = new('x', 1 << 20);
+            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes)).Reason);
+            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes)).Reason);
+            Assert.Equal(
+                "no-space", (await alpha.RefusalOfAsync("POST", $"volumes/copy/fills/{id}/end")).Reason);
+        });
+
+    [Fact]
     public Task AReplicaWithHalfARollbackGetsTheRestAfterALoss() => ApartAsync(async cluster =>
     {
         (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
