@@ -80,6 +80,10 @@ public sealed class ControlHistoryTests
     [Fact]
     public void AnOldReportOfAVoterStartsNoFailover() => Assert.Null(TryFail(498038, ControlMistake.None));
 
+    // All voters die after a failover is proposed, and the next leader commits it while its target is dead.
+    [Fact]
+    public void AVolumeRecoversFromALateFailover() => Assert.Null(TryFail(300086, ControlMistake.None));
+
     [Fact]
     public void OneSeedIsOneHistory() => Assert.Equal(ControlHistory.Run(7), ControlHistory.Run(7));
 

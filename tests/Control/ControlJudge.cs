@@ -85,40 +85,44 @@ internal sealed class ControlJudge(ControlWorld world)
         }
     }
 
+    public Dictionary<uint, NodeFacts> FactsNow() => _last.ToDictionary(
+        node => node.Key,
+        node => new NodeFacts(
+            IsRecent(node.Value.UpMs), IsRecent(node.Value.ActiveMs),
+            _seen[node.Key].Where(one => !one.IsWell).Sum(one => one.AtMs)));
+
     /// <summary>A volume was attached elsewhere without an operator.</summary>
-    public void Moved(ClusterState before, AttachVolume moved)
+    public void Moved(ClusterState before, AttachVolume moved, Dictionary<uint, NodeFacts> facts)
     {
         VolumeRecord volume = before.Volume(moved.Volume)!;
-        FailedOver(volume);
-        Require(IsRecent(_last[moved.Node].UpMs),
-            $"{volume.Name} was given to node {moved.Node}, which is dead");
-        Require(IsRecent(_last[moved.Node].ActiveMs), $"node {moved.Node} was to take nothing new");
+        FailedOver(volume, facts);
+        Require(facts[moved.Node].WasUp, $"{volume.Name} was given to node {moved.Node}, which is dead");
+        Require(facts[moved.Node].WasActive, $"node {moved.Node} was to take nothing new");
         Require(!moved.IsDevice || world.Node(moved.Node).HasDevices, $"node {moved.Node} has no devices");
         Require(!before.Node(moved.Node)!.IsWitness, $"{volume.Name} was given to the witness");
     }
 
     /// <summary>A volume was detached without an operator.</summary>
-    public void Released(ClusterState before, ReleaseVolume released)
+    public void Released(ClusterState before, ReleaseVolume released, Dictionary<uint, NodeFacts> facts)
     {
         VolumeRecord volume = before.Volume(released.Volume)!;
         Require(volume.Failover == FailoverPolicy.Release, $"{volume.Name} has no scheduler to attach it");
         Require(volume.Attachment!.Epoch == released.Epoch, $"{volume.Name} was taken from its next node");
-        FailedOver(volume);
+        FailedOver(volume, facts);
     }
 
-    private void FailedOver(VolumeRecord volume)
+    private void FailedOver(VolumeRecord volume, Dictionary<uint, NodeFacts> facts)
     {
         uint from = volume.Attachment!.Node;
         Require(volume.Failover != FailoverPolicy.Manual, $"{volume.Name} is an operator's to move");
-        long awayMs = _seen[from].Where(one => !one.IsWell).Sum(one => one.AtMs);
-        Require(_seen[from].Count == 0 || awayMs > RestartMs,
+        long awayMs = facts[from].AwayMs;
+        Require(awayMs > RestartMs,
             $"{volume.Name} was taken from node {from}, which was away for {awayMs} ms only");
         GroupRecord group = volume.Configuration.Group;
         Moves++;
         MovesWithoutQuorum += volume.Replicas.Count(
             one => group.Replicas.Contains(one.Id) && one.Node != from) < group.WriteQuorum ? 1 : 0;
-        int there = volume.Replicas.Count(one =>
-            group.Replicas.Contains(one.Id) && IsRecent(_last[one.Node].UpMs));
+        int there = volume.Replicas.Count(one => group.Replicas.Contains(one.Id) && facts[one.Node].WasUp);
         // The latch may be newer than the decision.
         Require(there >= Needed(volume with { IsLatched = false }),
             $"{volume.Name} was attached where {there} replicas are there");
@@ -200,6 +204,9 @@ internal sealed class ControlJudge(ControlWorld world)
         }
     }
 }
+
+/// <summary>What was true of a node in the last seconds.</summary>
+internal readonly record struct NodeFacts(bool WasUp, bool WasActive, long AwayMs);
 
 /// <summary>A controller has done harm, or has not done what it is for.</summary>
 internal sealed class ControlHarmException(string message) : XunitException(message);

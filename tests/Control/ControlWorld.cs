@@ -19,6 +19,10 @@ internal sealed class ControlWorld
     private readonly List<(long AtMs, ControlNode By, ControlAction? For, ClusterCommand Command)> _log = [];
     private readonly List<RebuildJob> _jobs = [];
     private readonly Dictionary<(string, uint), long> _inSyncAtMs = [];
+
+    // A proposal waits for a leader however long that takes, so it is judged by the time when it was due.
+    private readonly Dictionary<ClusterCommand, Dictionary<uint, NodeFacts>> _factsWhenDue = [];
+
     private ControlNode? _former;
     private long _ledUntilMs;
     private long _headlessMs;
@@ -129,12 +133,12 @@ internal sealed class ControlWorld
         (Truth, CommandAnswer answer) = ClusterMachine.Apply(before, command);
         if (answer.Status == CommandStatus.Done && command is AttachVolume { Reason: not null } moved)
         {
-            Judge.Moved(before, moved);
+            Judge.Moved(before, moved, _factsWhenDue[command]);
         }
 
         if (answer.Status == CommandStatus.Done && command is ReleaseVolume released)
         {
-            Judge.Released(before, released);
+            Judge.Released(before, released, _factsWhenDue[command]);
         }
 
         return answer;
@@ -218,6 +222,11 @@ internal sealed class ControlWorld
 
     private void Commit()
     {
+        foreach (var due in _log.Where(entry => entry.AtMs <= NowMs && entry.For is not null))
+        {
+            _factsWhenDue.TryAdd(due.Command, Judge.FactsNow());
+        }
+
         foreach ((long atMs, ControlNode by, ControlAction? action, ClusterCommand command) entry in
             _log.Where(entry => entry.AtMs <= NowMs && (Leader is not null || entry.For is null)).ToArray())
         {
