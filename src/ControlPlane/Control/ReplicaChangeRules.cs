@@ -37,7 +37,7 @@ internal static class ReplicaChangeRules
     private static bool Conflicts(JobRecord job, JobStep step, VolumeRecord volume) =>
         job.IsUnasked && ChangesNumber(step) && job.Steps.Any(own =>
             own.Volume == step.Volume && own.Kind == step.Kind && ChangesNumber(own) &&
-            !HasTakenEffect(own, volume));
+            (volume.IsChanging || !HasTakenEffect(own, volume)));
 
     // A job outlasts its change by a moment, in which 'volume set --wait' has returned already.
     private static bool HasTakenEffect(JobStep step, VolumeRecord volume) => step.Leaving is { } leaving

@@ -8,14 +8,19 @@ namespace Ublk.Tests.Unit.Control;
 /// <summary>An operator's change of the number of replicas, beside one that the cluster has begun.</summary>
 public sealed class ReplicaChangeRulesTests
 {
-    private readonly VolumeRecord _volume = ClusterWorld.WithVolume().V;
+    private VolumeRecord _volume = ClusterWorld.WithVolume().V;
 
     [Fact]
     public void AnAutomaticAdditionIsAnObstacleUntilItsReplicaVotes()
     {
         JobStep asked = JobStep.NewReplica(_volume, leaving: null);
         Assert.Contains("wait for its end", ObstacleOf(asked, JobStep.NewReplica(_volume, leaving: null)));
-        Assert.Null(ObstacleOf(asked, asked with { Incarnation = _volume.Replicas[2].Incarnation }));
+        JobStep done = asked with { Incarnation = _volume.Replicas[2].Incarnation };
+        Assert.Null(ObstacleOf(asked, done));
+
+        ConfigurationRecord joint = _volume.Configuration with { Next = _volume.Configuration.Group };
+        _volume = _volume with { Configuration = joint };
+        Assert.Contains("wait for its end", ObstacleOf(asked, done));
     }
 
     [Fact]
