@@ -76,9 +76,12 @@ public sealed class ControlHistoryTests
     [Fact]
     public void AnOldHeartbeatStartsNoRebuild() => Assert.Null(TryFail(230529, ControlMistake.None));
 
-    // The leader hears the host only through one voter, and then loses that voter too.
-    [Fact]
-    public void AnOldReportOfAVoterStartsNoFailover() => Assert.Null(TryFail(498038, ControlMistake.None));
+    // The leader hears the host only through one voter, which is then cut off or restarts.
+    [Theory]
+    [InlineData(498038)]
+    [InlineData(301215)]
+    public void AVoterThatCannotKnowConfirmsNoSilence(int seed) =>
+        Assert.Null(TryFail(seed, ControlMistake.None));
 
     // All voters die after a failover is proposed, and the next leader commits it while its target is dead.
     [Fact]

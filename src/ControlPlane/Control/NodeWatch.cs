@@ -31,7 +31,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         bool stoodStill = nowMs - _lastMs > options.SilenceMs / 2;
         _lastMs = nowMs;
         _voters = voters;
-        bool hearsMajority = HasHeardMajorityAfter(nowMs - options.SilenceMs);
+        bool hearsMajority = HasHeardMajority(afterMs: nowMs - options.SilenceMs, forMs: 0);
         _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
     }
 
@@ -140,9 +140,9 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         long limitMs = seen is null ? options.UnheardMs
             : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
 
-        // A voter that was last heard before the node missed a heartbeat says nothing about its silence.
+        // A voter confirms the silence only if it has listened for longer than one heartbeat takes.
         return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs &&
-            HasHeardMajorityAfter(HeardMs(node) + (options.SilenceMs / 2));
+            HasHeardMajority(afterMs: HeardMs(node), forMs: options.SilenceMs / 2);
     }
 
     /// <summary>How long a node has been silent (<see cref="IsSilent"/>).</summary>
@@ -160,12 +160,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             nowMs - _steadyMs >= Math.Min(limitMs, options.UnheardMs);
     }
 
-    private bool HasHeardMajorityAfter(long timeMs)
+    // Whether most voters were heard after a time, each for a while and without a restart.
+    private bool HasHeardMajority(long afterMs, long forMs)
     {
         int heard = 0;
         for (int i = 0; i < _voters.Count; i++)
         {
-            if (_voters[i] == self || _nodes.GetValueOrDefault(_voters[i])?.DirectMs > timeMs)
+            bool isHeard = _nodes.TryGetValue(_voters[i], out Seen? seen) &&
+                seen.DirectMs - forMs > afterMs && seen.DirectMs - forMs >= seen.AliveSinceMs;
+            if (isHeard || _voters[i] == self)
             {
                 heard++;
             }
