@@ -83,9 +83,11 @@ public sealed class ControlHistoryTests
     public void AVoterThatCannotKnowConfirmsNoSilence(int seed) =>
         Assert.Null(TryFail(seed, ControlMistake.None));
 
-    // All voters die after a failover is proposed, and the next leader commits it while its target is dead.
-    [Fact]
-    public void AVolumeRecoversFromALateFailover() => Assert.Null(TryFail(300086, ControlMistake.None));
+    // Before the failover is committed, its target dies, or an operator attaches the volume there.
+    [Theory]
+    [InlineData(300086)]
+    [InlineData(301587)]
+    public void ALateFailoverDoesNoHarm(int seed) => Assert.Null(TryFail(seed, ControlMistake.None));
 
     [Fact]
     public void OneSeedIsOneHistory() => Assert.Equal(ControlHistory.Run(7), ControlHistory.Run(7));

@@ -131,7 +131,10 @@ internal sealed class ControlWorld
     {
         ClusterState before = Truth;
         (Truth, CommandAnswer answer) = ClusterMachine.Apply(before, command);
-        if (answer.Status == CommandStatus.Done && command is AttachVolume { Reason: not null } moved)
+
+        // If an operator has just chosen the same node, the command only gives that node new epochs.
+        if (answer.Status == CommandStatus.Done && command is AttachVolume { Reason: not null } moved &&
+            moved.Node != before.Volume(moved.Volume)!.Attachment?.Node)
         {
             Judge.Moved(before, moved, _factsWhenDue[command]);
         }
