@@ -1,4 +1,4 @@
-<!-- A guest on the volume guest-disk, over vhost-user. The hook attaches it; see docs/HYPERVISORS.md. -->
+<!-- A guest on the volume guest-disk, over vhost-user. The hook attaches it; see docs/integrate/hypervisors.md. -->
 <domain type='kvm'>
   <name>guest</name>
   <memory unit='GiB'>2</memory>

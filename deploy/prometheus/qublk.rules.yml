@@ -1,4 +1,4 @@
-# Alerts for Ublk; see docs/monitoring/ALERTS.md. Each cluster is one job, whose name begins with "qublk".
+# Alerts for Ublk; see docs/operate/alerts.md. Each cluster is one job, whose name begins with "qublk".
 # One group, so that the alerts read what was recorded in the same round.
 groups:
   - name: qublk

@@ -36,7 +36,7 @@ stage_manual() {
     local directory=$1 words="${*:2}" help command
     help=$(program_run "${@:3}" --help)
     awk -f "$root/eng/package.d/manual.awk" -v words="$words" -v version="${version:?}" \
-        -v date="$(package_date +%F)" -v reference="$root/docs/REFERENCE.md" <<<"$help" |
+        -v date="$(package_date +%F)" -v reference="$root/docs/reference/command-line.md" <<<"$help" |
         package_gzip "$directory/${words// /-}.8.gz"
     while read -r command; do
         stage_manual "$@" "$command"

@@ -7,7 +7,9 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Backups;
 
-/// <summary>The objects of a store as a repository (docs/BACKUP.md has the format). Thread-safe.</summary>
+/// <summary>
+/// The objects of a store as a repository (docs/protect-data/backup.md has the format). Thread-safe.
+/// </summary>
 internal sealed partial class BackupRepository : IDisposable
 {
     /// <summary>How many chunks are worked on at once: enough to hide round trips.</summary>

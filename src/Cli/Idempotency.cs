@@ -8,8 +8,8 @@ using Ublk.ControlPlane.Contracts;
 namespace Ublk.Cli;
 
 /// <summary>
-/// What the changing commands share, so that a script can repeat them (docs/AUTOMATION.md). It is all done
-/// by the client, and so works with daemons of every release.
+/// What the changing commands share, so that a script can repeat them (docs/integrate/automation.md). It is
+/// all done by the client, and so works with daemons of every release.
 /// </summary>
 internal static class Idempotency
 {

@@ -6,7 +6,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Common;
 
 /// <summary>
-/// The words by which a program tells apart failures of one exit code (docs/API.md). They never change.
+/// The words by which a program tells apart failures of one exit code (docs/integrate/api.md). They never
+/// change.
 /// </summary>
 internal static class Reasons
 {

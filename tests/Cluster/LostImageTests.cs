@@ -132,7 +132,8 @@ public sealed class LostImageTests
         return await NbdClient.ConnectAsync(host.SocketOf(volume), volume, default);
     }
 
-    // The sample's version, as in docs/DISK_FORMAT.md. The daemon has locked the file against .NET's streams.
+    // The sample's version, as in docs/internals/disk-format.md. The daemon has locked the file against
+    // .NET's streams.
     private static bool HasSample(string image)
     {
         using FileHandle metadata = FileHandle.Open($"{image}.qmeta", FileAccess.Read);

@@ -2,11 +2,11 @@ using System.Text.RegularExpressions;
 
 namespace Ublk.Testing;
 
-/// <summary>What docs/AUTOMATION.md says, so that tests hold the program to it.</summary>
+/// <summary>What docs/integrate/automation.md says, so that tests hold the program to it.</summary>
 public static partial class AutomationPage
 {
     private static readonly string s_text = File.ReadAllText(
-        Path.Combine(Checkout.Root, "docs", "AUTOMATION.md"));
+        Path.Combine(Checkout.Root, "docs", "integrate/automation.md"));
 
     /// <summary>
     /// The commands that change the cluster, and how each is repeated: plain, never or an option.

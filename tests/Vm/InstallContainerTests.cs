@@ -3,7 +3,9 @@ using Xunit;
 
 namespace Ublk.Tests.Vm;
 
-/// <summary>docs/CONTAINER.md, typed word by word into a Debian host with a container engine.</summary>
+/// <summary>
+/// docs/get-started/container.md, typed word by word into a Debian host with a container engine.
+/// </summary>
 [Trait("Kind", "Delivery")]
 public sealed class InstallContainerTests : IDisposable
 {
@@ -11,7 +13,7 @@ public sealed class InstallContainerTests : IDisposable
     private const string Written = "/mnt/written";
     private const string Verify = $"(cd {Written} && sha256sum --quiet --check sums)";
 
-    private readonly InstallLab _lab = new("CONTAINER.md");
+    private readonly InstallLab _lab = new("get-started/container.md");
 
     public static TheoryData<string> Engines => Thoroughness.IsFull ? ["podman", "docker"] : ["podman"];
 

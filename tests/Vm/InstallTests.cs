@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Ublk.Tests.Vm;
 
-/// <summary>docs/INSTALL.md, typed word by word into three empty Debian hosts.</summary>
+/// <summary>docs/get-started/install.md, typed word by word into three empty Debian hosts.</summary>
 [Trait("Kind", "Delivery")]
 public sealed class InstallTests : IDisposable
 {
@@ -11,7 +11,7 @@ public sealed class InstallTests : IDisposable
     private const string Newer = "1.0.1";
     private const string Written = "/srv/db/written";
 
-    private readonly InstallLab _lab = new("INSTALL.md");
+    private readonly InstallLab _lab = new("get-started/install.md");
 
     [Fact]
     public async Task ThePageLeadsFromEmptyHostsToAMountedVolumeThroughAnUpgradeAndBack()

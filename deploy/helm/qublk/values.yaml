@@ -1,4 +1,4 @@
-# docs/KUBERNETES.md explains these values.
+# docs/integrate/kubernetes.md explains these values.
 image:
   # Built by: eng/image --kubernetes
   repository: localhost/qublk-csi

@@ -2,7 +2,7 @@ namespace Ublk.ControlPlane.Explain;
 
 /// <summary>
 /// The codes of all findings. Scripts match them, so a code never changes its meaning.
-/// docs/TROUBLESHOOTING.md is generated from each summary (the meaning) and remarks (the remedy).
+/// docs/reference/findings.md is generated from each summary (the meaning) and remarks (the remedy).
 /// </summary>
 internal static partial class FindingCode
 {

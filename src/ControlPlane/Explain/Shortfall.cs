@@ -69,7 +69,7 @@ internal static class Shortfall
         return off.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
             : $" As a last resort, if {Phrase.And(off.Select(node => $"node {node}"))} " +
             $"{(off.Count == 1 ? "is" : "are")} switched off and lost for good: " +
-            (s.IsCurrent ? "" : "recover the metadata as OPERATIONS.md describes, then ") +
+            (s.IsCurrent ? "" : "recover the metadata as docs/operate/recovery.md describes, then ") +
             $"{OperatorCommand.AcceptLoss(s.Volume, kept.Node, off)} continues with replica {kept.Id} " +
             "alone, which can lose acknowledged writes.";
     }

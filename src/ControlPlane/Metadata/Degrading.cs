@@ -14,8 +14,8 @@ internal enum DegradePolicy
 }
 
 /// <summary>
-/// Lets some replicas go on without the consent of the others (docs/REPLICATION.md, section 12). Only the
-/// writer proposes it, because only it knows which replicas are whole.
+/// Lets some replicas go on without the consent of the others (docs/internals/replication.md, section 12).
+/// Only the writer proposes it, because only it knows which replicas are whole.
 /// </summary>
 /// <param name="Epoch">The epoch of the proposer's attachment.</param>
 /// <param name="Configuration">The expected number of the configuration.</param>

@@ -16,7 +16,7 @@ internal readonly record struct RaftLeadership(EndPoint? Leader, bool IsSelf);
 /// <summary>
 /// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
 /// a majority, and applied to every voter's machine in the same order. DotNext supplies Raft, its log and its
-/// protocol; docs/internals/RAFT.md describes the workarounds. There are one or three voters. Any thread.
+/// protocol; docs/internals/raft.md describes the workarounds. There are one or three voters. Any thread.
 /// </summary>
 internal sealed partial class RaftLog : IAsyncDisposable
 {

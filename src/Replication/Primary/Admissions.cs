@@ -8,8 +8,8 @@ namespace Ublk.Replication.Primary;
 /// <summary>
 /// Admits replicas that connect while the volume serves. A replica that lacks only operations in the window
 /// follows the stream at once. Any other is told what it misses, follows the stream, and gets a resync
-/// underneath the new writes (docs/REPLICATION.md, section 7 and rules 2, 19, 20). The source is a replica
-/// that counts, preferably the local one.
+/// underneath the new writes (docs/internals/replication.md, section 7 and rules 2, 19, 20). The source is a
+/// replica that counts, preferably the local one.
 /// </summary>
 internal sealed partial class Admissions : IReplicaAnswers
 {

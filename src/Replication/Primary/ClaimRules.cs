@@ -5,8 +5,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Pure functions that decide which claims a recovery needs (docs/REPLICATION.md, rule 1), and what follows
-/// from them.
+/// Pure functions that decide which claims a recovery needs (docs/internals/replication.md, rule 1), and what
+/// follows from them.
 /// </summary>
 internal static class ClaimRules
 {

@@ -3,7 +3,8 @@ using Ublk.Replication.State;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// What the cluster metadata lets a writer do about absent replicas (docs/REPLICATION.md, section 12).
+/// What the cluster metadata lets a writer do about absent replicas (docs/internals/replication.md, section
+/// 12).
 /// </summary>
 public sealed record Degrading
 {

@@ -7,7 +7,8 @@ namespace Ublk.Replication.Primary;
 /// Detects that no connected replica has some region whole any more. Either all disks have failed in that
 /// region, or the replica that had it was absent, and the others, which miss it, could not tell it what
 /// changed. No copy can repair that. But each replica has durably recorded its earlier claim for the region,
-/// so the epoch ends and the next one continues from the highest claim (docs/REPLICATION.md, section 7).
+/// so the epoch ends and the next one continues from the highest claim (docs/internals/replication.md,
+/// section 7).
 /// </summary>
 /// <param name="givenUp">Replicas whose claims the next epoch does not wait for.</param>
 internal sealed class Impasse(ReplicaMask givenUp)

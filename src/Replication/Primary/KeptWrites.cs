@@ -4,7 +4,7 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Which acknowledged writes a recovery is sure to keep. A host may go on only if that is all of them, or its
-/// next flush would vouch for writes that are gone (docs/REPLICATION.md, rule 25).
+/// next flush would vouch for writes that are gone (docs/internals/replication.md, rule 25).
 /// </summary>
 /// <param name="Through">Every acknowledged write up to this one is kept.</param>
 /// <param name="HasAllOfThisNode">Whether all are kept that a writer on this node has acknowledged.</param>

@@ -6,9 +6,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// An epoch that begins with one complete replica, the leader, and lagging followers (docs/REPLICATION.md,
-/// section 6.5). The leader first gets what it lacks. The followers start with all uncertain regions missing,
-/// and get them copied while the volume serves.
+/// An epoch that begins with one complete replica, the leader, and lagging followers
+/// (docs/internals/replication.md, section 6.5). The leader first gets what it lacks. The followers start
+/// with all uncertain regions missing, and get them copied while the volume serves.
 /// </summary>
 internal sealed class LedStart
 {

@@ -6,8 +6,8 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Tracks the voting replicas, their places and the volume's size, and moves from one configuration to the
-/// next (docs/REPLICATION.md, rule 18). The next one is in force once it is durable on W of the old voters,
-/// on W of the new voters, and on all replicas in the stream.
+/// next (docs/internals/replication.md, rule 18). The next one is in force once it is durable on W of the old
+/// voters, on W of the new voters, and on all replicas in the stream.
 /// </summary>
 internal sealed class Membership
 {

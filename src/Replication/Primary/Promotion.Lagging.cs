@@ -3,7 +3,7 @@ using Ublk.Replication.Store;
 
 namespace Ublk.Replication.Primary;
 
-/// <content>The host waits for no replica that lags (docs/REPLICATION.md, section 6).</content>
+/// <content>The host waits for no replica that lags (docs/internals/replication.md, section 6).</content>
 internal sealed partial class Promotion
 {
     private ReplicaMask _lagging;

@@ -7,8 +7,9 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Takes an epoch from its number to its first operation: collects promises and claims, finds the regions
-/// that differ, copies until W replicas agree, and records the start on W of them (docs/REPLICATION.md,
-/// section 6). Each attempt is one epoch: if a needed replica is lost midway, the next attempt starts over.
+/// that differ, copies until W replicas agree, and records the start on W of them
+/// (docs/internals/replication.md, section 6). Each attempt is one epoch: if a needed replica is lost midway,
+/// the next attempt starts over.
 /// </summary>
 internal sealed partial class Promotion : IReplicaAnswers
 {

@@ -6,8 +6,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// The regions that may differ between replicas, and the source of each (docs/REPLICATION.md, section 6 steps
-/// 3 and 4). Computed from claims alone.
+/// The regions that may differ between replicas, and the source of each (docs/internals/replication.md,
+/// section 6 steps 3 and 4). Computed from claims alone.
 /// </summary>
 internal sealed class ReconcilePlan
 {

@@ -5,7 +5,7 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Decides how the group of a served volume follows its replicas: when the epoch ends for an exclusion, and
-/// who leaves or returns by a joint step (docs/REPLICATION.md, section 12).
+/// who leaves or returns by a joint step (docs/internals/replication.md, section 12).
 /// </summary>
 /// <param name="membership">The voting replicas, and what the metadata allows.</param>
 internal sealed class Regrouping(PrimaryOptions options, IPrimaryEffects effects, Membership membership)

@@ -7,9 +7,9 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Compares all replicas that count, region by region, and repairs differences from the majority
-/// (docs/REPLICATION.md, section 7). Each region is compared at one stream position, so that a busy volume
-/// gives no false alarm. A repair is an operation like any of the host's: it has a sequence, intents and a
-/// quorum, and an absent replica gets it by resync.
+/// (docs/internals/replication.md, section 7). Each region is compared at one stream position, so that a busy
+/// volume gives no false alarm. A repair is an operation like any of the host's: it has a sequence, intents
+/// and a quorum, and an absent replica gets it by resync.
 /// </summary>
 internal sealed class Scrub
 {

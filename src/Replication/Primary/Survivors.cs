@@ -6,7 +6,7 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Prepares an exclusion while a candidate has too few claims: finds the replicas that may go on alone, and
-/// flushes them (docs/REPLICATION.md, section 12). A claim is also a promise, which gives E3.
+/// flushes them (docs/internals/replication.md, section 12). A claim is also a promise, which gives E3.
 /// </summary>
 internal sealed class Survivors(PrimaryOptions options, IPrimaryEffects effects, Membership membership)
 {

@@ -7,8 +7,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Reports the replica's state and the lists of its claim (docs/REPLICATION.md, section 6 and rules 1, 5). A
-/// claim is sent only when nothing is in flight.
+/// Reports the replica's state and the lists of its claim (docs/internals/replication.md, section 6 and rules
+/// 1, 5). A claim is sent only when nothing is in flight.
 /// </summary>
 internal sealed class ReplicaClaims
 {

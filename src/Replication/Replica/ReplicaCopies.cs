@@ -7,7 +7,7 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Pieces that a writer pushes while it reconciles, before its epoch has started: each with its intents
-/// durable first, then written, then answered (docs/REPLICATION.md, section 6 step 4 and rule 4).
+/// durable first, then written, then answered (docs/internals/replication.md, section 6 step 4 and rule 4).
 /// </summary>
 internal sealed class ReplicaCopies
 {

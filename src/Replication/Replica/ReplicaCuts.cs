@@ -5,7 +5,7 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Cuts the stream: later operations wait until the image is exactly the volume at a position, and then go on
-/// under an overlay (docs/REPLICATION.md, section 11).
+/// under an overlay (docs/internals/replication.md, section 11).
 /// </summary>
 internal sealed class ReplicaCuts(
     ReplicaContext context, ReplicaProgress progress, ReplicaWrites writes, OverlayAccess image)

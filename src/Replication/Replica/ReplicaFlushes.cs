@@ -5,9 +5,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// Flushes: syncs everything up to A, appends D, then answers the waiting requests (docs/REPLICATION.md,
-/// section 4.6 and rules 14, 24). One sync runs at a time, and serves all earlier requests. A request for a
-/// sync alone is answered before D is appended, and does not cause that.
+/// Flushes: syncs everything up to A, appends D, then answers the waiting requests
+/// (docs/internals/replication.md, section 4.6 and rules 14, 24). One sync runs at a time, and serves all
+/// earlier requests. A request for a sync alone is answered before D is appended, and does not cause that.
 /// </summary>
 internal sealed class ReplicaFlushes
 {

@@ -4,7 +4,7 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Intents of this replica, in the ring: marks before anything is written in place, and their clearing once
-/// everything in them is durable here and on W (docs/REPLICATION.md, section 3 and rule 4).
+/// everything in them is durable here and on W (docs/internals/replication.md, section 3 and rule 4).
 /// </summary>
 internal sealed class ReplicaIntents
 {

@@ -9,8 +9,8 @@ namespace Ublk.Replication.Replica;
 /// <summary>
 /// One replica of a volume: accepts operations from the promised writer, applies them to its image, and
 /// reports accurately what it holds. A pure state machine with no thread, clock, socket or file. Used on one
-/// thread; effects complete asynchronously. No allocation per operation. Source: docs/REPLICATION.md,
-/// sections 3 to 8.
+/// thread; effects complete asynchronously. No allocation per operation. Source:
+/// docs/internals/replication.md, sections 3 to 8.
 /// </summary>
 public sealed partial class ReplicaMachine : IMetadataLogEffects
 {

@@ -5,9 +5,9 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Replica;
 
 /// <summary>
-/// The replica's highest promise, and the lease that it has granted to a primary (docs/REPLICATION.md,
-/// section 5 and rules 7, 8, 11). A promise is durable before it is answered. Everything below it is refused
-/// from the moment it is requested.
+/// The replica's highest promise, and the lease that it has granted to a primary
+/// (docs/internals/replication.md, section 5 and rules 7, 8, 11). A promise is durable before it is answered.
+/// Everything below it is refused from the moment it is requested.
 /// </summary>
 internal sealed class ReplicaPromises
 {

@@ -9,9 +9,9 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Reads for peers: data for a primary whose own copy is stale, and digests and blocks for comparisons and
-/// repairs (docs/REPLICATION.md, sections 6 and 7 and rules 13, 19). A is taken when a read begins, and the
-/// highest issued operation when it ends. If a read names a stream position instead, later operations wait
-/// until the range has been read.
+/// repairs (docs/internals/replication.md, sections 6 and 7 and rules 13, 19). A is taken when a read begins,
+/// and the highest issued operation when it ends. If a read names a stream position instead, later operations
+/// wait until the range has been read.
 /// </summary>
 internal sealed class ReplicaReads
 {

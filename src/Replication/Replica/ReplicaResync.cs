@@ -8,8 +8,8 @@ namespace Ublk.Replication.Replica;
 /// <summary>
 /// Makes missing regions whole while the stream continues. Pushed data is written underneath the operations
 /// that arrived since the region was compared. A region stops being missing when D reaches the last operation
-/// issued in it at the source. It then has intents until C reaches that too (docs/REPLICATION.md, section 7
-/// and rules 5, 19).
+/// issued in it at the source. It then has intents until C reaches that too (docs/internals/replication.md,
+/// section 7 and rules 5, 19).
 /// </summary>
 internal sealed class ReplicaResync
 {

@@ -5,8 +5,8 @@ namespace Ublk.Replication.Replica;
 
 /// <summary>
 /// Starts an epoch on the replica: drains accepted operations, syncs the image, and records the new state in
-/// one batch of the ring (docs/REPLICATION.md, section 6 step 5 and rules 2, 6, 9, 11). A reconciled replica
-/// has everything up to the epoch's position; a joining one knows which regions it misses.
+/// one batch of the ring (docs/internals/replication.md, section 6 step 5 and rules 2, 6, 9, 11). A
+/// reconciled replica has everything up to the epoch's position; a joining one knows which regions it misses.
 /// </summary>
 internal sealed class ReplicaStart
 {

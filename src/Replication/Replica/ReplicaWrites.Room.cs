@@ -6,7 +6,7 @@ namespace Ublk.Replication.Replica;
 /// Running out of disk space is not a failure, because the existing data is intact. The operation waits, the
 /// writer is told, and it is retried until there is space or it is dropped. If it were a failure, disks that
 /// fill up together would leave its region missing on all replicas, with no source to copy it from
-/// (docs/REPLICATION.md, section 4).
+/// (docs/internals/replication.md, section 4).
 /// </content>
 internal sealed partial class ReplicaWrites
 {

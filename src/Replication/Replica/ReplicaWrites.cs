@@ -9,7 +9,7 @@ namespace Ublk.Replication.Replica;
 /// <summary>
 /// Applies stream operations to the image. They are accepted in session order, and each has durable intents
 /// before it is issued. Overlapping ones run one after the other, all others concurrently
-/// (docs/REPLICATION.md, section 4.3 and rules 4, 12, 15, 20).
+/// (docs/internals/replication.md, section 4.3 and rules 4, 12, 15, 20).
 /// </summary>
 internal sealed partial class ReplicaWrites
 {

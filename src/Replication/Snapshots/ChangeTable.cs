@@ -5,7 +5,7 @@ namespace Ublk.Replication.Snapshots;
 
 /// <summary>
 /// A volume's epochs and region versions at one moment, which tell what has changed since an earlier one
-/// (docs/REPLICATION.md, section 11). Immutable.
+/// (docs/internals/replication.md, section 11). Immutable.
 /// </summary>
 /// <param name="BlockBytes">Its logical block.</param>
 /// <param name="Sequence">The last operation before that moment.</param>

@@ -6,8 +6,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Snapshots;
 
 /// <summary>
-/// The checksums of a kept snapshot, in a sparse file beside its versions (docs/DISK_FORMAT.md, "Snapshots").
-/// All calls block.
+/// The checksums of a kept snapshot, in a sparse file beside its versions (docs/internals/disk-format.md,
+/// "Snapshots"). All calls block.
 /// </summary>
 internal static class SnapshotChecksums
 {

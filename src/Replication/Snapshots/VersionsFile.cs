@@ -5,7 +5,9 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Snapshots;
 
-/// <summary>The stored form of a <see cref="ChangeTable"/> (docs/DISK_FORMAT.md, "Snapshots").</summary>
+/// <summary>
+/// The stored form of a <see cref="ChangeTable"/> (docs/internals/disk-format.md, "Snapshots").
+/// </summary>
 internal static class VersionsFile
 {
     private const uint Format = 1;

@@ -3,7 +3,7 @@ namespace Ublk.Replication.State;
 /// <summary>
 /// Tracks the ranges that a fully synced replica may lack after it has left the stream. Only those can
 /// differ, so only they are compared when it returns. Only the writer that it left knows them. In any
-/// unexpected state, its missing regions are compared in full (docs/REPLICATION.md, section 7).
+/// unexpected state, its missing regions are compared in full (docs/internals/replication.md, section 7).
 /// </summary>
 /// <param name="isUsed">
 /// Whether to track anything. False for replicas with checksums: after a process dies, its checksums are

@@ -19,8 +19,8 @@ public sealed record ProposedExclusion(ulong Epoch, ulong Configuration)
 }
 
 /// <summary>
-/// Which replicas may go on without the others (docs/REPLICATION.md, section 12). The writer and the
-/// metadata log both decide by these functions.
+/// Which replicas may go on without the others (docs/internals/replication.md, section 12). The writer and
+/// the metadata log both decide by these functions.
 /// </summary>
 public static class ExclusionRules
 {

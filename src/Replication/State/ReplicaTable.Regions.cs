@@ -4,7 +4,7 @@ namespace Ublk.Replication.State;
 
 /// <content>
 /// A lagging replica counts for an operation if it misses none of the operation's regions. It counts for C if
-/// it misses no region written above C (docs/REPLICATION.md, rule 23).
+/// it misses no region written above C (docs/internals/replication.md, rule 23).
 /// </content>
 public sealed partial class ReplicaTable
 {

@@ -15,7 +15,7 @@ public enum LinkStage : byte
 
 /// <summary>
 /// What the primary knows of the replicas of its volume. A replica's own report always replaces what was
-/// remembered of it (docs/REPLICATION.md, rule 20).
+/// remembered of it (docs/internals/replication.md, rule 20).
 /// </summary>
 public sealed partial class ReplicaTable
 {

@@ -17,7 +17,7 @@ public readonly record struct ReplicaGroup(ReplicaMask Members, QuorumRule Rule)
 
 /// <summary>
 /// The voting replicas of a volume: one group, or two during a change of membership, which must both agree to
-/// everything (docs/REPLICATION.md, rule 18). Its number orders configurations; replicas store it.
+/// everything (docs/internals/replication.md, rule 18). Its number orders configurations; replicas store it.
 /// </summary>
 public sealed class VolumeConfiguration
 {

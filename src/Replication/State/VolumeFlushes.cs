@@ -5,7 +5,7 @@ namespace Ublk.Replication.State;
 /// <summary>
 /// Flushes of the host, and whatever else is to be on stable media before it is answered: complete once what
 /// was acknowledged before is recorded as durable on a write quorum, or synced on all replicas
-/// (docs/REPLICATION.md, section 4.6 and rule 24).
+/// (docs/internals/replication.md, section 4.6 and rule 24).
 /// </summary>
 internal sealed class VolumeFlushes
 {

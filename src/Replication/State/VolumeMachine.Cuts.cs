@@ -1,6 +1,6 @@
 namespace Ublk.Replication.State;
 
-/// <content>The writer's part in a snapshot (docs/REPLICATION.md, section 11).</content>
+/// <content>The writer's part in a snapshot (docs/internals/replication.md, section 11).</content>
 public sealed partial class VolumeMachine
 {
     /// <summary>

@@ -8,8 +8,8 @@ namespace Ublk.Replication.State;
 /// answers the host when a write quorum has applied it, and serves reads that can never be un-read. A pure
 /// state machine with no thread, clock, socket or file. Events carry the time, in ticks of a clock that runs
 /// while the host sleeps. Used on one thread; no allocation per request. A completion callback may submit
-/// more requests at once, but effects complete asynchronously. Source: docs/REPLICATION.md, sections 4, 5 and
-/// 8.
+/// more requests at once, but effects complete asynchronously. Source: docs/internals/replication.md,
+/// sections 4, 5 and 8.
 /// </summary>
 public sealed partial class VolumeMachine
 {

@@ -5,7 +5,7 @@ namespace Ublk.Replication.State;
 /// <summary>
 /// Reads of the host. Data is returned only if no later recovery can find older data. So every operation on
 /// the range has its quorum when the source is asked, none begins before the source replies, and the lease is
-/// still valid afterwards (docs/REPLICATION.md, section 4.5 and rules 12 and 13).
+/// still valid afterwards (docs/internals/replication.md, section 4.5 and rules 12 and 13).
 /// </summary>
 internal sealed class VolumeReads
 {

@@ -4,9 +4,9 @@ namespace Ublk.Replication.State;
 
 /// <summary>
 /// The short way to answer a flush: when every replica has synced its image, a recovery may choose any of
-/// them, so none needs to record D first (docs/REPLICATION.md, rule 24). That saves each a disk write and a
-/// disk flush. The host must not wait for a slow replica, so one that is late makes the flush take the long
-/// way, through the records of W replicas; if that happens often, all flushes do for a while.
+/// them, so none needs to record D first (docs/internals/replication.md, rule 24). That saves each a disk
+/// write and a disk flush. The host must not wait for a slow replica, so one that is late makes the flush
+/// take the long way, through the records of W replicas; if that happens often, all flushes do for a while.
 /// </summary>
 /// <param name="firstSequence">First sequence of the epoch.</param>
 /// <param name="pause">How long the short way is avoided after a replica was often late, in ticks.</param>

@@ -5,7 +5,7 @@ namespace Ublk.Replication.State;
 
 /// <content>
 /// Serving while fewer than W replicas are complete and others lag. An operation gets its sequence once W
-/// replicas have all its regions, and is held until they are copied (docs/REPLICATION.md, rule 23).
+/// replicas have all its regions, and is held until they are copied (docs/internals/replication.md, rule 23).
 /// </content>
 internal sealed partial class VolumeWrites
 {

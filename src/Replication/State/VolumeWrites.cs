@@ -4,7 +4,7 @@ namespace Ublk.Replication.State;
 
 /// <summary>
 /// Mutating operations of the host: sequencing, the replicas' answers, the quorum, back-pressure
-/// (docs/REPLICATION.md, section 4 and rules 15 to 20).
+/// (docs/internals/replication.md, section 4 and rules 15 to 20).
 /// </summary>
 internal sealed partial class VolumeWrites
 {

@@ -1,8 +1,8 @@
 namespace Ublk.Replication.Store;
 
 /// <summary>
-/// What a replica notes of an epoch so that marks can name their history (docs/REPLICATION.md, section 11).
-/// No rule of the replication reads it. It is 0 if an older program has recorded the epoch.
+/// What a replica notes of an epoch so that marks can name their history (docs/internals/replication.md,
+/// section 11). No rule of the replication reads it. It is 0 if an older program has recorded the epoch.
 /// </summary>
 /// <param name="Bits">Its stored form: <see cref="Writer"/>, and <see cref="FollowsAbsence"/> on top.</param>
 internal readonly record struct EpochTag(uint Bits)

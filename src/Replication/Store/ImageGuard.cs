@@ -27,8 +27,8 @@ internal interface IStampedImage
 }
 
 /// <summary>
-/// Decides whether an image is the one that its metadata describes (docs/DISK_FORMAT.md). It allocates only
-/// when it finds a fault.
+/// Decides whether an image is the one that its metadata describes (docs/internals/disk-format.md). It
+/// allocates only when it finds a fault.
 /// </summary>
 internal sealed class ImageGuard
 {

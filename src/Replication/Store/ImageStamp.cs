@@ -14,8 +14,8 @@ internal readonly record struct ImageSample(long OffsetBytes, ulong Version)
 }
 
 /// <summary>
-/// Ties an image, which has no header, to its metadata file (docs/DISK_FORMAT.md). A stamp stays true
-/// whatever a program does that does not know it, so it needs no order with any other write.
+/// Ties an image, which has no header, to its metadata file (docs/internals/disk-format.md). A stamp stays
+/// true whatever a program does that does not know it, so it needs no order with any other write.
 /// </summary>
 /// <param name="Metadata">The metadata file at the last opening.</param>
 /// <param name="Image">The image then; the default for a block device.</param>

@@ -4,7 +4,7 @@ namespace Ublk.Replication.Store;
 
 /// <summary>
 /// The metadata file that takes the place of one whose ring is too short for a growing volume
-/// (docs/DISK_FORMAT.md). It counts for nothing until it is renamed. Its methods block.
+/// (docs/internals/disk-format.md). It counts for nothing until it is renamed. Its methods block.
 /// </summary>
 internal static class LongerRing
 {

@@ -5,7 +5,9 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Api;
 
-/// <summary>Follows docs/API.md outside the checkout, from eng/nuget to an attached volume.</summary>
+/// <summary>
+/// Follows docs/integrate/api.md outside the checkout, from eng/nuget to an attached volume.
+/// </summary>
 public sealed class NuGetTests : IDisposable
 {
     private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("ublk-nuget-");
@@ -23,7 +25,7 @@ public sealed class NuGetTests : IDisposable
         Assert.Equal(3, packages.Length);
         Assert.All(packages, IsComplete);
 
-        string manual = await File.ReadAllTextAsync(Path.Combine(Checkout.Root, "docs/API.md"));
+        string manual = await File.ReadAllTextAsync(Path.Combine(Checkout.Root, "docs/integrate/api.md"));
         await File.WriteAllTextAsync(
             Path.Combine(_home.FullName, "nuget.config"),
             Block(manual, "xml").Replace("/path/to/artifacts/nuget", Feed));

@@ -1,4 +1,4 @@
-"""Live migration between two QEMU processes, with the commands of docs/HYPERVISORS.md. See rig.py."""
+"""Live migration between two QEMU processes, with the commands of docs/integrate/hypervisors.md. See rig.py."""
 import itertools
 import json
 import socket

@@ -8,8 +8,8 @@ using Ublk.Tests.Cluster.Snapshots;
 namespace Ublk.Tests.Cluster.Judge;
 
 /// <summary>
-/// The end of a round: an operator follows OPERATIONS.md until all is healthy, and then all is compared with
-/// the model. Only a volume that has lost more than it is promised to survive may be given up.
+/// The end of a round: an operator follows docs/operate/recovery.md until all is healthy, and then all is
+/// compared with the model. Only a volume that has lost more than it is promised to survive may be given up.
 /// </summary>
 internal sealed class Repair(JudgedCluster cluster)
 {

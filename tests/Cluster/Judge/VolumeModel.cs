@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace Ublk.Tests.Cluster.Judge;
 
 /// <summary>
-/// What each block of a volume may hold, by the promises in REPLICATION.md. Every write has a stamp above all
+/// What each block of a volume may hold, by the promises in replication.md. Every write has a stamp above all
 /// earlier ones; zeros are stamp 0. A check returns its accusation, or null. Any thread may call it.
 /// </summary>
 internal sealed class VolumeModel

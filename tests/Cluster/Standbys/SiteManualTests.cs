@@ -10,11 +10,13 @@ using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
 namespace Ublk.Tests.Cluster.Standbys;
 
-/// <summary>Types the commands of docs/SECOND_SITE.md, in their order, and compares the bytes.</summary>
+/// <summary>
+/// Types the commands of docs/protect-data/second-site.md, in their order, and compares the bytes.
+/// </summary>
 public sealed class SiteManualTests
 {
     private readonly Queue<string[]> _blocks = new(
-        File.ReadAllText(Path.Combine(Checkout.Root, "docs/SECOND_SITE.md"))
+        File.ReadAllText(Path.Combine(Checkout.Root, "docs/protect-data/second-site.md"))
         .Split("```sh\n").Skip(1).Select(block => block.Split("```")[0].Trim().Split('\n')));
 
     [Fact]

@@ -4,7 +4,7 @@ namespace Ublk.Tests.Control.Snapshots;
 
 /// <summary>
 /// One seeded history of snapshots, deletions, rollbacks and faults. It checks the invariants R1 to R6 of
-/// docs/internals/SNAPSHOT_DESIGN.md.
+/// docs/internals/snapshot-design.md.
 /// </summary>
 internal sealed partial class SnapshotHistory
 {

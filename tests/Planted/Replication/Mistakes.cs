@@ -2,7 +2,7 @@ namespace Ublk.Replication;
 
 /// <summary>
 /// Mistakes that a test can plant in the state machines, to prove that the simulator detects them. Each
-/// breaks the rule or section of docs/REPLICATION.md that it names.
+/// breaks the rule or section of docs/internals/replication.md that it names.
 /// </summary>
 internal enum Mistake
 {

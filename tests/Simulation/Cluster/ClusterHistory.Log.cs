@@ -9,7 +9,7 @@ namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
 /// Worlds with a witness: writers get their epochs and configurations from a log with three voters, and may
-/// exclude replicas. Checks X1 to X3 of docs/REPLICATION.md, section 12.
+/// exclude replicas. Checks X1 to X3 of docs/internals/replication.md, section 12.
 /// </content>
 internal sealed partial class ClusterHistory
 {

@@ -53,7 +53,8 @@ internal sealed partial class ReplicaHost
         LivePage<MappedLiveMemory> page = _live.Open();
         if (!_guard!.IsSampleCurrent(machine.State, page))
         {
-            // The repair of a sample that is only corruption looks like emptying (docs/DISK_FORMAT.md).
+            // The repair of a sample that is only corruption looks like emptying
+            // (docs/internals/disk-format.md).
             _ = !Image.HasDecayed && _guard.TrySample(machine.State, page, machine.State.SizeBytes);
         }
         else if (!IsImageLost && !Image.HasDecayed && _guard.IsEmptied(machine.State, page))

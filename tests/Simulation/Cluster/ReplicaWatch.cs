@@ -10,7 +10,7 @@ namespace Ublk.Tests.Simulation.Cluster;
 /// <summary>
 /// Checks one replica from outside, across restarts: what it reports is durable, nothing changes below a
 /// promise or without an intent, and D and whatever leaves M or I is on stable media (invariants S4, S5, S6
-/// and the durable half of S7 of docs/REPLICATION.md).
+/// and the durable half of S7 of docs/internals/replication.md).
 /// </summary>
 internal sealed class ReplicaWatch(ClusterWorld world, int place)
 {

@@ -12,7 +12,7 @@ namespace Ublk.Tests.Simulation.Snapshots;
 
 /// <summary>
 /// A production cut with a simulated side file. Whatever it gives a reader is held against the writer's
-/// stream (invariants B1 and B2 of docs/REPLICATION.md).
+/// stream (invariants B1 and B2 of docs/internals/replication.md).
 /// </summary>
 internal sealed class SimulatedCut : ICutEffects
 {

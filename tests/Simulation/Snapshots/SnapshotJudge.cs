@@ -5,7 +5,7 @@ using Ublk.Tests.Simulation.Judge;
 namespace Ublk.Tests.Simulation.Snapshots;
 
 /// <summary>
-/// Holds each confirmed cut against all earlier ones (invariant B3 of docs/REPLICATION.md).
+/// Holds each confirmed cut against all earlier ones (invariant B3 of docs/internals/replication.md).
 /// </summary>
 internal sealed class SnapshotJudge(ClusterWorld world)
 {

@@ -7,8 +7,8 @@ using Xunit;
 namespace Ublk.Tests.Simulation.Tests;
 
 /// <summary>
-/// The counterexamples behind the rules of the protocol, step by step (docs/REPLICATION.md, section 8).
-/// Each must hold; and where a rule is broken on purpose, its schedule must see it.
+/// The counterexamples behind the rules of the protocol, step by step (docs/internals/replication.md, section
+/// 8). Each must hold; and where a rule is broken on purpose, its schedule must see it.
 /// </summary>
 public sealed partial class ScheduleTests : IDisposable
 {
@@ -201,7 +201,7 @@ public sealed partial class ScheduleTests : IDisposable
     [Fact]
     public void TheDocumentsNameThemWhereTheyBelong()
     {
-        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "REPLICATION.md"));
+        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "replication.md"));
         Assert.All(s_schedules, schedule =>
         {
             // A rule is a numbered paragraph; the next one begins with its number.

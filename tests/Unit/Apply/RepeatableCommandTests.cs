@@ -12,7 +12,9 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Apply;
 
-/// <summary>Every command either only reads, or docs/AUTOMATION.md says how it is repeated.</summary>
+/// <summary>
+/// Every command either only reads, or docs/integrate/automation.md says how it is repeated.
+/// </summary>
 public sealed class RepeatableCommandTests
 {
     private static readonly string[] s_reading =
@@ -35,7 +37,7 @@ public sealed class RepeatableCommandTests
         string[] known =
             [.. s_reading, .. AutomationPage.ClusterCommands.Keys, .. AutomationPage.HostCommands.Keys];
         string missing = string.Join(", ", s_commands.Keys.Except(known, StringComparer.Ordinal));
-        Assert.True(missing.Length == 0, $"add to docs/AUTOMATION.md, or to {nameof(s_reading)}: {missing}");
+        Assert.True(missing.Length == 0, $"add to docs/integrate/automation.md, or to {nameof(s_reading)}: {missing}");
         Assert.Equal(s_commands.Keys.Order(StringComparer.Ordinal), known.Order(StringComparer.Ordinal));
     }
 

@@ -11,7 +11,7 @@ public sealed class SampleTests
     public void TheManualShowsEachSample() => Assert.Equal(
         Directory.GetFiles(Repository.Full("docs/samples")).Order(StringComparer.Ordinal)
             .Select(File.ReadAllText),
-        Regex.Matches(File.ReadAllText(Repository.Full("docs/API.md")), "(?s)```csharp\n(.*?)```")
+        Regex.Matches(File.ReadAllText(Repository.Full("docs/integrate/api.md")), "(?s)```csharp\n(.*?)```")
             .Select(block => block.Groups[1].Value), StringComparer.Ordinal);
 
     [Fact]

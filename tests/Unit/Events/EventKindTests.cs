@@ -34,7 +34,7 @@ public sealed partial class EventKindTests
     [Fact]
     public void TheManualListsEachConditionWithItsSeverityAndEnd()
     {
-        string manual = File.ReadAllText(Repository.Full("docs/monitoring/EVENTS.md"));
+        string manual = File.ReadAllText(Repository.Full("docs/reference/events.md"));
         Assert.All(EventKinds.All.Where(kind => kind.Value > EventSeverity.Note), kind => Assert.Contains(
             $"| `{kind.Key}` | {ValueWords.Of(kind.Value)} | " +
             (EventKinds.EndOf(kind.Key) is { } end ? $"`{end}` |" : "|"), manual));

@@ -27,7 +27,7 @@ public sealed class AdvisedCommandTests
     [Fact]
     public void OnTheTroubleshootingPage()
     {
-        const string Page = "docs/TROUBLESHOOTING.md";
+        const string Page = "docs/reference/findings.md";
         AssertAccepted(
             AdvisedCommands.InText(File.ReadAllText(Repository.Full(Page))).Select(line => (Page, line)));
     }

@@ -8,7 +8,7 @@ namespace Ublk.Tests.Unit.Explain;
 /// <summary>The troubleshooting page matches the doc comments of <see cref="FindingCode"/>.</summary>
 public sealed class TroubleshootingPageTests
 {
-    private const string Page = "docs/TROUBLESHOOTING.md";
+    private const string Page = "docs/reference/findings.md";
 
     private const string Head = """
         # Troubleshooting
@@ -23,7 +23,7 @@ public sealed class TroubleshootingPageTests
 
         If a majority of a volume's replicas is lost for good, the last resort is
         `qublk volume accept-loss VOLUME --keep NODE --is-off NODE`. It can lose acknowledged writes; read
-        [OPERATIONS](OPERATIONS.md) first.
+        [OPERATIONS](docs/operate/recovery.md) first.
 
         A volume with `--degrade auto` goes on without a replica that is away. If it waits all the same, its
         critical finding says why: the metadata has no majority, the replica that is left is excluded or not

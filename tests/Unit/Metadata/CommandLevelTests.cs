@@ -35,7 +35,7 @@ public sealed class CommandLevelTests
     {
         Assert.Equal(
             Enumerable.Range(1, ClusterRules.Level), Ability.All.Select(one => one.Level).Distinct());
-        string page = File.ReadAllText(Repository.Full("docs/COMPATIBILITY.md"));
+        string page = File.ReadAllText(Repository.Full("docs/reference/compatibility.md"));
         Assert.All(Ability.All, one => Assert.Contains($"| {one.Level} | `{one.Name}` |", page));
     }
 

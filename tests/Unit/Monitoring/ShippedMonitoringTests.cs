@@ -19,7 +19,7 @@ public sealed class ShippedMonitoringTests
     [Fact]
     public void ThePageListsTheCatalogue()
     {
-        string page = Read("docs/monitoring/METRICS.md");
+        string page = Read("docs/reference/metrics.md");
         foreach (IReadOnlyList<Metric> metrics in new[] { MetricCatalog.OfNode, MetricCatalog.OfCluster })
         {
             string table = string.Concat(metrics.Select(metric => $"| `{metric.Name}` | " +
@@ -31,7 +31,7 @@ public sealed class ShippedMonitoringTests
     [Fact]
     public void ThePageListsTheAlerts() => Assert.Equal(
         s_alerts.Select(alert => $"{alert.Split('\n')[0]} {Field(alert, "for")} {CommandOf(alert)}"),
-        Regex.Matches(Read("docs/monitoring/ALERTS.md"), @"(?m)^\| `(Qublk\w+)` .*\| (\w+) \| `(.*)` \|$")
+        Regex.Matches(Read("docs/operate/alerts.md"), @"(?m)^\| `(Qublk\w+)` .*\| (\w+) \| `(.*)` \|$")
             .Select(row => row.Result("$1 $2 $3")), StringComparer.Ordinal);
 
     [Fact]

@@ -24,8 +24,8 @@ public sealed partial class LinkTests
     }
 
     [Theory]
-    [InlineData("docs/TESTING.md#tiers", true)]
-    [InlineData("docs/TESTING.md#tier", false)]
+    [InlineData("docs/internals/testing.md#tiers", true)]
+    [InlineData("docs/internals/testing.md#tier", false)]
     [InlineData("docs/TEST.md", false)]
     public void ATargetMustMatchExactly(string target, bool exists) => Assert.Equal(exists, Exists(target));
 

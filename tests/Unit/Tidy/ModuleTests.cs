@@ -4,8 +4,8 @@ using Xunit;
 namespace Ublk.Tests.Unit.Tidy;
 
 /// <summary>
-/// Inside a project, modules depend on each other one way only (docs/ARCHITECTURE.md#modules). Between
-/// projects the compiler checks that.
+/// Inside a project, modules depend on each other one way only (docs/internals/architecture.md#modules).
+/// Between projects the compiler checks that.
 /// </summary>
 public sealed partial class ModuleTests
 {

@@ -165,7 +165,7 @@ public sealed partial class TidyTests
         foreach (string file in Files(".cs", "src/").Concat(Files(".cs", "tests/")))
         {
             Forbid(file, EmptyName(), "a name that says nothing; name the type after its duty");
-            Forbid(file, MetaphorName(), "a metaphor; use the field's word (docs/GLOSSARY.md)");
+            Forbid(file, MetaphorName(), "a metaphor; use the field's word (docs/reference/glossary.md)");
             Forbid(file, OpenMark(), "finish it, or write it down outside the code");
         }
 

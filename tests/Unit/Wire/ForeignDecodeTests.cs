@@ -10,7 +10,7 @@ namespace Ublk.Tests.Unit.Wire;
 
 /// <summary>
 /// The MessagePack library of another language, python3-msgpack of Debian, reads a captured stream and finds
-/// what docs/protocol-examples.txt and our own decoder say.
+/// what docs/internals/protocol-examples.txt and our own decoder say.
 /// </summary>
 [Trait("Kind", "Integration")]
 public sealed class ForeignDecodeTests

@@ -4,8 +4,8 @@ using Ublk.Wire.Messages;
 namespace Ublk.Tests.Unit.Wire;
 
 /// <summary>
-/// The messages whose bytes are pinned in docs/protocol-examples.txt. No two fields of a message that could
-/// be taken for each other have the same value.
+/// The messages whose bytes are pinned in docs/internals/protocol-examples.txt. No two fields of a message
+/// that could be taken for each other have the same value.
 /// </summary>
 internal static class GoldenSamples
 {

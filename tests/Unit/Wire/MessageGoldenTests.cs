@@ -15,7 +15,7 @@ public sealed partial class MessageGoldenTests
 {
     private static readonly Dictionary<string, (string Shown, string Hex)> s_golden = Load();
 
-    /// <summary>What docs/protocol-examples.txt says, by the names of the samples.</summary>
+    /// <summary>What docs/internals/protocol-examples.txt says, by the names of the samples.</summary>
     internal static IReadOnlyDictionary<string, (string Shown, string Hex)> Examples => s_golden;
 
     public static TheoryData<string> Names => [.. GoldenSamples.All.Select(sample => sample.Name)];
@@ -41,7 +41,7 @@ public sealed partial class MessageGoldenTests
         (string goldenShown, string goldenHex) = s_golden.GetValueOrDefault(name);
         Assert.True(
             shown == goldenShown && hex == goldenHex,
-            $"{name} differs from docs/protocol-examples.txt; it is now\n\n{name}\n{shown}\n{hex}\n");
+            $"{name} differs from docs/internals/protocol-examples.txt; it is now\n\n{name}\n{shown}\n{hex}\n");
     }
 
     [Theory]
@@ -93,7 +93,7 @@ public sealed partial class MessageGoldenTests
     [Fact]
     public void BytesShownInTheDocumentAreGolden()
     {
-        string[] shown = [.. File.ReadLines(Repository.Full("docs/PROTOCOL.md"))
+        string[] shown = [.. File.ReadLines(Repository.Full("docs/internals/protocol.md"))
             .Select(line => line.Trim()).Where(line => HexLine().IsMatch(line))];
         Assert.NotEmpty(shown);
         string[] golden = [.. s_golden.Values.Select(entry => entry.Hex)];
@@ -107,7 +107,7 @@ public sealed partial class MessageGoldenTests
 
     private static Dictionary<string, (string Shown, string Hex)> Load()
     {
-        string[] lines = [.. File.ReadLines(Repository.Full("docs/protocol-examples.txt"))
+        string[] lines = [.. File.ReadLines(Repository.Full("docs/internals/protocol-examples.txt"))
             .Where(line => line.Length > 0 && line[0] != '#')];
         return lines.Chunk(3).ToDictionary(
             entry => entry[0], entry => (entry[1], entry[2]), StringComparer.Ordinal);

@@ -1,6 +1,6 @@
 {{- if .Values.monitoring.serviceMonitor }}
 {{- if not .Values.daemon.enabled }}
-{{- fail "monitoring.serviceMonitor needs daemon.enabled; scrape the hosts' daemons as docs/MONITORING.md says" }}
+{{- fail "monitoring.serviceMonitor needs daemon.enabled; scrape the hosts' daemons as docs/operate/monitoring.md says" }}
 {{- end }}
 apiVersion: v1
 kind: Service

@@ -7,7 +7,9 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Primary;
 
-/// <summary>With which claims a recovery goes on: rule 1 of docs/REPLICATION.md, case by case.</summary>
+/// <summary>
+/// With which claims a recovery goes on: rule 1 of docs/internals/replication.md, case by case.
+/// </summary>
 public sealed class ClaimRulesTests
 {
     private static readonly VolumeConfiguration s_three = Configuration(3, 2);

@@ -37,7 +37,7 @@ public sealed class ReconcilePlanTests
         Assert.Equal([6], UncertainOf(one, other));
     }
 
-    // The example of docs/REPLICATION.md, section 6: 95 was flushed on r and t; s was being
+    // The example of docs/internals/replication.md, section 6: 95 was flushed on r and t; s was being
     // reconciled when r died.
     [Fact]
     public void TheHighestClaimOfARegionIsItsSource()
