@@ -48,10 +48,16 @@ internal interface IHasExitCode
 }
 
 /// <summary>A command fails with a message for people and a code for scripts.</summary>
-/// <param name="message">What is wrong, where, and how to fix it.</param>
-internal sealed class CommandException(ExitCode code, string message) : Exception(message), IHasExitCode
+internal sealed class CommandException(ExitCode code, string problem, string? advice = null)
+    : Exception(advice is null ? problem : $"{problem}; {advice}"), IHasExitCode
 {
     public ExitCode Code { get; } = code;
+
+    /// <summary>What is wrong, and where.</summary>
+    public string Problem { get; } = problem;
+
+    /// <summary>What the user can do about it.</summary>
+    public string? Advice { get; } = advice;
 
     /// <summary>One of <see cref="Reasons"/>; null if the exit code says all that is known.</summary>
     public string? Reason { get; init; }
