@@ -37,6 +37,10 @@ internal sealed record Call(HttpMethod Method, string Path, Body? Body)
         parameters.Where(parameter => parameter.Value is not null)
             .Select((parameter, i) => $"{(i == 0 ? '?' : '&')}{parameter.Name}={Escaped(parameter.Value)}"));
 
-    private static string Escaped(object? value) => value is bool fact ? (fact ? "true" : "false")
-        : Uri.EscapeDataString(Convert.ToString(value, CultureInfo.InvariantCulture) ?? "");
+    private static string Escaped(object? value) => value switch
+    {
+        true => "true",
+        false => "false",
+        _ => Uri.EscapeDataString(Convert.ToString(value, CultureInfo.InvariantCulture) ?? ""),
+    };
 }

@@ -43,8 +43,12 @@ public sealed partial class ClusterClient
         catch (Exception failure) when (
             failure is IOException or UnauthorizedAccessException or ArgumentException)
         {
-            int code = failure is FileNotFoundException or DirectoryNotFoundException ? ExitCodes.NotFound
-                : failure is UnauthorizedAccessException ? ExitCodes.NoPermission : ExitCodes.Failure;
+            int code = failure switch
+            {
+                FileNotFoundException or DirectoryNotFoundException => ExitCodes.NotFound,
+                UnauthorizedAccessException => ExitCodes.NoPermission,
+                _ => ExitCodes.Failure,
+            };
             throw new ClusterException(code, $"cannot read the access file: {failure.Message}", failure);
         }
     }

@@ -91,7 +91,11 @@ internal sealed class DaemonParts(
         await control.DisposeAsync();
         await host.StopAsync();
         await admin.StopAsync(CancellationToken.None);
-        await (remote?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+        if (remote is not null)
+        {
+            await remote.DisposeAsync();
+        }
+
         await monitoring.DisposeAsync();
         await audit.CloseAsync();
     }

@@ -216,12 +216,19 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             _ => "",
         };
         Remark($"filling volume {Name} from {source.Name}{detail}; Ctrl-C deletes the volume");
-        await (session.Output.Progress(session.Context.Time) is not { } progress ? CopyAsync(_ => { })
-            : progress.AutoClear(true).StartAsync(context =>
+        if (session.Output.Progress(session.Context.Time) is { } progress)
+        {
+            await progress.AutoClear(true).StartAsync(context =>
             {
                 ProgressTask bar = context.AddTask(Name, maxValue: 1);
                 return CopyAsync(part => bar.Value = part);
-            }));
+            });
+        }
+        else
+        {
+            await CopyAsync(_ => { });
+        }
+
         return await session.Cluster.CallAsync(DataApi.EndFill.For(Name, id), session.Ended);
     }
 

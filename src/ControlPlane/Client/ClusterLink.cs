@@ -84,7 +84,10 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
     {
         foreach (Attempt attempt in await Task.WhenAll(late))
         {
-            await (attempt.Stream?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+            if (attempt.Stream is { } stream)
+            {
+                await stream.DisposeAsync();
+            }
         }
     }
 

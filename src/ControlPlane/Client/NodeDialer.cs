@@ -76,7 +76,11 @@ internal sealed class NodeDialer : IDisposable
         }
         catch (Exception failure)
         {
-            await (tls?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+            if (tls is not null)
+            {
+                await tls.DisposeAsync();
+            }
+
             socket.Dispose();
             if (failure is not (SocketException or AuthenticationException or IOException))
             {
@@ -88,14 +92,20 @@ internal sealed class NodeDialer : IDisposable
         }
     }
 
-    private string? ProblemOf(X509Certificate? shown) =>
-        shown is not X509Certificate2 certificate ||
+    private string? ProblemOf(X509Certificate? shown)
+    {
+        if (shown is not X509Certificate2 certificate ||
             !AuthorityLine.IsIssuedBy(certificate, _authorities, []) ||
-            ClusterAuthority.NodeOf(certificate) is null
-            ? "its certificate is not from this cluster's authority"
-        : CertificateLife.Of(certificate).EndsAt is var end && end < _time.GetUtcNow()
+            ClusterAuthority.NodeOf(certificate) is null)
+        {
+            return "its certificate is not from this cluster's authority";
+        }
+
+        DateTimeOffset end = CertificateLife.Of(certificate).EndsAt;
+        return end < _time.GetUtcNow()
             ? $"its certificate has expired on {ClockGap.Text(end)}, by the clock of this host"
-        : null;
+            : null;
+    }
 
     // Anybody may answer here: only what a known authority has signed is believed.
     private async Task<bool> LearnAsync(string address, CancellationToken cancellationToken)

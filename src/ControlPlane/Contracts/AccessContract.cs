@@ -27,14 +27,27 @@ internal sealed record AccessRequest(string Name, AccessRole Role, string KeySha
     {
         _ = NameOf(request.Name);
         int? volumes = request.Volumes?.Select(RequestRules.Volume).ToArray().Length;
-        return !Enum.IsDefined(request.Role) ? throw Wrong($"role: use {ValueWords.Of(typeof(AccessRole))}")
-            : (request.Role == AccessRole.Standby ? volumes is null or 0 : volumes is not null)
-            ? throw Wrong("volumes: the role standby needs those that it may follow; other roles take none")
-            : !ClusterRules.IsHash(request.KeySha256)
-            ? throw Wrong("keySha256: use the 64 lowercase hexadecimal digits of a SHA-256")
-            : request.TtlSeconds is < 1 or > MaxTtlDays * 86_400
-            ? throw Wrong($"an access lasts 1s to {MaxTtlDays}d, or has no end")
-            : request;
+        if (!Enum.IsDefined(request.Role))
+        {
+            throw Wrong($"role: use {ValueWords.Of(typeof(AccessRole))}");
+        }
+
+        if (request.Role == AccessRole.Standby ? volumes is null or 0 : volumes is not null)
+        {
+            throw Wrong("volumes: the role standby needs those that it may follow; other roles take none");
+        }
+
+        if (!ClusterRules.IsHash(request.KeySha256))
+        {
+            throw Wrong("keySha256: use the 64 lowercase hexadecimal digits of a SHA-256");
+        }
+
+        if (request.TtlSeconds is < 1 or > MaxTtlDays * 86_400)
+        {
+            throw Wrong($"an access lasts 1s to {MaxTtlDays}d, or has no end");
+        }
+
+        return request;
     }
 
     private static CommandException Wrong(string message) => new(ExitCode.Usage, message);

@@ -69,9 +69,16 @@ internal sealed record Caller(uint? Uid, string? Login)
     public static Caller? Of(AuditRecord record) => record is { Uid: null, Access: null, From: null } ? null
         : new Caller(record.Uid, record.Login) { Access = record.Access, From = record.From };
 
-    public override string ToString() => Uid is null
-        ? (Access is null ? "a stranger" : $"access {Access}") + (From is null ? "" : $" from {From}")
-        : Login is null ? $"uid {Uid}" : $"{Login} as uid {Uid}";
+    public override string ToString()
+    {
+        if (Uid is not null)
+        {
+            return Login is null ? $"uid {Uid}" : $"{Login} as uid {Uid}";
+        }
+
+        string who = Access is null ? "a stranger" : $"access {Access}";
+        return From is null ? who : $"{who} from {From}";
+    }
 }
 
 /// <summary>A request for records of a node's audit log.</summary>

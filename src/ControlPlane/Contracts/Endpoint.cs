@@ -18,8 +18,14 @@ internal abstract record Endpoint
         (Method, Path) = (Name.Split(' ')[0], Name.Split(' ')[1]);
         Parameters = [.. route.GetArguments().Cast<PathParameter>()];
         (RequestType, ReplyType) = (request, reply);
-        Status = reply == typeof(Nothing) ? HttpStatusCode.NoContent
-            : reply == typeof(JobView) && !IsGet ? HttpStatusCode.Accepted : HttpStatusCode.OK;
+        if (reply == typeof(Nothing))
+        {
+            Status = HttpStatusCode.NoContent;
+        }
+        else
+        {
+            Status = reply == typeof(JobView) && !IsGet ? HttpStatusCode.Accepted : HttpStatusCode.OK;
+        }
     }
 
     /// <summary>Its method and path.</summary>

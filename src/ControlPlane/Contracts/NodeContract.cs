@@ -131,7 +131,7 @@ internal sealed record NodeView
         new DiskView
         {
             Node = Name, Name = DiskRecord.FirstName, Problem = DiskProblem, Replicas = Replicas,
-            State = !IsReachable ? null : DiskProblem is null ? DiskState.Ok : DiskState.ReadOnly,
+            State = IsReachable ? StateOfOnlyDisk() : null,
             FreeBytes = FreeBytes, TotalBytes = TotalBytes, PromisedBytes = PromisedBytes ?? 0,
         },
     ];
@@ -144,10 +144,21 @@ internal sealed record NodeView
         .Select(disk => new NodeCapacity(Id, disk.FreeBytes, disk.PromisedBytes, disk.Problem)
         {
             Disk = disk.Name, Class = disk.Class,
-            Refusal = disk.IsDraining ? $"has a disk that is being drained ({disk.Name})"
-                : Replicas >= MaxReplicas ? ReplicaLimit.RefusalAt(MaxReplicas.Value) : null,
+            Refusal = RefusalOf(disk),
         })
         .DefaultIfEmpty(new NodeCapacity(Id, 0) { Refusal = "has no disk" });
+
+    private DiskState StateOfOnlyDisk() => DiskProblem is null ? DiskState.Ok : DiskState.ReadOnly;
+
+    private string? RefusalOf(DiskView disk)
+    {
+        if (disk.IsDraining)
+        {
+            return $"has a disk that is being drained ({disk.Name})";
+        }
+
+        return Replicas >= MaxReplicas ? ReplicaLimit.RefusalAt(MaxReplicas.Value) : null;
+    }
 }
 
 /// <summary>A request to change a node's addresses; null leaves one unchanged.</summary>

@@ -39,13 +39,22 @@ internal record PolicySettings
     {
         Local = Local ?? before.Local,
         Class = Class == "" ? null : Class ?? before.Class,
-        Scrub = ScrubSeconds is not { } seconds || seconds == before.Scrub?.EverySeconds ? before.Scrub
-            : seconds == 0 ? null : new ScrubSchedule(seconds, nowMs, before.Scrub?.LastMs),
+        Scrub = ChangedScrub(before.Scrub, nowMs),
         Limits = new IoLimits(
             LimitIops ?? before.Limits.Iops, LimitBytesPerSecond ?? before.Limits.BytesPerSecond,
             LimitBurstSeconds ?? before.Limits.BurstSeconds),
         IsProtected = IsProtected ?? before.IsProtected,
     };
+
+    private ScrubSchedule? ChangedScrub(ScrubSchedule? before, long nowMs)
+    {
+        if (ScrubSeconds is not { } seconds || seconds == before?.EverySeconds)
+        {
+            return before;
+        }
+
+        return seconds == 0 ? null : new ScrubSchedule(seconds, nowMs, before?.LastMs);
+    }
 }
 
 /// <summary>A request to rename a volume.</summary>

@@ -41,8 +41,12 @@ internal static class Problems
 
     private static Problem Of(ExitCode code, string? reason, string detail)
     {
-        int status = reason == Reasons.NoSpace ? StatusCodes.Status507InsufficientStorage
-            : reason == Reasons.TooFewNodes ? StatusCodes.Status409Conflict : StatusOf(code);
+        int status = reason switch
+        {
+            Reasons.NoSpace => StatusCodes.Status507InsufficientStorage,
+            Reasons.TooFewNodes => StatusCodes.Status409Conflict,
+            _ => StatusOf(code),
+        };
         return Of(status, detail, code) with { Reason = reason ?? ReasonOf(status) };
     }
 

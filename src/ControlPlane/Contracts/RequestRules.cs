@@ -83,16 +83,28 @@ internal static class RequestRules
     public static AddressChange Checked(AddressChange change)
     {
         DataAddress(change.DataAddress);
-        return change.Address is { } address ? change with { Address = Address(address) }
-            : change.DataAddress is not null ? change : throw Wrong("specify address or dataAddress");
+        if (change.Address is { } address)
+        {
+            return change with { Address = Address(address) };
+        }
+
+        return change.DataAddress is not null ? change : throw Wrong("specify address or dataAddress");
     }
 
     public static LossRequest Checked(LossRequest request)
     {
         string[] nodes = [.. request.Keep.Concat(request.Off).Select(Node)];
-        return request.Keep.Count == 0 ? throw Wrong("keep: name the node whose replica remains")
-            : nodes.Distinct(StringComparer.Ordinal).Count() == nodes.Length ? request
-            : throw Wrong("a node is either kept or off; name each once");
+        if (request.Keep.Count == 0)
+        {
+            throw Wrong("keep: name the node whose replica remains");
+        }
+
+        if (nodes.Distinct(StringComparer.Ordinal).Count() != nodes.Length)
+        {
+            throw Wrong("a node is either kept or off; name each once");
+        }
+
+        return request;
     }
 
     public static ClusterChange Checked(ClusterChange change)

@@ -105,13 +105,19 @@ internal static class SnapshotRules
 
     public static NamedSchedule Checked(NamedSchedule schedule, bool isOfBackups)
     {
-        _ = (schedule.Snapshots, schedule.Backups, isOfBackups) switch
+        if (!isOfBackups && schedule is { Snapshots: { } snapshots, Backups: null })
         {
-            ({ } snapshots, null, false) => (object)Checked(snapshots),
-            (null, { } backups, true) => Checked(backups),
-            _ => throw Wrong(
-                isOfBackups ? "give backups, and no snapshots" : "give snapshots, and no backups"),
-        };
+            _ = Checked(snapshots);
+        }
+        else if (isOfBackups && schedule is { Snapshots: null, Backups: { } backups })
+        {
+            _ = Checked(backups);
+        }
+        else
+        {
+            throw Wrong(isOfBackups ? "give backups, and no snapshots" : "give snapshots, and no backups");
+        }
+
         Refuse("selector", schedule.Selector is { } selector ? LabelSelector.ProblemOf(selector) : null);
         return (schedule.Volumes ?? []).Select(Volume).ToArray() is [] && schedule.Selector is null
             ? throw Wrong("name a volume, or give a selector") : schedule;

@@ -7,6 +7,19 @@ internal static class ValueWords
 {
     private const string Unknown = "unknown";
 
+    private static readonly Dictionary<Type, string> s_descriptions = new()
+    {
+        [typeof(string)] = "a string",
+        [typeof(bool)] = "true or false",
+        [typeof(int)] = $"a whole number up to {int.MaxValue}",
+        [typeof(long)] = $"a whole number up to {long.MaxValue}",
+        [typeof(ulong)] = "a whole number from 0",
+        [typeof(DateTimeOffset)] = "a time such as 2026-01-31T12:00:00Z",
+        [typeof(double)] = "a number",
+        [typeof(IReadOnlyList<string>)] = "a list of strings",
+        [typeof(IReadOnlyDictionary<string, string>)] = "an object whose values are strings",
+    };
+
     /// <summary>The words for all values of an enum, as used in JSON and options.</summary>
     public static string[] Of<T>() where T : struct, Enum => WordsOf(typeof(T));
 
@@ -26,17 +39,12 @@ internal static class ValueWords
     public static string Of(Type? type)
     {
         Type? plain = type is null ? null : Nullable.GetUnderlyingType(type) ?? type;
-        return plain == typeof(string) ? "a string"
-            : plain == typeof(bool) ? "true or false"
-            : plain == typeof(int) ? $"a whole number up to {int.MaxValue}"
-            : plain == typeof(long) ? $"a whole number up to {long.MaxValue}"
-            : plain == typeof(ulong) ? "a whole number from 0"
-            : plain == typeof(DateTimeOffset) ? "a time such as 2026-01-31T12:00:00Z"
-            : plain == typeof(double) ? "a number"
-            : plain == typeof(IReadOnlyList<string>) ? "a list of strings"
-            : plain == typeof(IReadOnlyDictionary<string, string>) ? "an object whose values are strings"
-            : plain is { IsEnum: true } ? string.Join(" or ", WordsOf(plain).Select(word => $"'{word}'"))
-            : "valid";
+        if (plain is { IsEnum: true })
+        {
+            return string.Join(" or ", WordsOf(plain).Select(word => $"'{word}'"));
+        }
+
+        return plain is null ? "valid" : s_descriptions.GetValueOrDefault(plain, "valid");
     }
 
     private static string[] WordsOf(Type type) =>

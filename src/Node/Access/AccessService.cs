@@ -86,10 +86,17 @@ internal sealed class AccessService
     }
 
     public Task RevokeAccessAsync(string access, CancellationToken cancellationToken) => _cluster.UpdateAsync(
-        // If the access exists, all voters know the command.
-        state => state.Access(access) is not null ? Task.FromResult<ClusterCommand?>(new RevokeAccess(access))
-            : throw new CommandException(
-                ExitCode.NotFound, $"there is no access {access}; see 'qublk access list'"),
+        state =>
+        {
+            if (state.Access(access) is null)
+            {
+                throw new CommandException(
+                    ExitCode.NotFound, $"there is no access {access}; see 'qublk access list'");
+            }
+
+            // If the access exists, all voters know the command.
+            return Task.FromResult<ClusterCommand?>(new RevokeAccess(access));
+        },
         cancellationToken);
 
     private AccessView ViewOf(AccessRecord access) => new(

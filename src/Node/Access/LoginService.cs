@@ -34,10 +34,17 @@ internal sealed class LoginService(ClusterAccess cluster, TimeProvider time)
     }
 
     public Task RevokeLoginAsync(string login, CancellationToken cancellationToken) => cluster.UpdateAsync(
-        // If the login exists, all voters know the command.
-        state => state.Login(login) is not null ? Task.FromResult<ClusterCommand?>(new RevokeLogin(login))
-            : throw new CommandException(
-                ExitCode.NotFound, $"there is no login {login}; see 'qublk login list'"),
+        state =>
+        {
+            if (state.Login(login) is null)
+            {
+                throw new CommandException(
+                    ExitCode.NotFound, $"there is no login {login}; see 'qublk login list'");
+            }
+
+            // If the login exists, all voters know the command.
+            return Task.FromResult<ClusterCommand?>(new RevokeLogin(login));
+        },
         cancellationToken);
 
     private static LoginView ViewOf(LoginRecord login) =>

@@ -120,9 +120,15 @@ internal sealed class AdminCall(
     }
 
     /// <summary>The body of the request.</summary>
-    public Task<TRequest> ReadAsync<TRequest, TReply>(Endpoint<TRequest, TReply> endpoint) =>
-        endpoint.EmptyBody is { } usual && !RequestReader.HasBody(context.Request) ? Task.FromResult(usual)
-            : RequestReader.ReadAsync(context.Request, endpoint.RequestIn(AdminJson.Default), Ended);
+    public Task<TRequest> ReadAsync<TRequest, TReply>(Endpoint<TRequest, TReply> endpoint)
+    {
+        if (endpoint.EmptyBody is { } usual && !RequestReader.HasBody(context.Request))
+        {
+            return Task.FromResult(usual);
+        }
+
+        return RequestReader.ReadAsync(context.Request, endpoint.RequestIn(AdminJson.Default), Ended);
+    }
 
     /// <summary>Checks that the caller may send a body, and records it, without its secrets.</summary>
     /// <param name="body">The request's valid body.</param>
@@ -141,9 +147,13 @@ internal sealed class AdminCall(
             StandbySettings { Access: not null } standby => standby with { Access = "ACCESS" },
             _ => body,
         };
-        return audit?.BeginAsync(
-            JsonSerializer.Serialize(shown, AdminJson.Line.GetTypeInfo(typeof(T))!), volume) ??
-            Task.CompletedTask;
+        if (audit is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        string json = JsonSerializer.Serialize(shown, AdminJson.Line.GetTypeInfo(typeof(T))!);
+        return audit.BeginAsync(json, volume);
     }
 
     private static Task AnswerAsync(HttpResponse response, string type, byte[] json)

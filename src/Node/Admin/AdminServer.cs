@@ -123,7 +123,10 @@ internal sealed class AdminServer
         if (endpoint.RequestType == typeof(Nothing))
         {
             RequestReader.ExpectNone(context.Request);
-            await (audit?.BeginAsync("") ?? Task.CompletedTask);
+            if (audit is not null)
+            {
+                await audit.BeginAsync("");
+            }
         }
 
         var remote = RemoteCall.Of(context);

@@ -25,11 +25,21 @@ internal static class RemoteRules
     };
 
     /// <summary>Why an access may not use a route; null if it may.</summary>
-    public static CommandException? RefusalOf(AccessRecord access, Endpoint route) =>
-        route.RemoteRefusal is { } instead
-            ? new CommandException(ExitCode.Usage, $"{route.Name} is for the daemon's own host; {instead}")
-            : access.Role == AccessRole.Standby && route.IsForStandby ? null
-            : RefusalOf(access, route.Role, route.Name, route.IsForStandby ? " or standby" : "");
+    public static CommandException? RefusalOf(AccessRecord access, Endpoint route)
+    {
+        if (route.RemoteRefusal is { } instead)
+        {
+            return new CommandException(
+                ExitCode.Usage, $"{route.Name} is for the daemon's own host; {instead}");
+        }
+
+        if (access.Role == AccessRole.Standby && route.IsForStandby)
+        {
+            return null;
+        }
+
+        return RefusalOf(access, route.Role, route.Name, route.IsForStandby ? " or standby" : "");
+    }
 
     /// <summary>Why an access may not send a body to a route that it may use; null if it may.</summary>
     public static CommandException? RefusalOfBody(AccessRecord access, object? body) => body switch

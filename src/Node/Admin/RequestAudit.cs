@@ -40,8 +40,15 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     }
 
     /// <summary>Records that the request was refused, or failed.</summary>
-    public Task FailAsync(Exception failure) => _caller is null ? Task.CompletedTask
-        : RecordAsync("request-failed", $" failed: {failure.Message}");
+    public Task FailAsync(Exception failure)
+    {
+        if (_caller is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return RecordAsync("request-failed", $" failed: {failure.Message}");
+    }
 
     // The kernel keeps the user of the login session across su and sudo. Source: proc_pid_loginuid(5).
     private static string? LoginOf(int process)

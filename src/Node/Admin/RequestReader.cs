@@ -67,11 +67,18 @@ internal static class RequestReader
         int length = await request.Body.ReadAtLeastAsync(
             buffer[..MaxBodyBytes], MaxBodyBytes, throwOnEndOfStream: false, cancellationToken);
         byte[] rest = await BytesOfAsync(request, cancellationToken);
-        return rest.Length > 0 ? throw TooLarge()
-            : string.Equals(request.ContentType, AdminMedia.BytesType, StringComparison.OrdinalIgnoreCase)
-            ? length
-            : throw new RequestException(StatusCodes.Status415UnsupportedMediaType,
+        if (rest.Length > 0)
+        {
+            throw TooLarge();
+        }
+
+        if (!string.Equals(request.ContentType, AdminMedia.BytesType, StringComparison.OrdinalIgnoreCase))
+        {
+            throw new RequestException(StatusCodes.Status415UnsupportedMediaType,
                 $"the body is of type '{request.ContentType}'; send Content-Type: {AdminMedia.BytesType}");
+        }
+
+        return length;
     }
 
     /// <summary>Whether the request has a body.</summary>

@@ -63,8 +63,10 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     {
         Add("daemon-stopped", _node.Name ?? "", "the daemon has stopped");
         _ = _waiting.Writer.TryComplete();
-        await (_writing ?? Task.CompletedTask).WaitAsync(s_syncLimit, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_writing is { } writing)
+        {
+            await writing.WaitAsync(s_syncLimit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
 
     /// <summary>Queues a record.</summary>
@@ -154,7 +156,10 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
             }
 
             batch.ForEach(one => one.Written.SetResult(_problem));
-            await (_problem is null ? Task.CompletedTask : Task.Delay(s_retry, time));
+            if (_problem is not null)
+            {
+                await Task.Delay(s_retry, time);
+            }
         }
 
         writer?.Dispose();

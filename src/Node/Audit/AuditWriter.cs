@@ -65,8 +65,11 @@ internal sealed class AuditWriter : IDisposable
         }
 
         // Two steps, so that a disk with little room left still gives some. A full one gives none.
-        _ = _file.ReserveAhead(_length, _limits.ReserveBytes / 16) < 0 ? 0
-            : _file.ReserveAhead(_length, _limits.ReserveBytes);
+        if (_file.ReserveAhead(_length, _limits.ReserveBytes / 16) >= 0)
+        {
+            _ = _file.ReserveAhead(_length, _limits.ReserveBytes);
+        }
+
         _ = Check(_file.Sync());
         Head = head;
         return stored;

@@ -183,10 +183,12 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
             files.ForEach(file => file.Dispose());
         }
 
-        static DiskHealth Of(int error, string problem) => new(
-            error is Errno.ENOSPC or Errno.EDQUOT ? DiskState.Full
-                : error == Errno.EROFS ? DiskState.ReadOnly : DiskState.Failing,
-            problem);
+        static DiskHealth Of(int error, string problem) => error switch
+        {
+            Errno.ENOSPC or Errno.EDQUOT => new(DiskState.Full, problem),
+            Errno.EROFS => new(DiskState.ReadOnly, problem),
+            _ => new(DiskState.Failing, problem),
+        };
     }
 
     private sealed record Reading(long At, DiskSurvey Survey);

@@ -29,10 +29,7 @@ internal sealed class AbortRules(OpenDrill drill, long beganNs)
     public void Hear(DrillNode node, NodeObservation observation, long nowNs)
     {
         NodeObservation before = _heard.TryGetValue(node.Id, out var last) ? last.Sight : observation;
-        _alarm ??= observation.BootId != before.BootId ? $"the host of node {node.Name} rebooted"
-            : observation.Nonce != before.Nonce && !(IsHidden(node) && _scenario.EndsDaemon)
-                ? $"the daemon of node {node.Name} restarted"
-            : observation.Problem is { } problem ? $"node {node.Name}: {problem}" : null;
+        _alarm ??= AlarmOf(node, before, observation);
         _heard[node.Id] = (nowNs, observation);
         _mayHide &= observation.Fault?.Undone is null;
     }
@@ -64,13 +61,44 @@ internal sealed class AbortRules(OpenDrill drill, long beganNs)
     }
 
     /// <summary>The reason to abort; null if there is none.</summary>
-    public string? AlarmAt(long nowNs) => _alarm ??=
-        drill.Nodes.FirstOrDefault(
-            node => !IsHidden(node) && nowNs - HeardNs(node) > 5 * Second) is { } silent
-            ? $"node {silent.Name} or its drill agent did not answer for 5 s"
-        : nowNs - _ledNs > 10 * Second ? "the metadata had no leader for 10 s"
-        : drill.Order.Request.HasHealthCheck && nowNs - _checkedNs > 10 * Second
-            ? "the operator's health check stopped reporting" : null;
+    public string? AlarmAt(long nowNs) => _alarm ??= TimeoutAt(nowNs);
+
+    private string? AlarmOf(DrillNode node, NodeObservation before, NodeObservation observation)
+    {
+        if (observation.BootId != before.BootId)
+        {
+            return $"the host of node {node.Name} rebooted";
+        }
+
+        if (observation.Nonce != before.Nonce && !(IsHidden(node) && _scenario.EndsDaemon))
+        {
+            return $"the daemon of node {node.Name} restarted";
+        }
+
+        return observation.Problem is { } problem ? $"node {node.Name}: {problem}" : null;
+    }
+
+    private string? TimeoutAt(long nowNs)
+    {
+        DrillNode? silent =
+            drill.Nodes.FirstOrDefault(node => !IsHidden(node) && nowNs - HeardNs(node) > 5 * Second);
+        if (silent is not null)
+        {
+            return $"node {silent.Name} or its drill agent did not answer for 5 s";
+        }
+
+        if (nowNs - _ledNs > 10 * Second)
+        {
+            return "the metadata had no leader for 10 s";
+        }
+
+        if (drill.Order.Request.HasHealthCheck && nowNs - _checkedNs > 10 * Second)
+        {
+            return "the operator's health check stopped reporting";
+        }
+
+        return null;
+    }
 
     private long HeardNs(DrillNode node) => _heard.TryGetValue(node.Id, out var last) ? last.AtNs : _beganNs;
 

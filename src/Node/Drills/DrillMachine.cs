@@ -100,15 +100,25 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
 
         // A replica that answered late at the attachment is excluded for some seconds.
         bool isWhole = !peerRequest.Roles.Degrades || moment.InSyncNs is not null;
-        Abort ??= moment.Errors > 0 ? "requests failed before the fault"
-            : overNs <= GraceNs ? null : isWhole
-            ? $"only {moment.Writes} writes were acknowledged before the fault"
-            : "the replicas were not in sync before the fault";
+        if (moment.Errors > 0)
+        {
+            Abort ??= "requests failed before the fault";
+        }
+        else if (overNs > GraceNs)
+        {
+            Abort ??= isWhole
+                ? $"only {moment.Writes} writes were acknowledged before the fault"
+                : "the replicas were not in sync before the fault";
+        }
+
+        if (Abort is not null)
+        {
+            return DrillStage.Judging;
+        }
 
         // A few more than the verdict needs: it does not count those that overlap the fault's start.
-        return Abort is not null ? DrillStage.Judging
-            : overNs >= 0 && isWhole && moment.Writes > DrillRules.WritesBefore * 1.05
-            ? DrillStage.Arming : Stage;
+        bool isReady = overNs >= 0 && isWhole && moment.Writes > DrillRules.WritesBefore * 1.05;
+        return isReady ? DrillStage.Arming : Stage;
     }
 
     private DrillStage AfterEnding(DrillMoment moment)
@@ -116,7 +126,12 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
         // A node that the order to end does not reach ends the fault at its deadline.
         long dueNs = peerRequest.Scenario.HidesAgent ? Math.Max(_enteredNs, _deadlineNs) : _enteredNs;
         IsStuck = moment.Fault?.Undone is null && moment.NowNs > dueNs + GraceNs;
-        return IsStuck ? DrillStage.Judging : moment.Fault?.Undone is null ? Stage : DrillStage.Recovering;
+        if (IsStuck)
+        {
+            return DrillStage.Judging;
+        }
+
+        return moment.Fault?.Undone is null ? Stage : DrillStage.Recovering;
     }
 
     private DrillStage AfterRecovering(DrillMoment moment)
@@ -130,9 +145,17 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
 
         HasRecovered = now - _steady.NowNs >= _request.SteadySeconds * Second &&
             moment.Writes - _steady.Writes >= 2 * DrillRules.WritesAfter;
-        long limitNs = Abort is not null ? (InSyncNs is null ? GraceNs / 2 : 0)
-            : (_request.MaxResyncSeconds * Second) +
-            (InSyncNs is null ? 0 : (_request.SteadySeconds * Second) + GraceNs);
-        return HasRecovered || now - _enteredNs > limitNs ? DrillStage.Judging : Stage;
+        return HasRecovered || now - _enteredNs > RecoveryLimitNs() ? DrillStage.Judging : Stage;
+    }
+
+    private long RecoveryLimitNs()
+    {
+        if (Abort is not null)
+        {
+            return InSyncNs is null ? GraceNs / 2 : 0;
+        }
+
+        long steadyNs = InSyncNs is null ? 0 : (_request.SteadySeconds * Second) + GraceNs;
+        return (_request.MaxResyncSeconds * Second) + steadyNs;
     }
 }

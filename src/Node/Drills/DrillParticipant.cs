@@ -50,8 +50,13 @@ internal sealed class DrillParticipant(DrillContext services)
             [DrillRpcs.StopLoad, DrillRpcs.Sweep, DrillRpcs.Close];
         foreach (Rpc<PeerDrillRequest, Nothing> rpc in passed)
         {
-            routes.MapOrder(
-                rpc, request => LooksOn(request) ? Task.CompletedTask : _agent.AskAsync(rpc, request));
+            routes.MapOrder(rpc, async request =>
+            {
+                if (!LooksOn(request))
+                {
+                    _ = await _agent.AskAsync(rpc, request);
+                }
+            });
         }
 
         routes.MapOrder(DrillRpcs.Release, none => _agent.AskAsync(DrillRpcs.Release, none));
@@ -63,7 +68,11 @@ internal sealed class DrillParticipant(DrillContext services)
     {
         if (services.Files.Armed.Read() is { } request)
         {
-            await (request.Former is { } former ? MendMoveAsync(request, former) : Task.CompletedTask);
+            if (request.Former is { } former)
+            {
+                await MendMoveAsync(request, former);
+            }
+
             await FollowAsync(request, wake: null, isResumed: true);
         }
     }
@@ -81,12 +90,25 @@ internal sealed class DrillParticipant(DrillContext services)
         request.Roles.Target != services.Self &&
             Node.Metadata.State.Node(services.Self) is { IsWitness: true };
 
-    private string? RefusalOf(PeerDrillRequest request, bool isTarget) =>
-        request.Scenario.RefusalOf(services.Settings.Drills, isTarget) ??
-        (services.Files.IsForbidden ? "an operator has forbidden drills; to lift that: qublk drill allow"
-            : isTarget && request.Scenario.Harm == Harm.Kill && !new ServiceNotifier().HasManager
-                ? "no service manager would start its daemon again; run it as qublk.service"
-            : AuditProblem);
+    private string? RefusalOf(PeerDrillRequest request, bool isTarget)
+    {
+        if (request.Scenario.RefusalOf(services.Settings.Drills, isTarget) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (services.Files.IsForbidden)
+        {
+            return "an operator has forbidden drills; to lift that: qublk drill allow";
+        }
+
+        if (isTarget && request.Scenario.Harm == Harm.Kill && !new ServiceNotifier().HasManager)
+        {
+            return "no service manager would start its daemon again; run it as qublk.service";
+        }
+
+        return AuditProblem;
+    }
 
     private string? AuditProblem =>
         services.Audit.Problem is { } problem ? $"its audit log cannot be written: {problem}" : null;
@@ -133,9 +155,14 @@ internal sealed class DrillParticipant(DrillContext services)
         _ = FollowAsync(request,
             request.Scenario.Harm == Harm.Freeze ? new SignalTimer(ProcessSignal.Continue, deadlineNs) : null,
             isResumed: false);
-        await (request.Scenario.IsHeldByAgent
-            ? _agent.AskAsync(DrillRpcs.Arm, WithLocal(request, deadlineNs))
-            : _slot.Take(request, FaultOf(request, volume, deadlineNs), deadlineNs).ArmAsync());
+        if (request.Scenario.IsHeldByAgent)
+        {
+            _ = await _agent.AskAsync(DrillRpcs.Arm, WithLocal(request, deadlineNs));
+        }
+        else
+        {
+            await _slot.Take(request, FaultOf(request, volume, deadlineNs), deadlineNs).ArmAsync();
+        }
     }
 
     // The daemon before this one may have died between the detach and the attach of an operator's volume.
@@ -182,16 +209,20 @@ internal sealed class DrillParticipant(DrillContext services)
     private async Task<NodeObservation> LookAsync(PeerObservationRequest look)
     {
         FaultState? own = _slot.Look(look);
-        Task<NodeObservation> asked = LooksOn(look.Order) ? Task.FromResult(new NodeObservation { Count = 0 })
-            : _agent.AskAsync(DrillRpcs.Look, look);
-        NodeObservation observation = await DrillContext.ProblemOfAsync(asked) is { } problem
-            ? new NodeObservation { Problem = problem } : await asked;
+        var observation = new NodeObservation { Count = 0 };
+        if (!LooksOn(look.Order))
+        {
+            Task<NodeObservation> asked = _agent.AskAsync(DrillRpcs.Look, look);
+            observation = await DrillContext.ProblemOfAsync(asked) is { } problem
+                ? new NodeObservation { Problem = problem } : await asked;
+        }
+
+        FaultState? HeldFault() => look.Order.Scenario.IsHeldByAgent ? observation.Fault : own;
         return observation with
         {
             BootId = BootClock.BootId, Nonce = Node.Services.Nonce,
-                Problem = observation.Problem ?? AuditProblem,
-            Fault = look.Order.Roles.Holder != services.Self ? null
-                : look.Order.Scenario.IsHeldByAgent ? observation.Fault : own,
+            Problem = observation.Problem ?? AuditProblem,
+            Fault = look.Order.Roles.Holder == services.Self ? HeldFault() : null,
         };
     }
 

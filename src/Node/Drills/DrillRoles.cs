@@ -65,8 +65,12 @@ internal sealed record DrillRoles
             : [.. volume.Replicas.Select(replica => replica.Node)];
         uint host = volume?.Attachment?.Node ??
             (hitsHost ? named : null) ?? replicas.FirstOrDefault(node => node != named, coordinator);
-        uint target = scenario.IsRehearsal ? coordinator
-            : hitsHost ? host : named ?? replicas.LastOrDefault(node => node != host, host);
+        uint target = coordinator;
+        if (!scenario.IsRehearsal)
+        {
+            target = hitsHost ? host : named ?? replicas.LastOrDefault(node => node != host, host);
+        }
+
         if (named is not null &&
             (named != target || (volume is not null && !hitsHost && !replicas.Contains(target))))
         {
@@ -85,9 +89,18 @@ internal sealed record DrillRoles
             HitsWitness = hitsWitness,
             Degrades = scenario.LosesReplica &&
                 DegradeRules.UsualFor(state, replicas.Length) == DegradePolicy.Auto,
-            Holder = scenario.Moves ? coordinator : scenario.HitsLink ? host : target,
-            Others = scenario.Moves ? [.. away.Take(1)]
-                : scenario.Harm == Harm.QuorumLost ? [.. away.Take(replicas.Length - quorum + 1)] : [target],
+            Holder = scenario switch
+            {
+                { Moves: true } => coordinator,
+                { HitsLink: true } => host,
+                _ => target,
+            },
+            Others = scenario switch
+            {
+                { Moves: true } => [.. away.Take(1)],
+                { Harm: Harm.QuorumLost } => [.. away.Take(replicas.Length - quorum + 1)],
+                _ => [target],
+            },
         };
     }
 }

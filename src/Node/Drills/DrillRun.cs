@@ -33,7 +33,11 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 
     public void Hear(ProbeResult result)
     {
-        _ = _view.Clones is not null && _checked.TrySetResult(result);
+        if (_view.Clones is not null)
+        {
+            _ = _checked.TrySetResult(result);
+        }
+
         if (result is { IsHealthCheck: true, Problem: { } problem })
         {
             Abort($"the operator's health check failed: {problem}");

@@ -59,8 +59,13 @@ internal sealed class DrillService
     {
         DrillRun? left = _run;
         await started;
-        await Task.WhenAll(
-            _participant.ResumeAsync(), left?.RunAsync(isResumed: true, _ending) ?? Task.CompletedTask);
+        List<Task> resumed = [_participant.ResumeAsync()];
+        if (left is not null)
+        {
+            resumed.Add(left.RunAsync(isResumed: true, _ending));
+        }
+
+        await Task.WhenAll(resumed);
     }
 
     public void Map(AdminRoutes routes)

@@ -64,13 +64,19 @@ internal static class MetadataRehearsal
             .. of.Volumes.Select(volume => $"volume {volume.Name} {volume.Id} {volume.Version} " +
                 string.Join(',', volume.Replicas.Select(replica => replica.Incarnation))),
         ];
-        return revision != state.Revision
-            ? new(Verdict.Fail, $"the copy has revision {revision}, and the cluster {state.Revision}")
-            : !Content(state).SequenceEqual(Content(recovered), StringComparer.Ordinal)
-            ? new(Verdict.Fail, "the recovered copy has other nodes or volumes than the cluster")
-            : new(Verdict.Pass, $"the copy opened at revision {revision}, and its recovery has the same " +
-                $"{state.Nodes.Count(node => node.Standing != NodeStanding.Removed)} nodes and " +
-                $"{state.Volumes.Count} volumes as the cluster");
+        if (revision != state.Revision)
+        {
+            return new(Verdict.Fail, $"the copy has revision {revision}, and the cluster {state.Revision}");
+        }
+
+        if (!Content(state).SequenceEqual(Content(recovered), StringComparer.Ordinal))
+        {
+            return new(Verdict.Fail, "the recovered copy has other nodes or volumes than the cluster");
+        }
+
+        return new(Verdict.Pass, $"the copy opened at revision {revision}, and its recovery has the same " +
+            $"{state.Nodes.Count(node => node.Standing != NodeStanding.Removed)} nodes and " +
+            $"{state.Volumes.Count} volumes as the cluster");
     }
 
     private static void Remove(string copy)

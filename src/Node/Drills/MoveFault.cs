@@ -28,11 +28,17 @@ internal sealed class MoveFault(ClusterAccess cluster, PeerDrillRequest request,
                 throw new CommandException(ExitCode.Busy, $"volume {volume} is no longer where it was");
             }
 
-            await (request.Scenario.Harm == Harm.Move
-                ? cluster.MoveAsync(volume, from, to, CancellationToken.None)
-                : cluster.AgentOf(to.Id).AttachAsync(
+            if (request.Scenario.Harm == Harm.Move)
+            {
+                await cluster.MoveAsync(volume, from, to, CancellationToken.None);
+            }
+            else
+            {
+                _ = await cluster.AgentOf(to.Id).AttachAsync(
                     cluster.PeerRequestFor(volume, from, to) with { TakesOver = true },
-                    CancellationToken.None));
+                    CancellationToken.None);
+            }
+
             AttachmentRecord? now = (await cluster.ReadVolumeAsync(volume)).Attachment;
             if (now?.Node == to.Id && now.Epoch > from.Epoch)
             {

@@ -81,8 +81,7 @@ internal sealed class Observations(OpenDrill drill)
         string?[] parts =
         [
             $"volume {view.Name} is {view.Health}",
-            volume.Host is null ? null : volume.LongestNs == 0 ? "it was served at every look, two a second"
-                : $"it was not seen served for {(double)volume.LongestNs / DrillRules.Second:F1} s",
+            volume.Host is null ? null : DescribeOutage(volume),
             volume.Codes.Count == 0 ? null : $"its findings were {string.Join(", ", volume.Codes)}",
             volume.Last.Scrub?.Result is { } scrub ? $"its last scrub: {scrub}" : null,
             volume.Host is { } first && view.Attachment is { } now && now.Node != first
@@ -91,6 +90,10 @@ internal sealed class Observations(OpenDrill drill)
         ];
         return string.Join("; ", parts.OfType<string>());
     }
+
+    private static string DescribeOutage(Watched volume) => volume.LongestNs == 0
+        ? "it was served at every look, two a second"
+        : $"it was not seen served for {(double)volume.LongestNs / DrillRules.Second:F1} s";
 
     private void Watch(VolumeObservation volume, long nowNs)
     {

@@ -22,14 +22,17 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
     public IReadOnlyList<AffectedVolume> Affected =>
         [.. Reached.Select(volume => new AffectedVolume(volume.Name, EffectOn(volume)))];
 
-    public IReadOnlyList<Precheck> All => _scenario.Harm == Harm.MetadataRestore
-        ?
+    public IReadOnlyList<Precheck> All => _scenario.Harm switch
+    {
+        Harm.MetadataRestore =>
         [
             Check("allowed", "this node allows drills", facts.Refusals),
             Check("voter", "this node keeps the metadata", Unless(Target.IsVoter,
                 $"node {Target.Name} keeps no metadata; run the drill on a voter, see 'qublk node list'")),
-        ]
-        : _scenario.Harm == Harm.Site ? [.. OfStandby()] : [.. OfNodes(), .. OfVolumes()];
+        ],
+        Harm.Site => [.. OfStandby()],
+        _ => [.. OfNodes(), .. OfVolumes()],
+    };
 
     private NodeView Target => facts.View.Nodes.First(node => node.Id == _roles.Target);
 
@@ -178,18 +181,40 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
 
     private string EffectOn(VolumeRecord volume)
     {
-        string next = facts.State.Node(_roles.Others is [uint first, ..] ? first : 0)?.Name ?? "none";
-        string effect = _scenario.Moves ? $"goes to node {next} and stays there; its clients must follow"
-            : FailsOver(volume) ? "fails over to another node and stays there"
-            : _scenario.HidesAgent && IsServedByTarget(volume) ? "pauses until the fault ends"
-            : volume.Attachment is null ? "is detached, and stays so"
-            : _scenario.Harm is Harm.DiskSlow or Harm.Lossy ? "goes on, and may be slower"
-            : $"goes on without a replica on node {Target.Name}";
+        string effect = MainEffectOn(volume);
         if (Excludes(volume) && volume.Replicas.Count == DegradeRules.Pair)
         {
             effect += "; it may have only one replica until 10 s after the other is in sync again";
         }
 
         return GetsErrors(volume) ? $"{effect}; its users on node {Target.Name} get I/O errors" : effect;
+    }
+
+    private string MainEffectOn(VolumeRecord volume)
+    {
+        if (_scenario.Moves)
+        {
+            string next = facts.State.Node(_roles.Others is [uint first, ..] ? first : 0)?.Name ?? "none";
+            return $"goes to node {next} and stays there; its clients must follow";
+        }
+
+        if (FailsOver(volume))
+        {
+            return "fails over to another node and stays there";
+        }
+
+        if (_scenario.HidesAgent && IsServedByTarget(volume))
+        {
+            return "pauses until the fault ends";
+        }
+
+        if (volume.Attachment is null)
+        {
+            return "is detached, and stays so";
+        }
+
+        return _scenario.Harm is Harm.DiskSlow or Harm.Lossy
+            ? "goes on, and may be slower"
+            : $"goes on without a replica on node {Target.Name}";
     }
 }

@@ -85,7 +85,20 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
     };
 
     /// <summary>The reach of a drill: 0 none, 1 the drill volume, 2 a named volume, 3 a node.</summary>
-    public int LevelOn(string? volume) => IsRehearsal ? 0 : HitsNode ? 3 : volume is null ? 1 : 2;
+    public int LevelOn(string? volume)
+    {
+        if (IsRehearsal)
+        {
+            return 0;
+        }
+
+        if (HitsNode)
+        {
+            return 3;
+        }
+
+        return volume is null ? 1 : 2;
+    }
 
     /// <summary>Why a node with this setting takes no part; null if it does.</summary>
     public string? RefusalOf(DrillConsent consent, bool isTarget) =>

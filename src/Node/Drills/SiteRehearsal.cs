@@ -64,11 +64,19 @@ internal sealed class SiteRehearsal(
         await UntilAsync(
             () => check.IsCompleted, TimeSpan.FromSeconds(request.Request.Seconds) + s_grace,
             "the command that runs the check has not reported its result");
-        return (await check).Problem is { } problem ? new(Verdict.Fail, $"the check failed: {problem}")
-            : view.IsBehind ? new(Verdict.Fail,
+        if ((await check).Problem is { } problem)
+        {
+            return new(Verdict.Fail, $"the check failed: {problem}");
+        }
+
+        if (view.IsBehind)
+        {
+            return new(Verdict.Fail,
                 $"the check passed, but the data is {Durations.Format((long)view.AgeSeconds)} old, " +
-                $"although the standby should follow every {Durations.Format(view.EverySeconds)}")
-            : new(Verdict.Pass, "the check ended with exit code 0");
+                $"although the standby should follow every {Durations.Format(view.EverySeconds)}");
+        }
+
+        return new(Verdict.Pass, "the check ended with exit code 0");
     }
 
     private async Task<(ClusterState, StandbyRecord)> PointAsync()
@@ -105,9 +113,12 @@ internal sealed class SiteRehearsal(
     {
         for (long start = services.Time.GetTimestamp(); abort() is not null || !isSo();)
         {
-            await (abort() is null && services.Time.GetElapsedTime(start) < limit
-                ? Task.Delay(s_tick, services.Time, ending)
-                : throw new CommandException(ExitCode.TimedOut, late));
+            if (abort() is not null || services.Time.GetElapsedTime(start) >= limit)
+            {
+                throw new CommandException(ExitCode.TimedOut, late);
+            }
+
+            await Task.Delay(s_tick, services.Time, ending);
         }
     }
 
@@ -116,8 +127,11 @@ internal sealed class SiteRehearsal(
         foreach (VolumeRecord clone in (await _cluster.Metadata.ReadAsync(ending)).Volumes
             .Where(volume => volume.Name.StartsWith(_prefix, StringComparison.Ordinal)))
         {
-            await (clone.Attachment is { } attachment
-                ? _cluster.DetachAsync(clone.Name, attachment, isForced: true, ending) : Task.CompletedTask);
+            if (clone.Attachment is { } attachment)
+            {
+                await _cluster.DetachAsync(clone.Name, attachment, isForced: true, ending);
+            }
+
             await services.Operations.Volumes.DeleteVolumeAsync(clone, ending);
         }
     }

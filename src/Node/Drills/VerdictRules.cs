@@ -52,9 +52,17 @@ internal static class VerdictRules
             .. facts.AreImagesEqual == false ? (string[])["the images of replicas in sync differ"] : [],
         ];
         string[] misses = [.. MissesOf(facts).OfType<string>()];
-        return unsafety.Length > 0 ? (Verdict.Fail, [.. unsafety, .. doubts])
-            : doubts.Length > 0 ? (Verdict.Inconclusive, doubts)
-            : (misses.Length > 0 ? Verdict.Fail : Verdict.Pass, misses);
+        if (unsafety.Length > 0)
+        {
+            return (Verdict.Fail, [.. unsafety, .. doubts]);
+        }
+
+        if (doubts.Length > 0)
+        {
+            return (Verdict.Inconclusive, doubts);
+        }
+
+        return (misses.Length > 0 ? Verdict.Fail : Verdict.Pass, misses);
     }
 
     private static string? If(bool isSo, string reason) => isSo ? reason : null;

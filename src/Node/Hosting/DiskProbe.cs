@@ -102,14 +102,22 @@ internal static class DiskProbe
         double cached = plain[plain.Length / 2];
         string detail = $"4 KiB in {median:0} us, 99 of 100 within {slowest:0} us " +
             $"({cached:0.0} us without waiting for the disk)";
-        yield return median - cached < ImpossibleUs
-            ? new("durable writes", CheckReport.Warning, detail,
+        if (median - cached < ImpossibleUs)
+        {
+            yield return new("durable writes", CheckReport.Warning, detail,
                 "no disk is so fast: a cache probably acknowledges writes before they are durable. Check " +
-                "the cache mode of the virtual machine's disk, and any write-back caches without a battery")
-            : slowest > SlowUs
-            ? new("durable writes", CheckReport.Warning, detail,
-                "flushes of a volume wait for the slowest replica of its quorum; use a faster disk")
-            : new("durable writes", CheckReport.Ok, detail, null);
+                "the cache mode of the virtual machine's disk, and any write-back caches without a battery");
+        }
+        else if (slowest > SlowUs)
+        {
+            yield return new("durable writes", CheckReport.Warning, detail,
+                "flushes of a volume wait for the slowest replica of its quorum; use a faster disk");
+        }
+        else
+        {
+            yield return new("durable writes", CheckReport.Ok, detail, null);
+        }
+
         yield return new("long writes", CheckReport.Ok, $"{LongWrites(file, time):0} MiB/s, durable", null);
         yield return DiskRules.Flushes(way, median, Path.GetDirectoryName(path)!);
         yield return DiskRules.Votes(median, slowest);

@@ -67,9 +67,17 @@ internal static class DiskRules
     public static CheckReport Votes(double medianUs, double slowestUs)
     {
         string detail = $"a durable write takes up to {slowestUs / 1000:0.0} ms; a voter must answer in 1 s";
-        return medianUs >= TooLateUs ? new("votes", Failed, detail, "use a faster disk")
-            : slowestUs >= LateUs ? new("votes", Warning, detail,
-                "elections and failovers may need several attempts; use a faster disk")
-            : new("votes", Ok, detail, null);
+        if (medianUs >= TooLateUs)
+        {
+            return new("votes", Failed, detail, "use a faster disk");
+        }
+
+        if (slowestUs >= LateUs)
+        {
+            return new("votes", Warning, detail,
+                "elections and failovers may need several attempts; use a faster disk");
+        }
+
+        return new("votes", Ok, detail, null);
     }
 }

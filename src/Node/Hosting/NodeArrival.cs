@@ -42,7 +42,10 @@ internal sealed class NodeArrival(
         string[] voters = [.. known?.Voters.Where(voter => voter != Self.Address) ?? []];
         _ = Task.WhenAll(voters.Select(voter => peers.TellAsync(voter, beat)));
         bool hasVolumes = known?.State.Volumes.Any(one => one.AttachmentOn(Self.Node) is not null) == true;
-        _heard = hasVolumes ? Guard.HearAddressesAsync(voters) : Task.CompletedTask;
+        if (hasVolumes)
+        {
+            _heard = Guard.HearAddressesAsync(voters);
+        }
     }
 
     /// <summary>The last check before the node's volumes are resumed.</summary>

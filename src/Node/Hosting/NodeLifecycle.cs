@@ -85,8 +85,13 @@ internal sealed class NodeLifecycle(
         });
 
     /// <summary>Stops the node, if there is one.</summary>
-    public Task StopAsync() => _changes.RunAsync(
-        () => _runtime?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+    public Task StopAsync() => _changes.RunAsync(async () =>
+    {
+        if (_runtime is { } runtime)
+        {
+            await runtime.DisposeAsync();
+        }
+    });
 
     private static string HostName()
     {

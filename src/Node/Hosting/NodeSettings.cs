@@ -266,9 +266,17 @@ internal sealed record NodeSettings
         // A JSON array is read like a list with commas.
         string[] items = [.. configuration.GetSection(name).GetChildren().Select(item => item.Value ?? "")];
         string? text = configuration[name] ?? (items.Length > 0 ? string.Join(',', items) : null);
-        return text is null ? usual
-            : parser(text, out T value) ? value
-            : throw new CommandException(ExitCode.Usage, $"{name}: '{text}' is not {expected}");
+        if (text is null)
+        {
+            return usual;
+        }
+
+        if (!parser(text, out T value))
+        {
+            throw new CommandException(ExitCode.Usage, $"{name}: '{text}' is not {expected}");
+        }
+
+        return value;
     }
 
     private static bool TryAddress(string text, out IPAddress address)

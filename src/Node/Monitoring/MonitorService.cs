@@ -41,9 +41,15 @@ internal sealed class MonitorService
 
     public Task<LoadView> LoadAsync(CancellationToken cancellationToken) => _load.AskAsync(cancellationToken);
 
-    public Task<LogView> LogAsync(string? node, CancellationToken cancellationToken) => node is null
-        ? Task.FromResult(new LogView((LogThreshold)_levels.Level, _levels.Until))
-        : AskAsync(node, s_log, Nothing.Value, cancellationToken);
+    public Task<LogView> LogAsync(string? node, CancellationToken cancellationToken)
+    {
+        if (node is null)
+        {
+            return Task.FromResult(new LogView((LogThreshold)_levels.Level, _levels.Until));
+        }
+
+        return AskAsync(node, s_log, Nothing.Value, cancellationToken);
+    }
 
     public Task<LogView> ChangeLogAsync(string? node, LogChange change, CancellationToken cancellationToken)
     {

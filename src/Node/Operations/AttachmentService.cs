@@ -177,10 +177,13 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 one.Id == node.Id, QueryTimeout.Long, cancellationToken);
         try
         {
-            await (observed.ReportOf(node.Id) is null
-                ? throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer")
-                : cluster.Node.Agents.Of(node).DetachAsync(
-                    new PeerDetachRequest(volume, isForced) { IsUnshare = true }, cancellationToken));
+            if (observed.ReportOf(node.Id) is null)
+            {
+                throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer");
+            }
+
+            await cluster.Node.Agents.Of(node).DetachAsync(
+                new PeerDetachRequest(volume, isForced) { IsUnshare = true }, cancellationToken);
         }
         catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
         {
@@ -193,22 +196,49 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         }
     }
 
-    private static string? ProblemOfNewSharing(
-        ObservedCluster observed, VolumeRecord volume, NodeRecord to) =>
-        volume.AttachmentOn(to.Id) is not null ? null
-        : ProblemOfHost(observed, to) is { } problem ? problem
-        : observed.AttachmentOf(volume) is null
-        ? $"volume {volume.Name} is not served where it is attached; see 'qublk volume explain {volume.Name}'"
-        : null;
+    private static string? ProblemOfNewSharing(ObservedCluster observed, VolumeRecord volume, NodeRecord to)
+    {
+        if (volume.AttachmentOn(to.Id) is not null)
+        {
+            return null;
+        }
+
+        if (ProblemOfHost(observed, to) is { } problem)
+        {
+            return problem;
+        }
+
+        if (observed.AttachmentOf(volume) is null)
+        {
+            return $"volume {volume.Name} is not served where it is attached; " +
+                $"see 'qublk volume explain {volume.Name}'";
+        }
+
+        return null;
+    }
 
     private static string? ProblemOfHost(ObservedCluster observed, NodeRecord node) =>
         ClusterRules.ProblemOfStanding(node) ?? (observed.ReportOf(node.Id) is null
             ? $"node {node.Name} does not answer; see 'qublk node list'" : null);
 
-    private static PeerAttachRequest At(string? nbd, PeerAttachRequest peerRequest) =>
-        nbd is null ? peerRequest
-        : peerRequest.SecureNbd is { } secure ? peerRequest with { SecureNbd = secure with { Address = nbd } }
-        : peerRequest.Nbd is not null ? peerRequest with { Nbd = nbd }
-        : throw new CommandException(ExitCode.Usage,
+    private static PeerAttachRequest At(string? nbd, PeerAttachRequest peerRequest)
+    {
+        if (nbd is null)
+        {
+            return peerRequest;
+        }
+
+        if (peerRequest.SecureNbd is { } secure)
+        {
+            return peerRequest with { SecureNbd = secure with { Address = nbd } };
+        }
+
+        if (peerRequest.Nbd is not null)
+        {
+            return peerRequest with { Nbd = nbd };
+        }
+
+        throw new CommandException(ExitCode.Usage,
             $"volume {peerRequest.Volume} has no NBD export, so it gets none on the second node; omit --nbd");
+    }
 }

@@ -54,9 +54,9 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
         }
 
         SurveyedReplica[] replicas = await Task.WhenAll(volume.Replicas.Select(
-            replica => observed.State.Node(replica.Node) is { } node
-                ? SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
-                : Task.FromResult(new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" })));
+            async replica => observed.State.Node(replica.Node) is { } node
+                ? await SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
+                : new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" }));
         RunningNode own = cluster.Node;
         string folder = own.Services.Replicas.DiskOf(
             new ReplicaName(volume.Id, VolumePlaces.LocalOf(volume, own.Services)?.Id ?? 0)).Folder;

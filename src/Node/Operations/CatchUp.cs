@@ -35,7 +35,11 @@ internal sealed class CatchUp(ClusterAccess cluster, VolumeWork target, JobWork 
             return null;
         }
 
-        _ = volume.Attachment is null ? await target.LookAsync() : null;
+        if (volume.Attachment is null)
+        {
+            _ = await target.LookAsync();
+        }
+
         return await WaitAsync(volume, [.. lag.Usable]);
     }
 

@@ -65,13 +65,19 @@ internal sealed class ClusterOperations
     {
         await _host.Started.WaitAsync(ending);
         var runner = new JobRunner(Cluster, _jobs, new JobSteps(Cluster, _jobs, _time), _time);
-        await Task.WhenAll(
+        List<Task> loops =
+        [
             context.WatchAsync("list of jobs", _jobs.FollowAsync(ending), ending),
             context.WatchAsync("job runner", runner.RunAsync(ending), ending),
             context.WatchAsync("catch-up", new CatchUpWatch(Cluster, _jobs, _time).RunAsync(ending), ending),
             context.WatchAsync(
                 "upkeep", new UpkeepWatch(Cluster, _jobs, Replicas, _time).RunAsync(ending), ending),
-            orphanLife is not { } life ? Task.CompletedTask
-                : context.WatchAsync("removal of orphans", _orphans.RunAsync(life, ending), ending));
+        ];
+        if (orphanLife is { } life)
+        {
+            loops.Add(context.WatchAsync("removal of orphans", _orphans.RunAsync(life, ending), ending));
+        }
+
+        await Task.WhenAll(loops);
     }
 }

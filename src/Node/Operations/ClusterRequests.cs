@@ -135,11 +135,14 @@ internal static class ClusterRequests
     }
 
     /// <summary>Detaches a volume if it is being filled, even from a node that is gone.</summary>
-    public static Task ReleaseFillingAsync(
-        this ClusterAccess cluster, VolumeRecord volume, CancellationToken cancellationToken) =>
-        volume is { IsComplete: false, Attachment: { } attachment }
-            ? cluster.DetachAsync(volume.Name, attachment, isForced: true, cancellationToken)
-            : Task.CompletedTask;
+    public static async Task ReleaseFillingAsync(
+        this ClusterAccess cluster, VolumeRecord volume, CancellationToken cancellationToken)
+    {
+        if (volume is { IsComplete: false, Attachment: { } attachment })
+        {
+            await cluster.DetachAsync(volume.Name, attachment, isForced: true, cancellationToken);
+        }
+    }
 
     /// <summary>Returns a volume whose contents can be used.</summary>
     /// <exception cref="CommandException">They cannot.</exception>

@@ -47,18 +47,33 @@ internal sealed class DetachedLag
     public bool CanCatchUp => _open.Any(one => IsUsable(one) && Lags(one)) && MayAttach;
 
     /// <summary>Adds what the comparison shows to the view of a replica.</summary>
-    public ReplicaView Judge(ReplicaView view, ReplicaStatus? status) => status is not { IsOpen: true } ? view
-        : IsStale(status) ? view with
+    public ReplicaView Judge(ReplicaView view, ReplicaStatus? status)
+    {
+        if (status is not { IsOpen: true })
         {
-            Stage = ReplicaStage.Behind,
-            MissingRegions = IsOvertaken(status) ? null : status.MissingRegions,
-            Problem = "it was not in sync when the volume was last attached",
+            return view;
         }
-        : HasEnough(group => group.Rule().RecoveryQuorum) ? view
-        : view with
+
+        if (IsStale(status))
+        {
+            return view with
+            {
+                Stage = ReplicaStage.Behind,
+                MissingRegions = IsOvertaken(status) ? null : status.MissingRegions,
+                Problem = "it was not in sync when the volume was last attached",
+            };
+        }
+
+        if (HasEnough(group => group.Rule().RecoveryQuorum))
+        {
+            return view;
+        }
+
+        return view with
         {
             MissingRegions = null, Problem = "too few replicas answer to tell whether it has every write",
         };
+    }
 
     // An older release tells no position.
     private bool IsOvertaken(ReplicaStatus status) =>

@@ -52,7 +52,10 @@ internal sealed class DiskService(
         {
             await cluster.NeedLevelAsync(state, ClusterRules.PoliciesLevel, cancellationToken);
             CommandAnswer trial = ClusterMachine.Apply(state, command).Answer;
-            _ = trial.Status == CommandStatus.Done ? trial : throw Volumes.AttachmentRules.Refusal(trial);
+            if (trial.Status != CommandStatus.Done)
+            {
+                throw Volumes.AttachmentRules.Refusal(trial);
+            }
         }
 
         if (request.IsDryRun)
@@ -61,7 +64,15 @@ internal sealed class DiskService(
         }
 
         bool isNew = node.Disk(disk.Name) is null;
-        disk = await Task.Run(() => disk.Path is null ? disk : isNew ? Prepared(disk) : Present(disk));
+        disk = await Task.Run(() =>
+        {
+            if (disk.Path is null)
+            {
+                return disk;
+            }
+
+            return isNew ? Prepared(disk) : Present(disk);
+        });
         await cluster.UpdateNodeAsync(node.Name, now => With(now, disk), CancellationToken.None);
         await Task.Run(() => Own.Find(disk.Name)?.Check(isDoubted: false), CancellationToken.None);
         if (isNew)

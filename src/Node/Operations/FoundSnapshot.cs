@@ -40,11 +40,13 @@ internal sealed record FoundSnapshot(
             Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
             Digest = Record.Digest is "" ? null : Record.Digest,
-            State = copies.Length == 0 ? SnapshotState.Lost
-                : Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
-                ? SnapshotState.Safe : SnapshotState.AtRisk,
+            State = copies.Length == 0 ? SnapshotState.Lost : SafetyIn(state),
         };
     }
+
+    private SnapshotState SafetyIn(ClusterState state) =>
+        Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
+            ? SnapshotState.Safe : SnapshotState.AtRisk;
 
     /// <summary>A node that answers knows more than the metadata.</summary>
     public bool IsDamagedAt(CopyPlace place) =>

@@ -90,19 +90,32 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             {
                 Id = job.Id,
                 Title = job.Title,
-                Stage = job.IsRunning ? JobStage.Running : job.ExitCode == 0 ? JobStage.Done
-                    : JobStage.Failed,
+                Stage = job switch
+                {
+                    { IsRunning: true } => JobStage.Running,
+                    { ExitCode: 0 } => JobStage.Done,
+                    _ => JobStage.Failed,
+                },
                 Step = !job.IsRunning ? job.Result ?? "" : now?.Step ??
                     (cluster.Metadata.Leader is null ? "waiting for a metadata leader" : "starting"),
-                Progress = !job.IsRunning ? job.ExitCode == 0 ? 1 : null
-                    : (job.Ended + (job.Ended > 0 ? now?.Part ?? 0
-                        : now?.Part)) / (job.Ended + job.Steps.Count),
+                Progress = ProgressOf(job, now),
                 ExitCode = job.IsRunning ? 0 : job.ExitCode,
                 Version = before?.Version ?? 0,
                 BeganAt = DateTimeOffset.FromUnixTimeMilliseconds(job.BeganAtMs),
             };
             return _shown[job.Id] = view == before ? view : view with { Version = view.Version + 1 };
         }
+    }
+
+    private static double? ProgressOf(JobRecord job, JobProgressReport? now)
+    {
+        if (!job.IsRunning)
+        {
+            return job.ExitCode == 0 ? 1 : null;
+        }
+
+        double? part = job.Ended > 0 ? now?.Part ?? 0 : now?.Part;
+        return (job.Ended + part) / (job.Ended + job.Steps.Count);
     }
 
     /// <summary>Follows the metadata until it is cancelled.</summary>

@@ -141,7 +141,11 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
         await work.RetryAsync(async () =>
         {
             // The previous leader may have left the volume detached, and another job may have attached it.
-            await (from.IsTemporary ? Task.CompletedTask : target.ReleaseAsync());
+            if (!from.IsTemporary)
+            {
+                await target.ReleaseAsync();
+            }
+
             VolumeRecord volume = await target.ReadAsync();
             if ((volume.Attachment ?? from).Node != from.Node)
             {
@@ -157,28 +161,38 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             ClusterState state = cluster.Metadata.State;
             NodeRecord to = state.Node(step.Node ?? 0) ?? await cluster.NextHolderAsync(volume, from);
             mayBeHalfDone = true;
-            await (volume.Attachment is { } now && state.Node(now.Node) is { IsMember: true }
-                ? cluster.MoveAsync(volume.Name, now, to, work.Ending)
-                : cluster.AgentOf(to.Id).AttachAsync(
-                    cluster.PeerRequestFor(
-                        volume.Name, from, to) with { TakesOver = volume.Attachment is not null },
-                    work.Ending));
+            if (volume.Attachment is { } now && state.Node(now.Node) is { IsMember: true })
+            {
+                await cluster.MoveAsync(volume.Name, now, to, work.Ending);
+            }
+            else
+            {
+                bool takesOver = volume.Attachment is not null;
+                _ = await cluster.AgentOf(to.Id).AttachAsync(
+                    cluster.PeerRequestFor(volume.Name, from, to) with { TakesOver = takesOver },
+                    work.Ending);
+            }
         });
         return result;
     }
 
     // A scrub that has found damage has run all the same: another one at once would find no more.
-    private Task RecordScrubAsync(VolumeRecord volume, AttachmentReport writer, JobWork work) =>
-        volume.Policies.Scrub is null || writer.Scrub!.IsBrokenOff || writer.Places.Count < 2 ||
-        writer.Places.Any(place => place.Stage != ReplicaStage.InSync)
-            ? Task.CompletedTask
-            : cluster.ChangePoliciesAsync(
-                volume,
-                now => now.Policies.Scrub is not { } schedule ? now.Policies : now.Policies with
-                {
-                    Scrub = schedule with { LastMs = time.GetUtcNow().ToUnixTimeMilliseconds() },
-                },
-                work.Ending);
+    private Task RecordScrubAsync(VolumeRecord volume, AttachmentReport writer, JobWork work)
+    {
+        if (volume.Policies.Scrub is null || writer.Scrub!.IsBrokenOff || writer.Places.Count < 2 ||
+            writer.Places.Any(place => place.Stage != ReplicaStage.InSync))
+        {
+            return Task.CompletedTask;
+        }
+
+        return cluster.ChangePoliciesAsync(
+            volume,
+            now => now.Policies.Scrub is not { } schedule ? now.Policies : now.Policies with
+            {
+                Scrub = schedule with { LastMs = time.GetUtcNow().ToUnixTimeMilliseconds() },
+            },
+            work.Ending);
+    }
 
     private async Task<string> ScrubAsync(VolumeRecord volume, VolumeWork target, JobWork work)
     {

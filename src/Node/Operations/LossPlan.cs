@@ -51,12 +51,13 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
         {
             IsDone = !isAhead && others.Length == 0 && !kept.Any(one => volume.IsExcluded(one.Id)),
         };
-        string? objection = plan.IsDone || isAhead ? null
-            : CanContinue(observed, volume) ? "has enough replicas to continue without any loss"
-            : observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false }
-            ? "is still served; if it has lost replicas just now, repeat the command in a few seconds" : null;
-        return objection is null ? plan.WithUnfinished(observed) : throw new CommandException(
-            ExitCode.Busy, $"volume {name} {objection}; see 'qublk volume explain {name}'");
+        if (!plan.IsDone && !isAhead && ObjectionTo(observed, volume) is { } objection)
+        {
+            throw new CommandException(
+                ExitCode.Busy, $"volume {name} {objection}; see 'qublk volume explain {name}'");
+        }
+
+        return plan.WithUnfinished(observed);
     }
 
     private LossPlan WithUnfinished(ObservedCluster observed)
@@ -130,17 +131,35 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
         long missing = Math.Min(
             volume.Configuration.SizeBytes,
             statuses.Min(status => status.MissingRegions) * StoreFormat.RegionBytes);
+        string loss = "writes that were in flight then, or were acknowledged later, may be missing";
+        if (keepsAll)
+        {
+            loss = "the metadata has forgotten a change of its replicas; all of them are kept, and the " +
+                "newest data wins, but writes that were in flight may be missing";
+        }
+        else if (kept.All(replica => volume.IsExcluded(replica.Id)))
+        {
+            loss = "the volume went on without the kept replicas, so all writes that were acknowledged " +
+                "later are lost";
+        }
+
         string text = $"the kept data of volume {volume.Name} was last written at " +
-            $"{last?.ToString("u") ?? "an unknown time"}; " + (keepsAll
-                ? "the metadata has forgotten a change of its replicas; all of them are kept, and the " +
-                "newest data wins, but writes that were in flight may be missing"
-                : kept.All(replica => volume.IsExcluded(replica.Id))
-                ? "the volume went on without the kept replicas, so all writes that were acknowledged " +
-                "later are lost"
-                : "writes that were in flight then, or were acknowledged later, may be missing") +
+            $"{last?.ToString("u") ?? "an unknown time"}; {loss}" +
             (statuses.Any(status => status.IsVoided) ? "; so may unflushed writes before a power loss" : "") +
             (missing == 0 ? "" : $"; a resync was not finished, so {Sizes.Format(missing)} hold older data " +
                 "or zeros, and a filesystem on the volume is probably damaged");
         return new LossView(observed.ViewOf(volume), text, missing, last);
+    }
+
+    private static string? ObjectionTo(ObservedCluster observed, VolumeRecord volume)
+    {
+        if (CanContinue(observed, volume))
+        {
+            return "has enough replicas to continue without any loss";
+        }
+
+        return observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false }
+            ? "is still served; if it has lost replicas just now, repeat the command in a few seconds"
+            : null;
     }
 }

@@ -110,10 +110,21 @@ internal sealed class ObservedCluster
     }
 
     /// <summary>The report on a replica from its own node; null if there is none.</summary>
-    public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica) => replica.Node == _lost ? null
-        : _statuses.GetValueOrDefault((replica.Node, new ReplicaName(volume.Id, replica.Id))) is { } status
-            ? IsGone(replica) ? status with { IsOpen = false, Fault = ReplicaFault.DiskFailed } : status
-            : null;
+    public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica)
+    {
+        if (replica.Node == _lost)
+        {
+            return null;
+        }
+
+        var name = new ReplicaName(volume.Id, replica.Id);
+        if (_statuses.GetValueOrDefault((replica.Node, name)) is not { } status)
+        {
+            return null;
+        }
+
+        return IsGone(replica) ? status with { IsOpen = false, Fault = ReplicaFault.DiskFailed } : status;
+    }
 
     /// <summary>How many replicas of a group are reachable and open.</summary>
     public int OpenIn(VolumeRecord volume, GroupRecord group) => volume.Replicas.Count(
@@ -274,26 +285,34 @@ internal sealed class ObservedCluster
     private NodeRecord? MemberOf(uint node) => _members.GetValueOrDefault(node);
 
     // A node that lost the volume has no writer, but the metadata may still list the attachment.
-    private WriterFacts? WriterOf(VolumeRecord volume) =>
-        AttachmentOf(volume) is { } report
-        ? new WriterFacts
+    private WriterFacts? WriterOf(VolumeRecord volume)
+    {
+        if (AttachmentOf(volume) is { } report)
         {
-            Stage = report.Stage,
-            Epoch = report.Epoch,
-            Problem = report.Problem,
-            HasRestarted = report.IsResuming,
-            SizeBytes = report.SizeBytes > 0 ? report.SizeBytes : null,
-            Scrub = report.Scrub is not { } scrub ? null : new ScrubReport
+            return new WriterFacts
             {
-                RegionsNotCompared = scrub.RegionsNotCompared, BlocksRepaired = scrub.BlocksRepaired,
-                BlocksNotRepaired = scrub.BlocksNotRepaired, IsBrokenOff = scrub.IsBrokenOff,
-            },
-            LacksLease = report.LacksLease,
-            IsLimited = report.IsLimited,
+                Stage = report.Stage,
+                Epoch = report.Epoch,
+                Problem = report.Problem,
+                HasRestarted = report.IsResuming,
+                SizeBytes = report.SizeBytes > 0 ? report.SizeBytes : null,
+                Scrub = report.Scrub is not { } scrub ? null : new ScrubReport
+                {
+                    RegionsNotCompared = scrub.RegionsNotCompared, BlocksRepaired = scrub.BlocksRepaired,
+                    BlocksNotRepaired = scrub.BlocksNotRepaired, IsBrokenOff = scrub.IsBrokenOff,
+                },
+                LacksLease = report.LacksLease,
+                IsLimited = report.IsLimited,
+            };
         }
-        : volume.Attachment is { } attachment && LossOf(volume, MemberOf(attachment.Node)) is { } loss
-        ? new WriterFacts { Stage = PrimaryStage.Ended, Epoch = attachment.Epoch, Problem = loss }
-        : null;
+
+        if (volume.Attachment is { } attachment && LossOf(volume, MemberOf(attachment.Node)) is { } loss)
+        {
+            return new WriterFacts { Stage = PrimaryStage.Ended, Epoch = attachment.Epoch, Problem = loss };
+        }
+
+        return null;
+    }
 
     private string? LossOf(VolumeRecord volume, NodeRecord? node) => node is null ? null
         : ReportOf(node.Id)?.Lost?.FirstOrDefault(lost => lost.Id == volume.Id)?.Reason;
@@ -330,21 +349,56 @@ internal sealed class ObservedCluster
             Disk = replica.StoredDisk,
             Decides = configuration.HasVoter(replica.Id),
             IsExcluded = volume.IsExcluded(replica.Id) ? true : null,
-            // The writer of an idle volume has not noticed yet that a disk hangs.
-            Stage = status is { IsOpen: false, Fault: ReplicaFault.DiskFailed } &&
-                place?.Stage == ReplicaStage.InSync ? ReplicaStage.Closed
-                : place?.Stage ?? (status is { IsOpen: false } ? ReplicaStage.Closed
-                : status is not null && volume.Attachment is null ? ReplicaStage.Open : null),
+            Stage = StageOf(volume, status, place),
             MissingRegions = missing,
             CopiedBytesPerSecond = place?.CopiedBytesPerSecond,
             SecondsLeft = place?.CopiedBytesPerSecond is > 0 and { } rate && missing is { } regions
                 ? (regions * StoreFormat.RegionBytes + rate - 1) / rate : null,
-            Problem = status is { IsOpen: false } ? status.Problem
-                : place?.Stage == ReplicaStage.InSync ? null
-                : place?.Problem is { } problem ? status?.Fault.Explain(problem) ?? problem
-                : status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null,
+            Problem = ProblemOf(replica, status, place),
             Damage = status?.Damage ?? place?.Damage ?? volume.DamageOf(replica.Id),
         };
+    }
+
+    private static ReplicaStage? StageOf(VolumeRecord volume, ReplicaStatus? status, PlaceReport? place)
+    {
+        // The writer of an idle volume has not noticed yet that a disk hangs.
+        if (status is { IsOpen: false, Fault: ReplicaFault.DiskFailed } &&
+            place?.Stage == ReplicaStage.InSync)
+        {
+            return ReplicaStage.Closed;
+        }
+
+        if (place?.Stage is { } stage)
+        {
+            return stage;
+        }
+
+        if (status is { IsOpen: false })
+        {
+            return ReplicaStage.Closed;
+        }
+
+        return status is not null && volume.Attachment is null ? ReplicaStage.Open : null;
+    }
+
+    private string? ProblemOf(ReplicaRecord replica, ReplicaStatus? status, PlaceReport? place)
+    {
+        if (status is { IsOpen: false })
+        {
+            return status.Problem;
+        }
+
+        if (place?.Stage == ReplicaStage.InSync)
+        {
+            return null;
+        }
+
+        if (place?.Problem is { } problem)
+        {
+            return status?.Fault.Explain(problem) ?? problem;
+        }
+
+        return status is null ? _answers.Problems.GetValueOrDefault(replica.Node) : null;
     }
 
     private SharerView SharerOf(VolumeRecord volume, uint node)

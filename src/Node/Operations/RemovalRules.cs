@@ -61,8 +61,11 @@ internal static class RemovalRules
         }
 
         // The loss names only the replicas that the metadata had then. Any other may hold those writes too.
-        return volume.GivenUp is not null
-            ? $"it may hold the writes whose loss was accepted for volume {volume.Name}"
-            : isWhole ? null : $"volume {volume.Name} is not healthy";
+        if (volume.GivenUp is not null)
+        {
+            return $"it may hold the writes whose loss was accepted for volume {volume.Name}";
+        }
+
+        return isWhole ? null : $"volume {volume.Name} is not healthy";
     }
 }

@@ -56,10 +56,14 @@ internal sealed class ReplicaChange(
         catch (CommandException failure)
         {
             VolumeRecord volume = await target.ReadAsync();
-            string outcome = FreshIn(volume) is not { } fresh ? "no replica was added"
-                : volume.IsWanted(fresh.Id) || volume.IsChanging
+            string outcome = "no replica was added";
+            if (FreshIn(volume) is { } fresh)
+            {
+                outcome = volume.IsWanted(fresh.Id) || volume.IsChanging
                     ? $"the new replica {fresh.Id} stays"
-                : $"the change was undone: {await UndoAsync(fresh)}";
+                    : $"the change was undone: {await UndoAsync(fresh)}";
+            }
+
             throw new CommandException(failure.Code, $"{failure.Message}; {outcome}");
         }
     }
@@ -199,8 +203,12 @@ internal sealed class ReplicaChange(
         {
             ObservedCluster observed = await target.LookAsync(replica);
             VolumeRecord volume = VolumeIn(observed.State, name);
-            _ = FreshIn(volume) ?? throw new CommandException(
-                ExitCode.NotFound, $"the new replica {replica.Id} was removed before it was in sync");
+            if (FreshIn(volume) is null)
+            {
+                throw new CommandException(
+                    ExitCode.NotFound, $"the new replica {replica.Id} was removed before it was in sync");
+            }
+
             PlaceReport? place = observed.PlaceOf(volume, replica);
 
             // The writer of an idle volume does not notice that a disk has gone.
@@ -240,14 +248,22 @@ internal sealed class ReplicaChange(
         VolumeRecord volume = await target.ReadAsync();
         if (volume.Replicas.Contains(replica))
         {
-            await (volume.IsChanging ? throw new ConflictException($"volume {volume.Name} is changing")
-                : target.ExecuteAsync(new DropReplica(volume.Name, volume.Version, replica.Id)));
+            if (volume.IsChanging)
+            {
+                throw new ConflictException($"volume {volume.Name} is changing");
+            }
+
+            await target.ExecuteAsync(new DropReplica(volume.Name, volume.Version, replica.Id));
         }
     });
 
-    private Task AwaitCopiesAsync() =>
-        step.DropsSnapshots
-            ? Task.CompletedTask : new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
+    private async Task AwaitCopiesAsync()
+    {
+        if (!step.DropsSnapshots)
+        {
+            await new SnapshotSteps(cluster, target, work).AwaitCopiesAsync();
+        }
+    }
 
     // Its files stay while the volume or a snapshot may need them. Whoever drains a node must not hear of
     // success then.

@@ -200,17 +200,27 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     // The cluster must not undo an operator's change of the number. It does nothing while the job runs.
     private async Task<JobView> EndGoalAsync(VolumeRecord volume, JobView job)
     {
-        await (volume.Policies.Goal is null ? Task.CompletedTask
-            : cluster.ChangePoliciesAsync(
-                volume, now => now.Policies with { Goal = null }, CancellationToken.None));
+        if (volume.Policies.Goal is not null)
+        {
+            await cluster.ChangePoliciesAsync(
+                volume, now => now.Policies with { Goal = null }, CancellationToken.None);
+        }
+
         return job;
     }
 
     private Task GuardSnapshotsAsync(
-        VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken) =>
-        request.DropSnapshots ? Task.CompletedTask : SnapshotInventory.GuardAsync(
+        VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken)
+    {
+        if (request.DropSnapshots)
+        {
+            return Task.CompletedTask;
+        }
+
+        return SnapshotInventory.GuardAsync(
             cluster, ReplicaIn(volume, replica).Node, new ReplicaName(volume.Id, replica).Equals,
             cancellationToken);
+    }
 
     // Waits for a running job that does the same work, or else for a new one.
     private async Task CompleteAsync(JobRecord wanted, Func<JobRecord, bool> doesTheSame)

@@ -50,8 +50,11 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
                 work.Say($"trying again: {failure.Message}");
 
                 // A writer that has failed a request may have lost earlier ones.
-                await (ExitCodes.Of(failure) == ExitCode.Failure ? target.ReleaseAsync() : Task.CompletedTask)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (ExitCodes.Of(failure) == ExitCode.Failure)
+                {
+                    await target.ReleaseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
+
                 await work.PauseAsync(JobWork.LookPause);
             }
         }
@@ -112,15 +115,22 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
         string[] damaged = [.. nodes.Zip(reports).SelectMany(pair => pair.Second?.Damaged ?? [],
             (pair, name) => $"{volume.Name}@{name} on node {pair.First.Name}")];
         await AwaitCopiesAsync();
-        return damaged.Length > 0
-            ? throw new CommandException(ExitCode.BadImage,
+        if (damaged.Length > 0)
+        {
+            throw new CommandException(ExitCode.BadImage,
                 $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; " +
-                $"see 'qublk snapshot list {volume.Name}'")
-            : nodes.Length == 0 ? ""
-            : $"; verified {reports.Sum(one => one?.Checked ?? 0)} copies of snapshots, and repaired " +
-                $"{reports.Sum(one => one?.Repaired ?? 0)}" + string.Concat(nodes.Zip(reports)
-                    .Where(pair => pair.Second is null)
-                    .Select(pair => $"; the copies on node {pair.First.Name} were not verified"));
+                $"see 'qublk snapshot list {volume.Name}'");
+        }
+
+        if (nodes.Length == 0)
+        {
+            return "";
+        }
+
+        return $"; verified {reports.Sum(one => one?.Checked ?? 0)} copies of snapshots, and repaired " +
+            $"{reports.Sum(one => one?.Repaired ?? 0)}" + string.Concat(nodes.Zip(reports)
+                .Where(pair => pair.Second is null)
+                .Select(pair => $"; the copies on node {pair.First.Name} were not verified"));
     }
 
     /// <summary>Reads all data of a volume's only replica, which a scrub cannot compare.</summary>
@@ -147,10 +157,17 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
         }
     }
 
-    private static string WayBack(VolumeRecord volume, string? undo) => undo is null ? ""
-        : volume.Snapshot(undo) is { Copies.Count: > 0 }
-        ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}"
-        : $"; that cannot be undone, because snapshot {volume.Name}@{undo} is gone";
+    private static string WayBack(VolumeRecord volume, string? undo)
+    {
+        if (undo is null)
+        {
+            return "";
+        }
+
+        return volume.Snapshot(undo) is { Copies.Count: > 0 }
+            ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}"
+            : $"; that cannot be undone, because snapshot {volume.Name}@{undo} is gone";
+    }
 
     private async Task<CopyScrubReport?> ScrubAsync(NodeRecord node, PeerCopyScrubRequest request)
     {

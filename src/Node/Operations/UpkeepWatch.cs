@@ -125,9 +125,15 @@ internal sealed class UpkeepWatch(
     }
 
     // An operator may have changed the volume while its nodes were asked.
-    private Task BeginAsync(VolumeRecord volume, JobRecord job, CancellationToken ending) =>
-        cluster.Metadata.State.Volume(volume.Name)?.Version == volume.Version && IsFree(volume)
-            ? jobs.BeginAsync(job, ending) : Task.CompletedTask;
+    private Task BeginAsync(VolumeRecord volume, JobRecord job, CancellationToken ending)
+    {
+        if (cluster.Metadata.State.Volume(volume.Name)?.Version != volume.Version || !IsFree(volume))
+        {
+            return Task.CompletedTask;
+        }
+
+        return jobs.BeginAsync(job, ending);
+    }
 
     private long DueMsOf(VolumeRecord volume) =>
         volume.Policies.Scrub?.DueMs(volume.Id, NowMs) ?? long.MaxValue;

@@ -125,11 +125,17 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
     }
 
     // The writer's own changes of the group take a moment, and are no reason to refuse an operator.
-    private Task<VolumeRecord> RegroupedAsync(VolumeRecord volume) =>
-        volume is not { Wanted: not null, Attachment: not null, IsChanging: true } ? Task.FromResult(volume)
-        : Polling.AskAsync(
-            () => NewestOf(volume, cluster.Metadata.State), static now =>
-                now.IsChanging, JobWork.GoneAfter, time);
+    private Task<VolumeRecord> RegroupedAsync(VolumeRecord volume)
+    {
+        if (volume is not { Wanted: not null, Attachment: not null, IsChanging: true })
+        {
+            return Task.FromResult(volume);
+        }
+
+        return Polling.AskAsync(
+            () => NewestOf(volume, cluster.Metadata.State), static now => now.IsChanging,
+            JobWork.GoneAfter, time);
+    }
 
     // Returns the command that records the new size; null if the volume has that size.
     private async Task<ClusterCommand?> PrepareGrowthAsync(
@@ -244,7 +250,10 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         }
         finally
         {
-            await (isDetached ? target.ReleaseAsync() : Task.CompletedTask);
+            if (isDetached)
+            {
+                await target.ReleaseAsync();
+            }
         }
     }
 

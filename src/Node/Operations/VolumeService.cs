@@ -102,8 +102,11 @@ internal sealed class VolumeService(
             CancellationToken.None);
         events.Add("volume-created", volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
-        _ = volume.Restore is null
-            ? null : await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
+        if (volume.Restore is not null)
+        {
+            _ = await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
+        }
+
         return await cluster.ChangedVolumeAsync(volume.Name, cancellationToken);
     }
 
@@ -251,22 +254,32 @@ internal sealed class VolumeService(
     {
         bool mayLack = request.AllowsDegraded == true;
         int nodes = mayLack ? GoalRules.NodesOf(state) : state.Nodes.Count(node => node.TakesReplicas);
-        int count = request.Nodes.Count > 0 ? request.Nodes.Count
-            : request.Replicas > 0 ? request.Replicas : Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
+        int count = request switch
+        {
+            { Nodes.Count: > 0 } => request.Nodes.Count,
+            { Replicas: > 0 } => request.Replicas,
+            _ => Math.Clamp(nodes, 1, ClusterRules.UsualReplicas),
+        };
         ReplicaGoal goal =
             ReplicaGoal.Of(count, request.WriteQuorum) with { RequiresDomains = request.RequiresDomains };
         return mayLack ? GoalRules.Checked(goal, state) : goal;
     }
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
-    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone) =>
-        new(
-        observed.State,
-        clone is not null
-            ? [.. observed.Rooms.Where(room => clone.SharedOn(room.Node, room.Disk) is not null)]
-            : request.Name != DrillVolume.Name ? observed.Rooms : [.. observed.Rooms
-            .OrderBy(room => room.Obstacle is not null).DistinctBy(room => room.Node)],
-        request.SizeBytes, request.Class == "" ? null : request.Class);
+    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
+    {
+        IReadOnlyList<NodeCapacity> disks = observed.Rooms;
+        if (clone is not null)
+        {
+            disks = [.. disks.Where(disk => clone.SharedOn(disk.Node, disk.Disk) is not null)];
+        }
+        else if (request.Name == DrillVolume.Name)
+        {
+            disks = [.. disks.OrderBy(disk => disk.Obstacle is not null).DistinctBy(disk => disk.Node)];
+        }
+
+        return new(observed.State, disks, request.SizeBytes, request.Class == "" ? null : request.Class);
+    }
 
     private static IReadOnlyList<uint> NodesFor(
         VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ClusterState state,

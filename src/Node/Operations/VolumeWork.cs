@@ -119,7 +119,11 @@ internal sealed class VolumeWork(ClusterAccess cluster, VolumeRecord subject, Jo
             {
                 // A change that cannot come into force fails before it is recorded.
                 GroupRecord after = step.Next.Next ?? step.Next.Group;
-                await (isBegun ? Task.CompletedTask : NeedQuorumAsync(volume, after));
+                if (!isBegun)
+                {
+                    await NeedQuorumAsync(volume, after);
+                }
+
                 _ = await LookAsync();
                 work.Say(isBegun ? "removing the old quorum group" : "adding the new quorum group");
                 await ExecuteAsync(step);

@@ -36,8 +36,8 @@ internal sealed class AddressExchange(uint self, AddressBook book, PeerClients p
             _ = await Task.WhenAll((isDone ? [] : seeds).Select(seed => TryAsync(seed, null, ending)));
             await changed.WaitAsync(isDone ? Timeout.InfiniteTimeSpan : pause, time, ending)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            pause = changed.IsCompleted ? s_shortestPause
-                : pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
+            TimeSpan longer = pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
+            pause = changed.IsCompleted ? s_shortestPause : longer;
         }
     }
 

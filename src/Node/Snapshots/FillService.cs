@@ -203,8 +203,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         {
             lock (_lock)
             {
-                Refuse(_isClosed ? "its filling is ending"
-                    : _writes == MaxWrites ? $"{MaxWrites} writes are in flight" : null);
+                Refuse(_isClosed ? "its filling is ending" : null);
+                Refuse(_writes == MaxWrites ? $"{MaxWrites} writes are in flight" : null);
                 _writes++;
             }
         }

@@ -19,8 +19,12 @@ internal sealed class HeldCopies : IAsyncDisposable
         {
             foreach (FoundSnapshot found in snapshots)
             {
-                _ = found.Copies.Count == 0 ? throw found.Unreadable(cluster.Metadata.State)
-                    : await Requests.SurvivorsAsync(found.Copies.Select(HoldAsync));
+                if (found.Copies.Count == 0)
+                {
+                    throw found.Unreadable(cluster.Metadata.State);
+                }
+
+                _ = await Requests.SurvivorsAsync(found.Copies.Select(HoldAsync));
             }
 
             return held;

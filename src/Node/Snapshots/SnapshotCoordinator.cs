@@ -71,10 +71,14 @@ internal sealed class SnapshotCoordinator(
             for (int attempt = 1; !await TryCutAsync(isLast: attempt == MostAttempts); attempt++)
             {
                 await DiscardAsync();
-                await (attempt < MostAttempts ? Task.Delay(s_pause, time, cancellationToken)
-                    : throw new CommandException(ExitCode.Busy,
+                if (attempt >= MostAttempts)
+                {
+                    throw new CommandException(ExitCode.Busy,
                         "no snapshot was taken: the volumes could not be cut within the 200 ms for which " +
-                        "their writes may wait; try again when their nodes are less busy"));
+                        "their writes may wait; try again when their nodes are less busy");
+                }
+
+                await Task.Delay(s_pause, time, cancellationToken);
             }
         });
         await NarrowAsync(Cuts);
@@ -153,11 +157,17 @@ internal sealed class SnapshotCoordinator(
     {
         bool holds = members is not [{ Sources: [_] }];
         var points = new StreamPoint?[members.Count];
-        Task<bool[]> ReleaseAsync() => EachAsync((member, index) => holds && points[index] is { } point
-            ? nodes.AskAsync(
+        Task<bool[]> ReleaseAsync() => EachAsync((member, index) =>
+        {
+            if (!holds || points[index] is not { } point)
+            {
+                return Task.FromResult(true);
+            }
+
+            return nodes.AskAsync(
                 member.Writer, SnapshotRpcs.Release, new PeerPointRequest(member.Volume, point),
-                CancellationToken.None)
-            : Task.FromResult(true));
+                CancellationToken.None);
+        });
         Task<SourceCut>[][] asked;
         try
         {

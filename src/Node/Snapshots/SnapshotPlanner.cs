@@ -104,7 +104,11 @@ internal sealed class SnapshotPlanner(
             // The writer vouches for the cut, so an attached volume needs no majority of the voters.
             (ClusterState state, _) = await cluster.NewestAsync(cancellationToken);
             VolumeRecord[] volumes = [.. request.Volumes.Select(name => Checked(VolumeIn(state, name)))];
-            _ = request.Node is { } node ? NodeIn(state, node) : null;
+            if (request.Node is { } node)
+            {
+                _ = NodeIn(state, node);
+            }
+
             SnapshotInventory inventory = await SnapshotInventory.AskAsync(
                 cluster, state, volumes is [var only] ? only.Id : null, _ => true, cancellationToken);
             string? name = isKept ? NameAmong(inventory) : null;
@@ -116,8 +120,14 @@ internal sealed class SnapshotPlanner(
             }
 
             VolumeRecord[] detached = [.. volumes.Where(IsToAttach)];
-            await (detached.Length > 0 ? Task.WhenAll(detached.Select(AttachAsync))
-                : Task.Delay(s_lookPause, time, cancellationToken));
+            if (detached.Length > 0)
+            {
+                await Task.WhenAll(detached.Select(AttachAsync));
+            }
+            else
+            {
+                await Task.Delay(s_lookPause, time, cancellationToken);
+            }
         }
     }
 
@@ -173,13 +183,26 @@ internal sealed class SnapshotPlanner(
         }
 
         SourceReplicaVerdict verdict = ChoiceFor(volume, inventory).Decide();
-        string? problem = verdict is { Sources: [], MayPass: false }
-            ? throw Refusal(volume, verdict.Problem)
-            : writer is null ||
-                look.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving, LacksLease: false }
-            ? "it is not served"
-            : volume.IsChanging ? "its replicas or its size are being changed"
-            : verdict.Sources is [] ? verdict.Problem : null;
+        if (verdict is { Sources: [], MayPass: false })
+        {
+            throw Refusal(volume, verdict.Problem);
+        }
+
+        string? problem = null;
+        if (writer is null ||
+            look.AttachmentOf(volume) is not { Stage: PrimaryStage.Serving, LacksLease: false })
+        {
+            problem = "it is not served";
+        }
+        else if (volume.IsChanging)
+        {
+            problem = "its replicas or its size are being changed";
+        }
+        else if (verdict.Sources is [])
+        {
+            problem = verdict.Problem;
+        }
+
         if (problem is not null)
         {
             return mayWait ? null

@@ -299,8 +299,11 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
         }
 
-        _ = found.IsRecorded ? await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken)
-            : null;
+        if (found.IsRecorded)
+        {
+            _ = await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken);
+        }
+
         await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
             copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
             cancellationToken))))

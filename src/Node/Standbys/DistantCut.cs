@@ -36,8 +36,14 @@ internal sealed class DistantCut(SourceCluster source, ReadingView view, Bandwid
             written == bytes.Length);
     }
 
-    private static void Require(bool isAsAsked) => _ = isAsAsked ? true
-        : throw new CommandException(ExitCode.Failure, "the source's reply does not have what was asked for");
+    private static void Require(bool isAsAsked)
+    {
+        if (!isAsAsked)
+        {
+            throw new CommandException(
+                ExitCode.Failure, "the source's reply does not have what was asked for");
+        }
+    }
 
     private Task<int> ReceiveAsync<TRequest>(
         Endpoint<TRequest, byte[]> endpoint, TRequest request, Memory<byte> buffer,

@@ -113,8 +113,11 @@ internal sealed class StandbyCreation(
     private async Task<VolumeRecord> CreateAsync(Member member)
     {
         // What an interrupted creation or deletion has left.
-        await (State.Volume(member.Name) is { Filling: StandbyRules.Filling } left
-            ? operations.Volumes.DeleteVolumeAsync(left, CancellationToken.None) : Task.CompletedTask);
+        if (State.Volume(member.Name) is { Filling: StandbyRules.Filling } left)
+        {
+            await operations.Volumes.DeleteVolumeAsync(left, CancellationToken.None);
+        }
+
         SourceView source = member.Source;
         VolumeView view = await operations.Volumes.CreateVolumeAsync(
             RequestRules.Checked(new VolumeRequest
@@ -164,8 +167,13 @@ internal sealed class StandbyCreation(
             ExitCode.Busy, $"{stays} too few replicas have room for snapshot {name}; make room, and repeat");
     }
 
-    private Task SetDemotedAsync(string[] volumes, bool isDemoted) => volumes.Length == 0 ? Task.CompletedTask
-        : _cluster.ExecuteAsync(new DemoteVolumes(volumes, isDemoted), CancellationToken.None);
+    private async Task SetDemotedAsync(string[] volumes, bool isDemoted)
+    {
+        if (volumes.Length > 0)
+        {
+            _ = await _cluster.ExecuteAsync(new DemoteVolumes(volumes, isDemoted), CancellationToken.None);
+        }
+    }
 
     /// <param name="Old">The volume that is to follow; null for a new one.</param>
     private sealed record Member(string Name, SourceView Source, VolumeRecord? Old, CommonPoint? Common);

@@ -98,8 +98,11 @@ internal sealed partial class StandbyLoop(
             round = new StandbyRound(standby, sites);
             Task running = round.RunAsync();
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await (over.IsCancellationRequested ? Task.CompletedTask : sites.ReleaseAsync())
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!over.IsCancellationRequested)
+            {
+                await sites.ReleaseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
             await running;
             if (standby is { Problem: not null, IsSwitching: false })
             {

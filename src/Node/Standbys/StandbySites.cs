@@ -87,7 +87,11 @@ internal sealed class StandbySites(
 
     public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
     {
-        await (standby.IsReceiving ? RequireRoomAsync() : Task.CompletedTask);
+        if (standby.IsReceiving)
+        {
+            await RequireRoomAsync();
+        }
+
         IReadOnlyList<ReadingView> cuts = await _source.CallAsync(SourceApi.CutSources, _sources, ended);
         _readings = [.. cuts.Select(cut => new SnapshotReading(_source.Client, cut, time))];
         try
@@ -102,8 +106,11 @@ internal sealed class StandbySites(
 
     public async Task<PullResult> PullAsync(VolumeRecord volume, ReadingView cut, ulong round)
     {
-        _ = cut.SizeBytes <= volume.Configuration.SizeBytes ? null
-            : await operations.Changes.ResizeAsync(volume.Name, new ResizeRequest(cut.SizeBytes), ended);
+        if (cut.SizeBytes > volume.Configuration.SizeBytes)
+        {
+            _ = await operations.Changes.ResizeAsync(volume.Name, new ResizeRequest(cut.SizeBytes), ended);
+        }
+
         NodeRecord writer = await WriterAsync(volume);
         var request = new PeerPullRequest(new(volume.Name, volume.Id), round, standby.Access, cut);
         while (!_readings.Any(reading => reading.HasLapsed))
@@ -151,13 +158,17 @@ internal sealed class StandbySites(
                 select (one.Node, copy.Id, one.Answer!.IsDiskFull)).ToLookup(copy => copy.IsDiskFull);
             foreach ((NodeRecord node, string id, _) in copies[true])
             {
-                _ = standby.Point?.Name != standby.Diverged &&
-                    copies[false].Count() >= SnapshotCopies.NeededBy(volume, wantedCopies: null)
-                    ? await _cluster.Node.Rpcs.AskAsync(
-                        node, SnapshotRpcs.Delete, new PeerDeleteRequest(id, SparesRead: false), ended)
-                    : throw new CommandException(ExitCode.Failure,
+                bool mayDelete = standby.Point?.Name != standby.Diverged &&
+                    copies[false].Count() >= SnapshotCopies.NeededBy(volume, wantedCopies: null);
+                if (!mayDelete)
+                {
+                    throw new CommandException(ExitCode.Failure,
                         $"there is not enough space on node {node.Name} for a round beside the newest " +
                         "point; free some there");
+                }
+
+                _ = await _cluster.Node.Rpcs.AskAsync(
+                    node, SnapshotRpcs.Delete, new PeerDeleteRequest(id, SparesRead: false), ended);
             }
         }
     }

@@ -105,11 +105,21 @@ internal static class AttachmentRules
     };
 
     /// <summary>Explains why this node has lost a volume.</summary>
-    public static string LossOf(string volume, ClusterState state) => state.Volume(volume) is not { } record
-        ? $"volume {volume} does not exist any more"
-        : record.Attachment is not { } now ? $"volume {volume} was detached by force"
-        : $"volume {volume} is attached to node {state.Node(now.Node)?.Name ?? $"{now.Node}"} now, in " +
-        $"epoch {now.Epoch}";
+    public static string LossOf(string volume, ClusterState state)
+    {
+        if (state.Volume(volume) is not { } record)
+        {
+            return $"volume {volume} does not exist any more";
+        }
+
+        if (record.Attachment is not { } now)
+        {
+            return $"volume {volume} was detached by force";
+        }
+
+        string node = state.Node(now.Node)?.Name ?? $"{now.Node}";
+        return $"volume {volume} is attached to node {node} now, in epoch {now.Epoch}";
+    }
 
     private static CommandException Elsewhere(VolumeRecord volume, ClusterState state, NodeId node)
     {

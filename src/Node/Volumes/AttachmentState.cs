@@ -210,10 +210,17 @@ internal sealed class AttachmentState(
             return $"volume {Name} was deleted, and another volume has its name now";
         }
 
-        return volume.Epoch < Known || volume.IsStandbyNode(host.Node.Value) ? null
-            : !AttachmentRules.IsOf(volume.Attachment, host.Node, host.Nonce, IsRecorded)
-            ? AttachmentRules.LossOf(Name, state)
-            : HandoverRules.HasMissedEnd(volume, _stage) ? $"volume {Name} was unshared by force" : null;
+        if (volume.Epoch < Known || volume.IsStandbyNode(host.Node.Value))
+        {
+            return null;
+        }
+
+        if (!AttachmentRules.IsOf(volume.Attachment, host.Node, host.Nonce, IsRecorded))
+        {
+            return AttachmentRules.LossOf(Name, state);
+        }
+
+        return HandoverRules.HasMissedEnd(volume, _stage) ? $"volume {Name} was unshared by force" : null;
     }
 
     public void TellOfGroup(VolumeRecord before, ClusterState state)

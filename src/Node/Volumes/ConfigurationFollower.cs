@@ -69,9 +69,15 @@ internal sealed class ConfigurationFollower(
         return true;
     }
 
-    public Task AllowAsync(ClusterVolumeTarget attached, ClusterState state) =>
-        state.Volume(attachment.Name) is not { } volume ? Task.CompletedTask
-        : local.Loop.InvokeAsync(() => attached.Allow(VolumePlaces.DegradingOf(volume, state)));
+    public Task AllowAsync(ClusterVolumeTarget attached, ClusterState state)
+    {
+        if (state.Volume(attachment.Name) is not { } volume)
+        {
+            return Task.CompletedTask;
+        }
+
+        return local.Loop.InvokeAsync(() => attached.Allow(VolumePlaces.DegradingOf(volume, state)));
+    }
 
     private async Task<bool> ConfirmAsync(VolumeRecord volume)
     {
@@ -110,13 +116,19 @@ internal sealed class ConfigurationFollower(
 
         (VolumeConfiguration? next, bool areAllInSync) =
             await local.Loop.InvokeAsync(() => (attached.NextGroup, attached.AreAllInSync));
-        ClusterCommand? command = volume.IsLatched && areAllInSync
-            ? new UnlatchVolume(attachment.Name, volume.Version)
-            : next is null ? null
-            : new Configure(attachment.Name, volume.Version, VolumeGroups.RecordOf(volume, next))
+        ClusterCommand? command = null;
+        if (volume.IsLatched && areAllInSync)
+        {
+            command = new UnlatchVolume(attachment.Name, volume.Version);
+        }
+        else if (next is not null)
+        {
+            command = new Configure(attachment.Name, volume.Version, VolumeGroups.RecordOf(volume, next))
             {
                 Wanted = volume.Wanted ?? volume.Configuration.Group,
             };
+        }
+
         if (command is not null && await host.Metadata.ExecuteAsync(command, attachment.Ending)
             is { Status: CommandStatus.Done })
         {

@@ -79,8 +79,12 @@ internal static class HandoverRules
         bool isWanted = volume.Sharing is { IsTurnWanted: true };
         if (volume.IsStandbyNode(facts.Node))
         {
-            return facts.Stage != TurnStage.Standby ? TurnStep.StandBack
-                : facts.HoldsRequests && !isWanted ? TurnStep.Ask : TurnStep.Wait;
+            if (facts.Stage != TurnStage.Standby)
+            {
+                return TurnStep.StandBack;
+            }
+
+            return facts.HoldsRequests && !isWanted ? TurnStep.Ask : TurnStep.Wait;
         }
 
         return facts.Stage switch

@@ -127,8 +127,12 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             host.Metadata.State.Volume(attachment.Name)?.AttachmentOn(host.Node.Value)?.SharedUpTo ?? 0;
         ulong known =
             Math.Max(Math.Max(host.Run.ServerOf(attachment.Name)?.Epoch ?? 0, LastTurnEpoch), shared);
-        return known == 0 ? Task.FromResult(true)
-            : Loop.InvokeAsync(() => writer.WasWrittenSince(new Epoch(known)));
+        if (known == 0)
+        {
+            return Task.FromResult(true);
+        }
+
+        return Loop.InvokeAsync(() => writer.WasWrittenSince(new Epoch(known)));
     }
 
     public async Task OpenAsync(ClusterVolumeTarget writer)
@@ -187,15 +191,28 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             .Select(place => $"{place.Address ?? "here"}: {place.Problem}"));
     }
 
-    public Task StopWriterAsync(bool isLeft = false) => _writers.RunAsync(
-        () => Interlocked.Exchange(ref _volume, null)?.StopAsync(isLeft) ?? Task.CompletedTask);
+    public Task StopWriterAsync(bool isLeft = false) => _writers.RunAsync(async () =>
+    {
+        if (Interlocked.Exchange(ref _volume, null) is { } writer)
+        {
+            await writer.StopAsync(isLeft);
+        }
+    });
 
     public async Task ReleaseAsync(Task frontends, bool isLeft = false)
     {
         _isReleased = true;
         await StopWriterAsync(isLeft);
-        await (Switch is null ? Task.CompletedTask : Loop.InvokeAsync(Switch.Dispose));
-        await (Limiter is null ? Task.CompletedTask : Loop.InvokeAsync(Limiter.Dispose));
+        if (Switch is not null)
+        {
+            await Loop.InvokeAsync(Switch.Dispose);
+        }
+
+        if (Limiter is not null)
+        {
+            await Loop.InvokeAsync(Limiter.Dispose);
+        }
+
         await frontends;
         if (Interlocked.Exchange(ref _pool, null) is { } pool)
         {

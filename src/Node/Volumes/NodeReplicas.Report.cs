@@ -108,21 +108,29 @@ internal sealed partial class NodeReplicas
     }
 
     // An idle replica has not noticed yet that its disk has failed.
-    private static ReplicaStatus WithDisk(ReplicaStatus status, NodeDisk disk, DiskSurvey survey) =>
-        disk.Health is { State: DiskState.Missing or DiskState.Failing } health
-            ? status with
+    private static ReplicaStatus WithDisk(ReplicaStatus status, NodeDisk disk, DiskSurvey survey)
+    {
+        if (disk.Health is { State: DiskState.Missing or DiskState.Failing } health)
+        {
+            return status with
             {
                 IsOpen = false, Problem = health.Problem, Epoch = null, Applied = null,
                 Fault = health.State == DiskState.Missing
                     ? ReplicaFault.FileMissing : ReplicaFault.DiskFailed,
-            }
-        : survey.AllocatedBytes.TryGetValue(status.Image, out long bytes)
-            ? status with
-            {
-                AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image],
-                CopiesFully = status.CopiesFully || disk.LacksReflinks,
-            }
-            : status;
+            };
+        }
+
+        if (!survey.AllocatedBytes.TryGetValue(status.Image, out long bytes))
+        {
+            return status;
+        }
+
+        return status with
+        {
+            AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image],
+            CopiesFully = status.CopiesFully || disk.LacksReflinks,
+        };
+    }
 
     private DiskView ViewOf(NodeDisk disk, DiskSurvey survey, ClusterState state)
     {

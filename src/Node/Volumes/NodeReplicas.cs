@@ -78,10 +78,13 @@ internal sealed partial class NodeReplicas
     {
         // Files of that name on another disk are an earlier replica's too.
         NodeDisk? holder = await Task.Run(() => Disks.All.FirstOrDefault(one => HasFiles(one, request.Name)));
-        await (disk.IsReadable
-            ? disk.ChangeAsync(
-                () => MakeInTurnAsync(request, disk, ImageOn(holder ?? disk, request.Name), original))
-            : throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has failed"));
+        if (!disk.IsReadable)
+        {
+            throw new CommandException(ExitCode.Failure, disk.Health.Problem ?? "its disk has failed");
+        }
+
+        await disk.ChangeAsync(
+            () => MakeInTurnAsync(request, disk, ImageOn(holder ?? disk, request.Name), original));
     }
 
     /// <summary>Stops serving a replica, and then lets nothing else use its files for a while.</summary>
@@ -91,7 +94,11 @@ internal sealed partial class NodeReplicas
     public Task<T> CloseAsync<T>(ReplicaName name, NodeDisk disk, Func<string, Task<T>> use) =>
         disk.ChangeAsync(async () =>
         {
-            await (FindServed(name) is { } served ? CloseAsync(name, served) : Task.CompletedTask);
+            if (FindServed(name) is { } served)
+            {
+                await CloseAsync(name, served);
+            }
+
             return await use(ImageOn(disk, name));
         });
 
@@ -239,8 +246,13 @@ internal sealed partial class NodeReplicas
                 var name = new ReplicaName(volume.Id, replica.Id);
                 if (IsLeftOut(name, disk))
                 {
-                    await disk.ChangeAsync(
-                        () => IsLeftOut(name, disk) ? ServeAsync(name, disk) : Task.CompletedTask);
+                    await disk.ChangeAsync(async () =>
+                    {
+                        if (IsLeftOut(name, disk))
+                        {
+                            await ServeAsync(name, disk);
+                        }
+                    });
                 }
             }
         }
@@ -290,7 +302,11 @@ internal sealed partial class NodeReplicas
             bool isAnyAway = Disks.All.Any(disk => !disk.IsReadable);
             isAnyAway |= !await TryServeAsync(state, s_checkPause);
             await Task.Delay(s_checkPause / 4, _time, ending);
-            await (isAnyAway ? Task.CompletedTask : _metadata.ChangedAsync(state.Revision, ending));
+            if (!isAnyAway)
+            {
+                await _metadata.ChangedAsync(state.Revision, ending);
+            }
+
             ending.ThrowIfCancellationRequested();
         }
     }

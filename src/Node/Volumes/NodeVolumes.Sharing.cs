@@ -37,9 +37,21 @@ internal sealed partial class NodeVolumes
     private async Task CheckSharingAsync(PeerDetachRequest request)
     {
         ClusterState state = request.IsUnshare ? await host.Metadata.ReadAsync() : host.Metadata.State;
-        string? problem = state.Volume(request.Volume) is not { } volume ? null
-            : request.IsUnshare ? SharingRules.ProblemOfUnsharing(state, volume, host.Node.Value)
-            : request.IsForced ? null : SharingRules.ObstacleOf(state, volume);
+        if (state.Volume(request.Volume) is not { } volume)
+        {
+            return;
+        }
+
+        string? problem = null;
+        if (request.IsUnshare)
+        {
+            problem = SharingRules.ProblemOfUnsharing(state, volume, host.Node.Value);
+        }
+        else if (!request.IsForced)
+        {
+            problem = SharingRules.ObstacleOf(state, volume);
+        }
+
         if (problem is not null)
         {
             throw new CommandException(ExitCode.Busy, problem);

@@ -97,7 +97,14 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             }
 
             Task changed = host.Metadata.ChangedAsync(state.Revision, ending);
-            await (isPending ? Task.WhenAny(changed, Task.Delay(s_lookPause, host.Time, ending)) : changed);
+            if (isPending)
+            {
+                _ = await Task.WhenAny(changed, Task.Delay(s_lookPause, host.Time, ending));
+            }
+            else
+            {
+                await changed;
+            }
         }
     }
 
@@ -107,8 +114,11 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         PeerAttachRequest request, CancellationToken cancellationToken) =>
         _changes.RunAsync(async () =>
         {
-            await (request.IsShare ? AwaitEarlierSharingAsync(request.Volume, cancellationToken)
-                : Task.CompletedTask);
+            if (request.IsShare)
+            {
+                await AwaitEarlierSharingAsync(request.Volume, cancellationToken);
+            }
+
             if (Find(request.Volume) is { Loss: not null } lost)
             {
                 await lost.Gone.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

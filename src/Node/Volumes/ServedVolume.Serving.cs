@@ -86,7 +86,11 @@ internal sealed partial class ServedVolume
         try
         {
             Task<ClusterState> asked = AskAsync();
-            await (_local.Target is null ? _local.BeginAsync() : Task.CompletedTask);
+            if (_local.Target is null)
+            {
+                await _local.BeginAsync();
+            }
+
             ClusterVolumeTarget volume = _local.Target!;
             while (!volume.Served.IsCompleted)
             {
@@ -206,10 +210,17 @@ internal sealed partial class ServedVolume
         }
 
         ServedLife? before = _host.Run.ServerOf(Name);
-        string? why = await _local.IsOutdatedAsync(volume)
-            ? $"volume {Name} was written to elsewhere since it was served " +
-                $"here{(before is null ? "" : $" in epoch {before.Epoch}")}"
-            : volume.HasLostFormerWrites ? _local.LostWrites : null;
+        string? why = null;
+        if (await _local.IsOutdatedAsync(volume))
+        {
+            why = $"volume {Name} was written to elsewhere since it was served " +
+                $"here{(before is null ? "" : $" in epoch {before.Epoch}")}";
+        }
+        else if (volume.HasLostFormerWrites)
+        {
+            why = _local.LostWrites;
+        }
+
         if (why is not null)
         {
             _attachment.Tell("outdated", $"{why}; its old device fails every request, and is removed");
@@ -219,9 +230,16 @@ internal sealed partial class ServedVolume
     }
 
     // The operator's hook knows nothing of the drill volume, and must start no service for a benchmark.
-    private void StartHook() => _ = DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
-        _request.Nbd == _host.Run.BenchSocketOf(Name) ? null
-        : _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser);
+    private void StartHook()
+    {
+        if (DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
+            _request.Nbd == _host.Run.BenchSocketOf(Name))
+        {
+            return;
+        }
+
+        _ = _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser);
+    }
 
     // The hook may start a database, so it runs on the second node only when the first has left.
     private void StartHookIfDue(ClusterState state)
@@ -269,8 +287,11 @@ internal sealed partial class ServedVolume
             if (state.Volume(Name) is { } volume)
             {
                 await _local.LimitAsync(volume.Policies.Limits);
-                await (Scrubber.State is { IsRunning: true } ? Task.CompletedTask
-                    : _handover.RestartIfDueAsync(volume));
+                if (Scrubber.State is not { IsRunning: true })
+                {
+                    await _handover.RestartIfDueAsync(volume);
+                }
+
                 turn = await _handover.TakeTurnsAsync(volume);
                 StartHookIfDue(state);
                 isPending = turn is { IsCompleted: true } || await _follower.ReconcileAsync(volume, state);

@@ -221,7 +221,11 @@ internal sealed partial class ServedVolume : IDisposable
         await _local.Loop.InvokeAsync(request.Start);
         await ((Task)Task.WhenAny(request.Ended, Gone)).WaitAsync(limit, _host.Time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await (request.Ended.IsCompleted ? Task.CompletedTask : _local.Loop.InvokeAsync(request.Drop));
+        if (!request.Ended.IsCompleted)
+        {
+            await _local.Loop.InvokeAsync(request.Drop);
+        }
+
         return await request.Ended;
     }
 
@@ -236,8 +240,11 @@ internal sealed partial class ServedVolume : IDisposable
         await _host.Hook.StopAsync(Name);
         try
         {
-            await (peerRequest is { IsUnshare: true, IsForced: false }
-                ? _frontends.StopWhenClosedAsync() : Task.CompletedTask);
+            if (peerRequest is { IsUnshare: true, IsForced: false })
+            {
+                await _frontends.StopWhenClosedAsync();
+            }
+
             await EndAsync(peerRequest.IsForced);
         }
         catch
@@ -328,6 +335,13 @@ internal sealed partial class ServedVolume : IDisposable
     }
 
     // At shutdown no turn will come for the partition scan of a new device, which has no users yet.
-    private Task AbandonNewDeviceAsync() => _standbyStart.IsCompleted || _frontends.LeftDevice() is not null
-        ? Task.CompletedTask : _local.Loop.InvokeAsync(_local.Switch!.Dispose);
+    private Task AbandonNewDeviceAsync()
+    {
+        if (_standbyStart.IsCompleted || _frontends.LeftDevice() is not null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return _local.Loop.InvokeAsync(_local.Switch!.Dispose);
+    }
 }

@@ -96,7 +96,10 @@ internal sealed class SpaceReservations(
                     bytes = volume.Standing == VolumeStanding.Deleting ? 0 : volume.Replicas
                         .Where(replica => replica.IsOn(node, disk.Name))
                         .Sum(replica => PromisedTo(volume, replica, survey, comesFirst));
-                    _ = isServed && terms.TryAdd(volume, bytes);
+                    if (isServed)
+                    {
+                        _ = terms.TryAdd(volume, bytes);
+                    }
                 }
 
                 promised += bytes;
@@ -110,10 +113,13 @@ internal sealed class SpaceReservations(
         VolumeRecord volume, ReplicaRecord replica, DiskSurvey survey, Func<VolumeRecord, bool> comesFirst)
     {
         var name = new ReplicaName(volume.Id, replica.Id);
-        return imageOf(name) is { } image
-            ? Math.Max(0, SizeOf(name, volume) -
-                Math.Max(0, survey.AllocatedBytes.GetValueOrDefault(image) - replica.SharedBytes))
-            : volume.Standing == VolumeStanding.Creating && comesFirst(volume)
+        if (imageOf(name) is { } image)
+        {
+            return Math.Max(0, SizeOf(name, volume) -
+                Math.Max(0, survey.AllocatedBytes.GetValueOrDefault(image) - replica.SharedBytes));
+        }
+
+        return volume.Standing == VolumeStanding.Creating && comesFirst(volume)
             ? volume.Configuration.SizeBytes : 0;
     }
 

@@ -60,7 +60,11 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     public void Check()
     {
         _ = Address();
-        _ = VhostUserPathOf(request) is { } path ? SocketPath.EndPointOf(path) : null;
+        if (VhostUserPathOf(request) is { } path)
+        {
+            _ = SocketPath.EndPointOf(path);
+        }
+
         if (TlsOf(request) is { } files)
         {
             ExportTls.Check(files);
@@ -180,15 +184,30 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     /// </summary>
     public Task BeginLeaveAsync() => _ends.RunAsync(async () =>
     {
-        await (_device?.BeginLeaveAsync() ?? Task.CompletedTask);
-        await (_nbd?.BeginStopAsync() ?? Task.CompletedTask);
-        await (_guest?.Server.BeginLeaveAsync() ?? Task.CompletedTask);
+        if (_device is { } device)
+        {
+            await device.BeginLeaveAsync();
+        }
+
+        if (_nbd is { } nbd)
+        {
+            await nbd.BeginStopAsync();
+        }
+
+        if (_guest is { } guest)
+        {
+            await guest.Server.BeginLeaveAsync();
+        }
     });
 
     /// <summary>The device waits for the next daemon, and so do NBD clients and a guest.</summary>
     public Task LeaveAsync() => _ends.RunAsync(async () =>
     {
-        await (_device?.LeaveAsync() ?? Task.CompletedTask);
+        if (_device is { } device)
+        {
+            await device.LeaveAsync();
+        }
+
         (_device, Device) = (null, null);
         await StopNbdAsync(LeaveLimit);
         await StopGuestAsync();
@@ -221,20 +240,40 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     private string? VhostUserPathOf(PeerAttachRequest wanted) =>
         wanted.VhostUser is "" ? host.Run.VhostUserSocketOf(wanted.Volume) : wanted.VhostUser;
 
-    private NbdAddress? Address() => NbdTextOf(request) is not { } text ? null
-        : NbdAddress.TryParse(text, out NbdAddress? address, out string? problem) ? address
-        : throw new CommandException(ExitCode.Usage, problem!);
+    private NbdAddress? Address()
+    {
+        if (NbdTextOf(request) is not { } text)
+        {
+            return null;
+        }
 
-    private IVolumeDevice? DeviceOf(bool isNbd) =>
-        isNbd ? NbdDriver.Open() is { } nbd ? new NbdVolumeDevice(nbd, host, request.Volume) : null
-        : host.Driver is { } ublk
-        ? new UblkVolumeDevice(ublk, host.Run.CountersOf(request.Volume), host.Time) : null;
+        if (!NbdAddress.TryParse(text, out NbdAddress? address, out string? problem))
+        {
+            throw new CommandException(ExitCode.Usage, problem!);
+        }
+
+        return address;
+    }
+
+    private IVolumeDevice? DeviceOf(bool isNbd)
+    {
+        if (isNbd)
+        {
+            return NbdDriver.Open() is { } nbd ? new NbdVolumeDevice(nbd, host, request.Volume) : null;
+        }
+
+        return host.Driver is { } ublk
+            ? new UblkVolumeDevice(ublk, host.Run.CountersOf(request.Volume), host.Time) : null;
+    }
 
     private IVolumeDevice NewDevice()
     {
         try
         {
-            _ = host.Driver is { } ublk ? UblkSupport.Require(ublk) : default;
+            if (host.Driver is { } ublk)
+            {
+                _ = UblkSupport.Require(ublk);
+            }
         }
         catch (UblkException old) when (
             old.Error == UblkError.KernelTooOld && DeviceOf(isNbd: true) is { } nbd)
@@ -263,8 +302,13 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         host.Run.KeepDevice(request.Volume, number);
     }
 
-    private Task StopGuestAsync() =>
-        Interlocked.Exchange(ref _guest, null)?.StopAsync() ?? Task.CompletedTask;
+    private async Task StopGuestAsync()
+    {
+        if (Interlocked.Exchange(ref _guest, null) is { } guest)
+        {
+            await guest.StopAsync();
+        }
+    }
 
     private async Task StopNbdAsync(TimeSpan limit)
     {

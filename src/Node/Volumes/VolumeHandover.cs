@@ -21,8 +21,11 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
 
         // Only the mark shows that this node's writes are flushed. Metadata that calls it the standby may be
         // from before a turn that a crash has ended; a flush then has to take a turn.
-        await (host.Run.IsStandby(attachment.Name) ? local.Loop.InvokeAsync(local.Switch.HoldFlushed)
-            : Task.CompletedTask);
+        if (host.Run.IsStandby(attachment.Name))
+        {
+            await local.Loop.InvokeAsync(local.Switch.HoldFlushed);
+        }
+
         (attachment.Stage, attachment.IsRecorded) = (TurnStage.Standby, false);
     }
 
@@ -57,10 +60,22 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
             TurnStep.StandBack => StandByAsync(),
             _ => Task.CompletedTask,
         });
-        return step != TurnStep.Wait ? Task.CompletedTask
-            : attachment.Stage == TurnStage.Standby ? (facts.HoldsRequests ? null : holding)
-            : attachment.Stage == TurnStage.Claiming || volume.Sharing is { IsTurnWanted: true }
-            ? Task.Delay(s_turnPause, host.Time, attachment.Ending) : null;
+        if (step != TurnStep.Wait)
+        {
+            return Task.CompletedTask;
+        }
+
+        if (attachment.Stage == TurnStage.Standby)
+        {
+            return facts.HoldsRequests ? null : holding;
+        }
+
+        if (attachment.Stage == TurnStage.Claiming || volume.Sharing is { IsTurnWanted: true })
+        {
+            return Task.Delay(s_turnPause, host.Time, attachment.Ending);
+        }
+
+        return null;
     }
 
     /// <summary>Hands the volume to a new writer on this node, if that can read a local replica.</summary>
@@ -96,8 +111,12 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
     {
         CommandAnswer answer = await attachment.ProposeAsync(
             attachment.CommandOf(above: 0) with { After = volume.Epoch, TakesOver = true });
-        await (answer.Status == CommandStatus.Done ? TakeTurnAsync(answer.Epoch)
-            : throw new InvalidOperationException(answer.Problem));
+        if (answer.Status != CommandStatus.Done)
+        {
+            throw new InvalidOperationException(answer.Problem);
+        }
+
+        await TakeTurnAsync(answer.Epoch);
     }
 
     private async Task OpenTurnAsync(ClusterVolumeTarget writer)
@@ -147,7 +166,10 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
         }
         finally
         {
-            await (isDrained || local.IsReleased ? Task.CompletedTask : local.OpenAsync(writer));
+            if (!isDrained && !local.IsReleased)
+            {
+                await local.OpenAsync(writer);
+            }
         }
 
         return isDrained;

@@ -28,23 +28,38 @@ internal sealed class VolumeHook(
     /// <param name="device">Path of its device; null for none.</param>
     /// <param name="nbd">URI of its NBD export; null for none.</param>
     /// <param name="guest">Path of its vhost-user socket; null for none.</param>
-    public Task StartAsync(string volume, string? device, string? nbd, string? guest = null) =>
-        program is null || (device ?? nbd ?? guest) is null ? Task.CompletedTask : _turns.RunAsync(async () =>
+    public Task StartAsync(string volume, string? device, string? nbd, string? guest = null)
+    {
+        if (program is null || (device ?? nbd ?? guest) is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return _turns.RunAsync(async () =>
         {
             run.KeepStarted(volume);
             _ = await CallAsync("start", volume, device, nbd, Limit, guest);
         });
+    }
 
     /// <summary>Runs the stop hook for a volume that is lost or about to be detached.</summary>
     /// <param name="volume">Its name; ignored if the start hook was not run.</param>
-    public Task StopAsync(string volume) => program is null ? Task.CompletedTask : _turns.RunAsync(async () =>
+    public Task StopAsync(string volume)
     {
-        if (run.IsStarted(volume))
+        if (program is null)
         {
-            _ = await CallAsync("stop", volume, null, null, Limit);
-            run.ForgetStarted(volume);
+            return Task.CompletedTask;
         }
-    });
+
+        return _turns.RunAsync(async () =>
+        {
+            if (run.IsStarted(volume))
+            {
+                _ = await CallAsync("stop", volume, null, null, Limit);
+                run.ForgetStarted(volume);
+            }
+        });
+    }
 
     /// <summary>Runs the hook now, also beside a start or a stop.</summary>
     /// <returns>What went wrong; null for nothing.</returns>
@@ -68,9 +83,12 @@ internal sealed class VolumeHook(
             int? code = result.ExitCode;
             string said = string.Join("; ", result.LastLines(3)) is { Length: > 0 } lines
                 ? $": {lines[^Math.Min(lines.Length, MaxSaid)..]}" : "";
-            string end = code is null ? $"was killed after {limit.TotalSeconds} s" : code == 0
-                ? $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s"
-                : $"has failed with exit code {code}";
+            string end = code switch
+            {
+                null => $"was killed after {limit.TotalSeconds} s",
+                0 => $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s",
+                _ => $"has failed with exit code {code}",
+            };
             log.Tell(events, volume, code == 0 ? "hook" : "hook-failed", $"{what} {end}{said}");
             return code == 0 ? null : $"{what} {end}{said}";
         }

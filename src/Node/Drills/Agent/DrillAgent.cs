@@ -55,8 +55,13 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         routes.MapOrder(DrillRpcs.Begin, request => Task.Run(() => _slot.Begin(request.Drill)));
         routes.MapOrder(DrillRpcs.StopLoad, request => LoadOf(request).StopAsync());
         routes.MapOrder(DrillRpcs.Sweep, SweepAsync);
-        routes.MapOrder(DrillRpcs.Close, request => _changes.RunAsync(
-            () => _work?.Drill == request.Drill ? CloseAsync() : Task.CompletedTask));
+        routes.MapOrder(DrillRpcs.Close, request => _changes.RunAsync(async () =>
+        {
+            if (_work?.Drill == request.Drill)
+            {
+                await CloseAsync();
+            }
+        }));
         routes.MapOrder(DrillRpcs.Release, _ => _changes.RunAsync(CloseAsync));
         routes.MapOrder(DrillRpcs.Stop, _ =>
         {
@@ -101,10 +106,21 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
             : null;
 
         // Only while the coordinator is heard does the name surely mean this drill's volume.
-        Task<ILoadPort?> OpenAsync(CancellationToken limit) =>
-            mount is not null ? Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath))
-            : SilentNs > TrustedNs ? Task.FromResult<ILoadPort?>(null)
-            : NbdPort.TryOpenAsync(volumes.SocketOf(DrillVolume.Name), limit);
+        Task<ILoadPort?> OpenAsync(CancellationToken limit)
+        {
+            if (mount is not null)
+            {
+                return Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath));
+            }
+
+            if (SilentNs > TrustedNs)
+            {
+                return Task.FromResult<ILoadPort?>(null);
+            }
+
+            return NbdPort.TryOpenAsync(volumes.SocketOf(DrillVolume.Name), limit);
+        }
+
         var options = new LoadOptions(local.Name, local.Node, request.Request.Rate, OpenAsync);
         Volatile.Write(ref _heardNs, BootClock.NowNs);
         _work = new Work(request.Drill, new DrillLoad(options, time), mount);
@@ -189,14 +205,23 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
             await Task.Delay(TimeSpan.FromSeconds(5), time);
         }
 
-        await _changes.RunAsync(() => _work == work ? CloseAsync() : Task.CompletedTask);
+        await _changes.RunAsync(async () =>
+        {
+            if (_work == work)
+            {
+                await CloseAsync();
+            }
+        });
     }
 
     private async Task CloseAsync()
     {
         (Work? work, _work) = (_work, null);
-        await (work?.Load.StopAsync() ?? Task.CompletedTask)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (work is not null)
+        {
+            await work.Load.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         await DrillMount.RemoveAsync(run);
     }
 

@@ -30,8 +30,15 @@ internal sealed class DrillMount
     }
 
     /// <summary>Unmounts the filesystem of any drill, also one that an earlier agent has left.</summary>
-    public static Task RemoveAsync(string run) => IdOf(PointOf(run)) is null ? Task.CompletedTask
-        : HostProgram.RunAsync("umount", ["--lazy", PointOf(run)]);
+    public static Task RemoveAsync(string run)
+    {
+        if (IdOf(PointOf(run)) is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return HostProgram.RunAsync("umount", ["--lazy", PointOf(run)]);
+    }
 
     private static string PointOf(string run) => Path.GetFullPath(Path.Combine(run, "drill", "mnt"));
 

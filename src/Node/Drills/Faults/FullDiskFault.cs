@@ -50,7 +50,14 @@ internal sealed class FullDiskFault(string data, long deadlineNs) : IFault, IDis
             }
 
             _filledBytes += result == 0 ? step : 0;
-            step = result < 0 ? step / 2 : BootClock.NowNs - now < QuickNs ? step * 2 : step;
+            if (result < 0)
+            {
+                step /= 2;
+            }
+            else if (BootClock.NowNs - now < QuickNs)
+            {
+                step *= 2;
+            }
         }
 
         return Task.CompletedTask;

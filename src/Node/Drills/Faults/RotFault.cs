@@ -32,8 +32,15 @@ internal sealed class RotFault(string image) : IFault
     // Only a scrub undoes it.
     public Task EndAsync() => Task.CompletedTask;
 
-    public Task<string?> ConfirmEndAsync() => Task.FromResult(
-        !File.Exists(image) ? "the image is gone" : Holds(0) ? "the block has its former bytes again" : null);
+    public Task<string?> ConfirmEndAsync()
+    {
+        if (!File.Exists(image))
+        {
+            return Task.FromResult<string?>("the image is gone");
+        }
+
+        return Task.FromResult(Holds(0) ? "the block has its former bytes again" : null);
+    }
 
     private bool Holds(byte value)
     {

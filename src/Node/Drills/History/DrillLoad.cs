@@ -166,8 +166,15 @@ internal sealed class DrillLoad
         Task<string?> request =
             port.RunAsync(kind, block * (FileBytes / Blocks), bytes, value % WritesPerFlush == 0);
         string? error = await Task.WhenAny(request, late) == request ? await request : "no answer";
-        Note(error is null ? EventType.Ok : isWrite ? EventType.Info : EventType.Fail,
-            error is null && !isWrite ? BlockStamp.Read(bytes, block) : value, error);
+        if (error is null)
+        {
+            Note(EventType.Ok, isWrite ? value : BlockStamp.Read(bytes, block), null);
+        }
+        else
+        {
+            Note(isWrite ? EventType.Info : EventType.Fail, value, error);
+        }
+
         return error is null || !isWrite;
 
         void Note(EventType type, long? seen, string? problem)

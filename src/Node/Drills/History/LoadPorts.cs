@@ -70,7 +70,16 @@ internal sealed class FilePort(string path) : ILoadPort
         int count = kind == RequestKind.Read ? _file.ReadAt(aligned.Bytes, offset)
             : _file.WriteAt(aligned.Bytes, offset);
         aligned.Bytes[..block.Length].CopyTo(block);
-        int result = count < 0 ? count : count != block.Length ? -Errno.EIO : isFlushed ? _file.Sync() : 0;
+        int result = 0;
+        if (count != block.Length)
+        {
+            result = count < 0 ? count : -Errno.EIO;
+        }
+        else if (isFlushed)
+        {
+            result = _file.Sync();
+        }
+
         return result < 0 ? Errno.Describe(result) : null;
     }
 }

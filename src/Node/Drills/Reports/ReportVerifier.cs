@@ -75,7 +75,13 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
 
     private static CommandException Wrong(string problem) => new(ExitCode.BadImage, problem);
 
-    private static void Need(bool holds, string problem) => _ = holds ? holds : throw Wrong(problem);
+    private static void Need(bool holds, string problem)
+    {
+        if (!holds)
+        {
+            throw Wrong(problem);
+        }
+    }
 
     private static void CheckFiles(string directory, DrillReport report)
     {

@@ -19,17 +19,26 @@ internal static class ClusterConditions
         {
             var condition = new Condition("host-silent", volume.Name);
             NodeRecord? host = volume.Attachment is { } there ? state.Node(there.Node) : null;
-            yield return host is null
-                ? new ConditionObservation(condition, false, $"volume {volume.Name} is detached")
-                : heard.Contains(host.Id)
-                ? new ConditionObservation(
-                    condition, false, $"volume {volume.Name} is on node {host.Name}, which answers")
-                : volume is { Failover: FailoverPolicy.Manual, Attachment.IsTemporary: false } &&
-                    silent.Contains(host.Name, StringComparer.Ordinal)
-                ? new ConditionObservation(condition, true,
+            if (host is null)
+            {
+                yield return new ConditionObservation(condition, false, $"volume {volume.Name} is detached");
+            }
+            else if (heard.Contains(host.Id))
+            {
+                yield return new ConditionObservation(
+                    condition, false, $"volume {volume.Name} is on node {host.Name}, which answers");
+            }
+            else if (volume is { Failover: FailoverPolicy.Manual, Attachment.IsTemporary: false } &&
+                silent.Contains(host.Name, StringComparer.Ordinal))
+            {
+                yield return new ConditionObservation(condition, true,
                     $"node {host.Name}, which has volume {volume.Name}, is silent, and failover is manual; " +
-                    VolumeConditions.Advice(volume))
-                : new ConditionObservation(condition, null);
+                    VolumeConditions.Advice(volume));
+            }
+            else
+            {
+                yield return new ConditionObservation(condition, null);
+            }
         }
     }
 
@@ -81,12 +90,19 @@ internal static class ClusterConditions
         var condition = new Condition("metadata-no-leader", self);
         string away = string.Join(", ", nodes.Where(node => !node.IsReachable && node.Name != self)
             .Select(node => node.Name).DefaultIfEmpty("none"));
-        return leader is not null
-            ? new ConditionObservation(condition, false, $"the metadata has a leader again: node {leader}")
-            : nodes.FirstOrDefault(node => node.IsReachable || node.Name == self)?.Name != self
-            ? new ConditionObservation(condition, null)
-            : new ConditionObservation(condition, true,
-                $"node {self} finds no leader of the metadata, so no volume can fail over or be changed; " +
-                $"nodes that do not answer: {away}; see 'qublk status'");
+        if (leader is not null)
+        {
+            return new ConditionObservation(
+                condition, false, $"the metadata has a leader again: node {leader}");
+        }
+
+        if (nodes.FirstOrDefault(node => node.IsReachable || node.Name == self)?.Name != self)
+        {
+            return new ConditionObservation(condition, null);
+        }
+
+        return new ConditionObservation(condition, true,
+            $"node {self} finds no leader of the metadata, so no volume can fail over or be changed; " +
+            $"nodes that do not answer: {away}; see 'qublk status'");
     }
 }

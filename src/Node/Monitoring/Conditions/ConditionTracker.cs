@@ -43,8 +43,12 @@ internal sealed class ConditionTracker(int looks, IEnumerable<Condition> told)
                 seen[condition] = Math.Min(before + 1, looks);
             }
 
-            string? kind = isTold ? isThere == false ? EventKinds.EndOf(condition.Kind) : null
-                : isThere == true && before + 1 == looks ? condition.Kind : null;
+            string? kind = isThere switch
+            {
+                false when isTold => EventKinds.EndOf(condition.Kind),
+                true when before + 1 == looks => condition.Kind,
+                _ => null,
+            };
             if (kind is not null)
             {
                 events.Add(new ControlNote(kind, condition.Subject, text));

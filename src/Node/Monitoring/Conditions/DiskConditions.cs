@@ -23,13 +23,13 @@ internal static class DiskConditions
         string left = $"{Sizes.Format(freeBytes)} of {Sizes.Format(totalBytes)} are free";
         bool isFull = freeBytes < FullBytes || replicas.Any(one => one.Fault == ReplicaFault.NoSpace);
         yield return new ConditionObservation(
-            new Condition("disk-full", node), isFull ? true : freeBytes >= totalBytes / 100 ? false : null,
+            new Condition("disk-full", node), IsPresent(isFull, hasEnded: freeBytes >= totalBytes / 100),
             isFull ? $"{disk.Title()} is full, and its replicas fail writes: {left}; free some space"
                 : $"{disk.Title()} is no longer full: {left}");
         bool isLow = freeBytes < totalBytes / 10;
         yield return new ConditionObservation(
             new Condition("disk-nearly-full", node),
-            isFull ? null : isLow ? true : freeBytes >= totalBytes / 8 ? false : null,
+            isFull ? null : IsPresent(isLow, hasEnded: freeBytes >= totalBytes / 8),
             isLow ? $"{disk.Title()} is nearly full: {left}; free some space"
                 : $"{disk.Title()} has room again: {left}");
     }
@@ -52,11 +52,22 @@ internal static class DiskConditions
         bool hasFailed = replica.Fault is not (ReplicaFault.None or ReplicaFault.NoSpace);
         yield return new ConditionObservation(
             new Condition("replica-failed", volume.Name, id),
-            hasFailed ? true : replica is { IsOpen: true, MissingRegions: 0 } ? false : null,
+            IsPresent(hasFailed, hasEnded: replica is { IsOpen: true, MissingRegions: 0 }),
             hasFailed
                 ? $"{label} cannot be used ({replica.Problem ?? ValueWords.Of(replica.Fault)}); " +
                     VolumeConditions.Advice(volume)
                 : $"{label} can be used again");
+    }
+
+    // Between the two thresholds the answer is null, so that the condition keeps its state.
+    private static bool? IsPresent(bool hasBegun, bool hasEnded)
+    {
+        if (hasBegun)
+        {
+            return true;
+        }
+
+        return hasEnded ? false : null;
     }
 
     private static string SubjectOf(DiskView disk) =>

@@ -24,16 +24,25 @@ internal static class VolumeConditions
         foreach (ReplicaRecord replica in needed)
         {
             var condition = new Condition("replica-out-of-sync", volume.Name, replica.Id);
-            yield return volume.IsExcluded(replica.Id)
-                ? new ConditionObservation(
-                    condition, true, $"{Label(replica)} is out of sync (excluded); {Advice(volume)}")
-                : !isServing || PlaceOf(replica.Id) is not { } place
-                ? new ConditionObservation(condition, null)
-                : place.Stage == ReplicaStage.InSync
-                ? new ConditionObservation(condition, false, $"{Label(replica)} is in sync again")
-                : new ConditionObservation(condition, true,
+            if (volume.IsExcluded(replica.Id))
+            {
+                yield return new ConditionObservation(
+                    condition, true, $"{Label(replica)} is out of sync (excluded); {Advice(volume)}");
+            }
+            else if (!isServing || PlaceOf(replica.Id) is not { } place)
+            {
+                yield return new ConditionObservation(condition, null);
+            }
+            else if (place.Stage == ReplicaStage.InSync)
+            {
+                yield return new ConditionObservation(condition, false, $"{Label(replica)} is in sync again");
+            }
+            else
+            {
+                yield return new ConditionObservation(condition, true,
                     $"{Label(replica)} is out of sync ({place.Problem ?? ValueWords.Of(place.Stage)}); " +
                     Advice(volume));
+            }
         }
 
         yield return Quorum(volume, writer, PlaceOf);

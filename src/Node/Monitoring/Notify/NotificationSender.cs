@@ -56,7 +56,10 @@ internal sealed class NotificationSender(
                 Store(last.Seq);
             }
 
-            await (page.HasMore ? Task.CompletedTask : grown.WaitAsync(ending));
+            if (!page.HasMore)
+            {
+                await grown.WaitAsync(ending);
+            }
         }
     }
 

@@ -38,9 +38,15 @@ internal sealed class RetryRules
     };
 
     /// <summary>The pause that a receiver asks for, within reason; null for the usual one.</summary>
-    public static TimeSpan? PauseOf(Delivery delivery) =>
-        delivery.RetryAfter is not { } wish || wish < s_shortestWish ? null
-        : wish < s_longestWish ? wish : s_longestWish;
+    public static TimeSpan? PauseOf(Delivery delivery)
+    {
+        if (delivery.RetryAfter is not { } wish || wish < s_shortestWish)
+        {
+            return null;
+        }
+
+        return wish < s_longestWish ? wish : s_longestWish;
+    }
 
     /// <summary>Counts an attempt, and says whether another follows.</summary>
     public bool Retries(DeliveryOutcome outcome)

@@ -54,8 +54,15 @@ internal sealed class MetricEncoder(
             field,
             new ProtobufWriter().Text(1, pair.Key).Message(2, new ProtobufWriter().Text(1, pair.Value))));
 
-    private static string UnitOf(string name) => name.Contains("_seconds", StringComparison.Ordinal) ? "s"
-        : name.Contains("_bytes", StringComparison.Ordinal) ? "By" : "";
+    private static string UnitOf(string name)
+    {
+        if (name.Contains("_seconds", StringComparison.Ordinal))
+        {
+            return "s";
+        }
+
+        return name.Contains("_bytes", StringComparison.Ordinal) ? "By" : "";
+    }
 
     private byte[] Request(Sample[] samples)
     {

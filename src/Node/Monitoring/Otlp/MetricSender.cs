@@ -19,11 +19,18 @@ internal sealed class MetricSender(OtlpTarget target, HttpClient http)
         try
         {
             using HttpResponseMessage response = await http.SendAsync(request, cancellationToken);
-            return !response.IsSuccessStatusCode ? $"it answers with HTTP status {(int)response.StatusCode}"
-                : !target.IsGrpc || Trailer(response, "grpc-status") == "0"
-                ? RejectionIn(await response.Content.ReadAsByteArrayAsync(cancellationToken))
-                : $"it answers with gRPC status {Trailer(response, "grpc-status") ?? "none"} " +
+            if (!response.IsSuccessStatusCode)
+            {
+                return $"it answers with HTTP status {(int)response.StatusCode}";
+            }
+
+            if (target.IsGrpc && Trailer(response, "grpc-status") != "0")
+            {
+                return $"it answers with gRPC status {Trailer(response, "grpc-status") ?? "none"} " +
                     $"({Trailer(response, "grpc-message")})";
+            }
+
+            return RejectionIn(await response.Content.ReadAsByteArrayAsync(cancellationToken));
         }
         catch (HttpRequestException failure)
         {

@@ -110,10 +110,21 @@ internal sealed partial record OtlpSettings(OtlpTarget? Metrics, OtlpTarget? Tra
         public string Choice(params string[] words) => (Value?.ToLowerInvariant() ?? words[0]) is var word &&
             words.Contains(word, StringComparer.Ordinal) ? word : throw Wrong(string.Join(" or ", words));
 
-        public TimeSpan Milliseconds(int usual) => TimeSpan.FromMilliseconds(Value is null ? usual
-            : int.TryParse(Value, NumberStyles.None, CultureInfo.InvariantCulture, out int number) &&
-                number > 0
-            ? number : throw Wrong("a number of milliseconds above 0"));
+        public TimeSpan Milliseconds(int usual)
+        {
+            if (Value is null)
+            {
+                return TimeSpan.FromMilliseconds(usual);
+            }
+
+            if (!int.TryParse(Value, NumberStyles.None, CultureInfo.InvariantCulture, out int number) ||
+                number <= 0)
+            {
+                throw Wrong("a number of milliseconds above 0");
+            }
+
+            return TimeSpan.FromMilliseconds(number);
+        }
 
         // Without the value, which may be a secret.
         public CommandException Wrong(string expected) => new(

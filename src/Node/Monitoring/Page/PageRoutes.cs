@@ -49,10 +49,18 @@ internal static class PageRoutes
     private static int RowsOf(HttpContext context)
     {
         string text = $"{context.Request.Query["rows"]}";
-        return text.Length == 0 ? UsualRows
-            : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int rows) &&
-                rows <= MostRows ? rows
-            : throw new CommandException(ExitCode.Usage, $"rows must be a number from 0 to {MostRows}");
+        if (text.Length == 0)
+        {
+            return UsualRows;
+        }
+
+        if (!int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int rows) ||
+            rows > MostRows)
+        {
+            throw new CommandException(ExitCode.Usage, $"rows must be a number from 0 to {MostRows}");
+        }
+
+        return rows;
     }
 
     // With the age, the browser knows how old a yes is without trusting this host's clock.

@@ -56,10 +56,25 @@ internal sealed class StatusPageModel
         row.Findings[0].Severity is Severity.Critical or Severity.Warning;
 
     // A resync comes before other warnings, so that its progress is on the screen. Notes change no order.
-    private static int RankOf(Explanation row) => row.Findings[0].Severity == Severity.Critical ? 0
-        : row.Volume.Replicas.Any(replica => replica.MissingRegions > 0) ? 1
-        : row.Volume.Health is VolumeHealth.Degraded or VolumeHealth.Suspended or VolumeHealth.Unknown ? 2
-        : IsTroubled(row) ? 3 : 4;
+    private static int RankOf(Explanation row)
+    {
+        if (row.Findings[0].Severity == Severity.Critical)
+        {
+            return 0;
+        }
+
+        if (row.Volume.Replicas.Any(replica => replica.MissingRegions > 0))
+        {
+            return 1;
+        }
+
+        if (row.Volume.Health is VolumeHealth.Degraded or VolumeHealth.Suspended or VolumeHealth.Unknown)
+        {
+            return 2;
+        }
+
+        return IsTroubled(row) ? 3 : 4;
+    }
 
     private static bool Matches(Explanation row, string word) => word.Split(':', 2) is ["node", string node]
         ? row.Volume.Attachment?.Node == node || row.Volume.Replicas.Any(replica => replica.Node == node)

@@ -92,9 +92,12 @@ internal sealed class BackupScheduler(
     private static ControlNote NoteOfTrial(VolumeRecord volume, BackupResultRecord result)
     {
         string what = $"the trial restore of volume {volume.Name} from {result.Repository}";
-        return result.Problem is { } problem
-            ? new ControlNote("trial-failed", volume.Name, $"{what} has failed: {problem}")
-            : volume.Backups?.LastTrial?.Problem is null
+        if (result.Problem is { } problem)
+        {
+            return new ControlNote("trial-failed", volume.Name, $"{what} has failed: {problem}");
+        }
+
+        return volume.Backups?.LastTrial?.Problem is null
             ? new ControlNote("trial-passed", volume.Name, $"{what} has passed")
             : new ControlNote("trial-recovered", volume.Name, $"{what} has passed again");
     }
@@ -114,8 +117,12 @@ internal sealed class BackupScheduler(
             problem = await context.RunAsync(run, over);
         }
 
-        return problem is not null || prune is null ? problem
-            : await context.RunAsync(prune, over) is { } unpruned
+        if (problem is not null || prune is null)
+        {
+            return problem;
+        }
+
+        return await context.RunAsync(prune, over) is { } unpruned
             ? $"the backup was made, but the old ones were not deleted: {unpruned}" : null;
     }
 

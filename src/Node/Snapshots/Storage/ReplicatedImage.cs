@@ -64,8 +64,10 @@ internal sealed class ReplicatedImage : IFrozenImage
     {
         foreach (Copy copy in _copies)
         {
-            await (copy.Reading is { IsCompletedSuccessfully: true } open
-                ? (await open).DisposeAsync() : default);
+            if (copy.Reading is { IsCompletedSuccessfully: true } open)
+            {
+                await (await open).DisposeAsync();
+            }
         }
     }
 

@@ -24,8 +24,10 @@ internal sealed class SnapshotFolders(VolumeServices host)
         IReadOnlyList<NodeDisk> disks = host.Replicas.Disks.All;
         foreach (NodeDisk disk in disks.Where(one => one.IsReadable))
         {
-            _ = _loaded.GetOrAdd(disk, _ => new(() => TryLoad(disk, onFound))).Value ||
-                _loaded.TryRemove(disk, out _);
+            if (!_loaded.GetOrAdd(disk, _ => new(() => TryLoad(disk, onFound))).Value)
+            {
+                _ = _loaded.TryRemove(disk, out _);
+            }
         }
 
         foreach (NodeDisk removed in _loaded.Keys.Except(disks).Where(disk => _loaded.TryRemove(disk, out _)))
@@ -44,8 +46,17 @@ internal sealed class SnapshotFolders(VolumeServices host)
     {
         string snapshots = image + SnapshotFiles.Suffix;
         bool isListed = _loaded.Keys.Any(disk => disk.Folder == Path.GetDirectoryName(image));
-        if ((isListed ? _unread.GetValueOrDefault(snapshots)
-            : Directory.Exists(snapshots) ? "its disk was not read" : null) is { } problem)
+        string? problem = null;
+        if (isListed)
+        {
+            problem = _unread.GetValueOrDefault(snapshots);
+        }
+        else if (Directory.Exists(snapshots))
+        {
+            problem = "its disk was not read";
+        }
+
+        if (problem is not null)
         {
             throw new CommandException(
                 ExitCode.Busy, $"node {NodeName} does not know the snapshots in {snapshots}: {problem}");

@@ -85,12 +85,25 @@ internal sealed record SnapshotQuota(
         Users.Where(user => user.Use > SpaceUse.ScheduledAndRead).Sum(user => user.Bytes));
 
     /// <summary>Why cuts may take nothing, and what helps; null if they may.</summary>
-    public string? Shortage => AvailableBytes > 0 ? null
-        : FreeBytes <= ReserveBytes
-        ? $"only {Sizes.Format(FreeBytes)} of its disk is free, and the last {Sizes.Format(ReserveBytes)} " +
-            "are kept for the volumes' writes; free some room there"
-        : $"its snapshots may take only {Sizes.Format(LimitBytes)}; delete some, or raise " +
-            "'serve --snapshot-room'";
+    public string? Shortage
+    {
+        get
+        {
+            if (AvailableBytes > 0)
+            {
+                return null;
+            }
+
+            if (FreeBytes <= ReserveBytes)
+            {
+                return $"only {Sizes.Format(FreeBytes)} of its disk is free, and the last " +
+                    $"{Sizes.Format(ReserveBytes)} are kept for the volumes' writes; free some room there";
+            }
+
+            return $"its snapshots may take only {Sizes.Format(LimitBytes)}; delete some, or raise " +
+                "'serve --snapshot-room'";
+        }
+    }
 
     /// <summary>When to look again, so that half of the reserve is still free then.</summary>
     public TimeSpan Pause =>

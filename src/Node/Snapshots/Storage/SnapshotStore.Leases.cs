@@ -99,16 +99,30 @@ internal sealed partial class SnapshotStore
         bool IsSame(ReplicaName replica, string? name) =>
             name is not null && name == lease.Name && replica.Volume == lease.Replica.Volume;
 
-        return lease.Cut is null && !_kept.ContainsKey(lease.Files.Id)
-            ? new(ExitCode.NotFound, "the snapshot was deleted meanwhile")
-            : _kept.Values.Any(one => IsSame(one.Record.Replica, one.Record.Name))
-            ? new(ExitCode.Busy, $"snapshot {lease.Volume}@{lease.Name} exists already; choose another name")
-            : Lasting.Any(other => IsSame(other.Replica, other.Name))
-            ? new(ExitCode.Busy, $"snapshot {lease.Volume}@{lease.Name} is being taken; if that command " +
-                $"was killed, try again in {SnapshotRpcs.Lease.TotalSeconds} s")
-            : Lasting.Count() >= MostHolds || _leases.ContainsKey(lease.Facts.Id)
-            ? new(ExitCode.Busy, $"node {NodeName} has {MostHolds} cuts and readings; wait for some to end")
-            : null;
+        if (lease.Cut is null && !_kept.ContainsKey(lease.Files.Id))
+        {
+            return new(ExitCode.NotFound, "the snapshot was deleted meanwhile");
+        }
+
+        if (_kept.Values.Any(one => IsSame(one.Record.Replica, one.Record.Name)))
+        {
+            return new(ExitCode.Busy,
+                $"snapshot {lease.Volume}@{lease.Name} exists already; choose another name");
+        }
+
+        if (Lasting.Any(other => IsSame(other.Replica, other.Name)))
+        {
+            return new(ExitCode.Busy, $"snapshot {lease.Volume}@{lease.Name} is being taken; " +
+                $"if that command was killed, try again in {SnapshotRpcs.Lease.TotalSeconds} s");
+        }
+
+        if (Lasting.Count() >= MostHolds || _leases.ContainsKey(lease.Facts.Id))
+        {
+            return new(ExitCode.Busy,
+                $"node {NodeName} has {MostHolds} cuts and readings; wait for some to end");
+        }
+
+        return null;
     }
 
     private SnapshotLease Renewed(string id)
@@ -211,7 +225,12 @@ internal sealed partial class SnapshotStore
     {
         lock (_lock)
         {
-            return _leases.TryGetValue(id, out SnapshotLease? lease) ? End(lease, why) : Task.CompletedTask;
+            if (!_leases.TryGetValue(id, out SnapshotLease? lease))
+            {
+                return Task.CompletedTask;
+            }
+
+            return End(lease, why);
         }
     }
 
@@ -239,7 +258,10 @@ internal sealed partial class SnapshotStore
         await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool isKept = await RecordsOf(lease.Disk).RunAsync(
             () => Task.FromResult(Copies.Any(kept => kept.Files == lease.Files)));
-        await (isKept ? Task.CompletedTask : _folders.TidyAsync(lease.Files.Delete));
+        if (!isKept)
+        {
+            await _folders.TidyAsync(lease.Files.Delete);
+        }
     }
 
     /// <summary>Ends the holds whose lease has run out, and those whose overlay has given up.</summary>

@@ -128,7 +128,11 @@ internal sealed partial class SnapshotStore(
     /// </summary>
     public Task AddAsync(KeptCopy copy, NodeDisk disk) => RecordsOf(disk).RunAsync(() => Task.Run(() =>
     {
-        _ = host.Replicas.Find(copy.Record.Replica) ?? throw new IOException("the replica was removed");
+        if (host.Replicas.Find(copy.Record.Replica) is null)
+        {
+            throw new IOException("the replica was removed");
+        }
+
         Add(copy);
         host.Tell(
             copy.Record.Volume, "snapshot-copied", $"snapshot {copy.Record} is copied to node {NodeName}");
@@ -167,12 +171,15 @@ internal sealed partial class SnapshotStore(
             (!one.Record.IsScheduled || state.Snapshot(one.Key) is not null) &&
             SnapshotCopies.IsStillNeeded(state, state.VolumeWithId(replica.Volume), one.Key.Snapshot))
             .Select(one => one.Record)];
-        Task leases;
+        Task leases = Task.CompletedTask;
         lock (_lock)
         {
-            leases = Spared().Length > 0 ? Task.CompletedTask : Task.WhenAll([.. _leases.Values
-                .Where(lease => lease.Replica == replica)
-                .Select(lease => End(lease, "its replica was removed"))]);
+            if (Spared().Length == 0)
+            {
+                leases = Task.WhenAll([.. _leases.Values
+                    .Where(lease => lease.Replica == replica)
+                    .Select(lease => End(lease, "its replica was removed"))]);
+            }
         }
 
         // A cut may become a snapshot until its hold has ended, and a copy may be about to be added.
@@ -251,9 +258,15 @@ internal sealed partial class SnapshotStore(
         }
     }
 
-    private SpaceUse UseOf(KeptCopy kept) => ReadersOf(kept.Files.Id).Any()
-        ? kept.Record.IsScheduled ? SpaceUse.ScheduledAndRead : SpaceUse.ManualAndRead
-        : kept.Record.IsScheduled ? SpaceUse.Scheduled : SpaceUse.Manual;
+    private SpaceUse UseOf(KeptCopy kept)
+    {
+        if (ReadersOf(kept.Files.Id).Any())
+        {
+            return kept.Record.IsScheduled ? SpaceUse.ScheduledAndRead : SpaceUse.ManualAndRead;
+        }
+
+        return kept.Record.IsScheduled ? SpaceUse.Scheduled : SpaceUse.Manual;
+    }
 
     private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
         files.Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
@@ -269,7 +282,10 @@ internal sealed partial class SnapshotStore(
         {
             lock (_lock)
             {
-                Array.ForEach(Copies, one => _ = IsOn(disk, one.Files) && _kept.Remove(one.Files.Id));
+                foreach (KeptCopy copy in Copies.Where(one => IsOn(disk, one.Files)))
+                {
+                    _ = _kept.Remove(copy.Files.Id);
+                }
             }
 
             Wake();

@@ -23,8 +23,15 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         while (true)
         {
             Task changed = store.Changed;
-            await (store.IsIdle ? changed : Task.CompletedTask).WaitAsync(ending)
-                .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            if (store.IsIdle)
+            {
+                await changed.WaitAsync(ending).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
+            else
+            {
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
+
             TimeSpan pause = TimeSpan.FromSeconds(1);
             try
             {

@@ -33,8 +33,16 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
 
     private ReplicaSpace SpaceOf(ReplicaName replica, string? futureDisk)
     {
-        NodeDisk? disk = futureDisk is not null ? host.Replicas.Disks.Find(futureDisk)
-            : host.Replicas.Find(replica) is null ? null : host.Replicas.DiskOf(replica);
+        NodeDisk? disk = null;
+        if (futureDisk is not null)
+        {
+            disk = host.Replicas.Disks.Find(futureDisk);
+        }
+        else if (host.Replicas.Find(replica) is not null)
+        {
+            disk = host.Replicas.DiskOf(replica);
+        }
+
         if (disk is not { IsReadable: true })
         {
             throw new CommandException(ExitCode.Busy, $"the disk on node {store.NodeName} is not available");
