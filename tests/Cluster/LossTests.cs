@@ -30,7 +30,7 @@ public sealed partial class LossTests
                 await lost.StartAsync();
             }
 
-            Assert.Contains("was last written at 20", await WalkAsync(cluster, "### Two hosts are gone"));
+            Assert.Contains("was last written at 20", await WalkAsync(cluster, "## Two hosts are gone"));
             load.Redirect(gamma.SocketOf("db"));
             load.Resume();
             await load.GoOnAsync(300);

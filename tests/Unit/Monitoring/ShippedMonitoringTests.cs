@@ -31,7 +31,8 @@ public sealed class ShippedMonitoringTests
     [Fact]
     public void ThePageListsTheAlerts() => Assert.Equal(
         s_alerts.Select(alert => $"{alert.Split('\n')[0]} {Field(alert, "for")} {CommandOf(alert)}"),
-        Regex.Matches(Read("docs/operate/alerts.md"), @"(?m)^\| `(Qublk\w+)` .*\| (\w+) \| `(.*)` \|$")
+        Regex.Matches(Read("docs/reference/alert-rules.md"),
+                @"(?m)^\| `(Qublk\w+)` .*\| (\w+) \| `(.*)` \|$")
             .Select(row => row.Result("$1 $2 $3")), StringComparer.Ordinal);
 
     [Fact]
