@@ -38,12 +38,19 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
     /// <summary>The facts of a command's result.</summary>
     /// <param name="outcome">The result.</param>
     public static IEnumerable<AnswerFact> Of(Outcome outcome, IReadOnlyList<string> arguments) =>
-    [
-        new("exit", $"{outcome.Code}", "number"),
-        .. arguments.Contains("--help", StringComparer.Ordinal) ? OfHelp(outcome.Output)
-            : arguments.Contains("--json", StringComparer.Ordinal)
-            ? OfJson(outcome.Output, "").Concat(OfError(outcome)) : [],
-    ];
+        [new("exit", $"{outcome.Code}", "number"), .. OfOutput(outcome, arguments)];
+
+    private static IEnumerable<AnswerFact> OfOutput(Outcome outcome, IReadOnlyList<string> arguments)
+    {
+        if (arguments.Contains("--help", StringComparer.Ordinal))
+        {
+            return OfHelp(outcome.Output);
+        }
+
+        return arguments.Contains("--json", StringComparer.Ordinal)
+            ? OfJson(outcome.Output, "").Concat(OfError(outcome))
+            : [];
+    }
 
     /// <summary>The facts of the admin API's description.</summary>
     public static IEnumerable<AnswerFact> OfApi(JsonElement document)

@@ -217,8 +217,12 @@ internal sealed class BlockLoad : IAsyncDisposable
             try
             {
                 NbdClient client = await ClientAsync();
-                uint error = kind < 6 ? await WriteAsync(client, number, isFua: kind == 0, isZeros: kind == 1)
-                    : kind < 9 ? await ReadAsync(client, number) : await FlushAsync(client);
+                uint error = kind switch
+                {
+                    < 6 => await WriteAsync(client, number, isFua: kind == 0, isZeros: kind == 1),
+                    < 9 => await ReadAsync(client, number),
+                    _ => await FlushAsync(client),
+                };
                 Count(error);
             }
             catch (IOException)

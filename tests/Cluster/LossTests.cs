@@ -102,7 +102,8 @@ public sealed partial class LossTests
     // Runs the commands of a section of the manual, each on the host that its comment names.
     private static async Task<string> WalkAsync(TestCluster cluster, string heading)
     {
-        string[] manual = await File.ReadAllLinesAsync(Path.Combine(Checkout.Root, "docs", "operate/recovery.md"));
+        string[] manual =
+            await File.ReadAllLinesAsync(Path.Combine(Checkout.Root, "docs", "operate/recovery.md"));
         var said = new List<string>();
         string token = "";
         foreach (Match line in manual.SkipWhile(text => text != heading).Skip(1)

@@ -55,8 +55,14 @@ public sealed partial class MixedReleaseTests
         await TestCluster.UntilInSyncAsync(host, "db");
         TestNode leader = await LeaderAsync(cluster, node => node != host);
         TestNode plain = cluster.Nodes.Single(node => node != host && node != leader);
-        foreach (TestNode node in order.Select(role => role == 'L' ? leader : role == 'H' ? host : plain))
+        foreach (char role in order)
         {
+            TestNode node = role switch
+            {
+                'L' => leader,
+                'H' => host,
+                _ => plain,
+            };
             await UntilSafeAsync(cluster, host, node);
             await node.RestartAsync(program);
             await load.GoOnAsync(100);

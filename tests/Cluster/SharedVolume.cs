@@ -35,7 +35,11 @@ internal sealed class SharedVolume(BlockLoad load) : IAsyncDisposable
     /// <summary>Stops the client until it is moved.</summary>
     public async Task PauseClientAsync()
     {
-        await (_isPaused ? Task.CompletedTask : load.PauseAsync());
+        if (!_isPaused)
+        {
+            await load.PauseAsync();
+        }
+
         _isPaused = true;
     }
 

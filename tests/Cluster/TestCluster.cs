@@ -104,9 +104,18 @@ internal sealed class TestCluster : IAsyncDisposable
         {
             for (int i = 0; i < nodes && diskMebibytes > 0; i++)
             {
-                await (isVolatile ? cluster.VolatileDisks[i].FormatAsync(diskMebibytes)
-                    : filesystem is not null ? cluster.Disks[i].MountAsync(filesystem, diskMebibytes)
-                    : cluster.Disks[i].MountAsync(diskMebibytes));
+                if (isVolatile)
+                {
+                    await cluster.VolatileDisks[i].FormatAsync(diskMebibytes);
+                }
+                else if (filesystem is not null)
+                {
+                    await cluster.Disks[i].MountAsync(filesystem, diskMebibytes);
+                }
+                else
+                {
+                    await cluster.Disks[i].MountAsync(diskMebibytes);
+                }
             }
 
             await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
@@ -161,8 +170,12 @@ internal sealed class TestCluster : IAsyncDisposable
         string? token = null;
         foreach (TestNode node in Nodes.Take(count))
         {
-            string[] how = token is null ? ["init"]
-                : node.IsWitness ? ["join", token, "--witness"] : ["join", token];
+            string[] how = ["init"];
+            if (token is not null)
+            {
+                how = node.IsWitness ? ["join", token, "--witness"] : ["join", token];
+            }
+
             await node.DoAsync(["node", .. how, "--address", node.Address, "--name", node.Name]);
             token ??= await TokenAsync("--uses", $"{count}");
         }

@@ -72,7 +72,11 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
 
     public async Task ThawAsync()
     {
-        await (_isFrozen ? RunAsync("fsfreeze", "--unfreeze", Own) : Task.CompletedTask);
+        if (_isFrozen)
+        {
+            await RunAsync("fsfreeze", "--unfreeze", Own);
+        }
+
         _isFrozen = false;
     }
 

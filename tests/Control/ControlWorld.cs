@@ -295,10 +295,14 @@ internal sealed class ControlWorld
             foreach (ReplicaRecord replica in volume.Replicas.Where(_ => host.IsAwake(NowMs)))
             {
                 (string, uint) key = (volume.Name, replica.Id);
-                bool isThere = AreJoined(host, Node(replica.Node));
-                long atMs = _inSyncAtMs.GetValueOrDefault(key, long.MaxValue);
-                _inSyncAtMs[key] = !isThere ? long.MaxValue
-                    : atMs == long.MaxValue ? NowMs + Random.Next(500, 20_000) : atMs;
+                if (!AreJoined(host, Node(replica.Node)))
+                {
+                    _inSyncAtMs[key] = long.MaxValue;
+                }
+                else if (_inSyncAtMs.GetValueOrDefault(key, long.MaxValue) == long.MaxValue)
+                {
+                    _inSyncAtMs[key] = NowMs + Random.Next(500, 20_000);
+                }
             }
         }
     }

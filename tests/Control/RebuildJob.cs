@@ -45,9 +45,18 @@ internal sealed class RebuildJob(ControlWorld world, ControlNode by, ControlActi
             ControlNode? place = world.Nodes.FirstOrDefault(node => world.AreJoined(by, node) &&
                 world.Truth.Node(node.Id)!.TakesData &&
                 volume.Replicas.All(one => one.Node != node.Id));
-            return _fresh > 0 ? "the replica is no more" : place is null ? "there is no room" : world.Apply(
-                new AddReplica(volume.Name, volume.Version, new ReplicaSpecification(
-                    place.Id, ClusterWorld.Id((uint)world.Random.Next(1, int.MaxValue))))).Problem;
+            if (_fresh > 0)
+            {
+                return "the replica is no more";
+            }
+
+            if (place is null)
+            {
+                return "there is no room";
+            }
+
+            return world.Apply(new AddReplica(volume.Name, volume.Version, new ReplicaSpecification(
+                place.Id, ClusterWorld.Id((uint)world.Random.Next(1, int.MaxValue))))).Problem;
         }
 
         _fresh = fresh.Id;

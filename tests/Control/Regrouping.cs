@@ -28,13 +28,33 @@ internal static class Regrouping
         uint[] inSync = [.. volume.Replicas.Where(one => world.IsInSync(volume, one)).Select(one => one.Id)];
         bool Lacks(GroupRecord? group) => group?.Replicas.Count(inSync.Contains) < group?.WriteQuorum;
         bool isWhole = volume.WholeGroup.Replicas.All(inSync.Contains);
-        return Lacks(now.Group) || Lacks(now.Next)
-            ? new ExcludeReplicas(volume.Name, volume.Attachment!.Epoch, now.Number, inSync)
-            : volume.InForce < now.Number ? new ConfirmConfiguration(volume.Name, now.Number)
-            : volume.IsLatched && isWhole ? new UnlatchVolume(volume.Name, volume.Version)
-            : volume.Wanted is null ? null
-            : now.Next is { } begun
-            ? new Configure(volume.Name, volume.Version, next with { Group = begun, Next = null })
-            : isWhole ? new Configure(volume.Name, volume.Version, next with { Next = volume.Wanted }) : null;
+        if (Lacks(now.Group) || Lacks(now.Next))
+        {
+            return new ExcludeReplicas(volume.Name, volume.Attachment!.Epoch, now.Number, inSync);
+        }
+
+        if (volume.InForce < now.Number)
+        {
+            return new ConfirmConfiguration(volume.Name, now.Number);
+        }
+
+        if (volume.IsLatched && isWhole)
+        {
+            return new UnlatchVolume(volume.Name, volume.Version);
+        }
+
+        if (volume.Wanted is null)
+        {
+            return null;
+        }
+
+        if (now.Next is { } begun)
+        {
+            return new Configure(volume.Name, volume.Version, next with { Group = begun, Next = null });
+        }
+
+        return isWhole
+            ? new Configure(volume.Name, volume.Version, next with { Next = volume.Wanted })
+            : null;
     }
 }

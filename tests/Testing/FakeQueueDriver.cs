@@ -112,10 +112,18 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
             }
 
             _device.CommandCount++;
-            int result = _driver.TakeInjected(FakeCommand.Fetch) is { } fault ? fault
-                : IsAnotherThreads() ? FakeErrno.Invalid
-                : _device.Fetch(_tags[tag], this, bufferWord, memory);
-            Refuse(tag, result);
+            if (_driver.TakeInjected(FakeCommand.Fetch) is { } fault)
+            {
+                Refuse(tag, fault);
+            }
+            else if (IsAnotherThreads())
+            {
+                Refuse(tag, FakeErrno.Invalid);
+            }
+            else
+            {
+                Refuse(tag, _device.Fetch(_tags[tag], this, bufferWord, memory));
+            }
         }
     }
 
@@ -266,8 +274,16 @@ internal sealed class FakeQueueDriver : IUblkQueueDriver
                 (_device.Has(UblkFeatures.BufferRegistrationOffDaemon) ||
                 (tag.ThreadId == Environment.CurrentManagedThreadId && tag.State == FakeTagState.Busy));
             _device.CommandCount++;
-            int result = _driver.TakeInjected(command) ?? (!isAllowed ? FakeErrno.Invalid
-                : command == FakeCommand.Register ? Install(tag, place) : Remove(place));
+            int result = FakeErrno.Invalid;
+            if (_driver.TakeInjected(command) is { } fault)
+            {
+                result = fault;
+            }
+            else if (isAllowed)
+            {
+                result = command == FakeCommand.Register ? Install(tag, place) : Remove(place);
+            }
+
             Enqueue(new Completion(token, result, default, handler));
         }
     }

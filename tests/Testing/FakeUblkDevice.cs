@@ -222,11 +222,13 @@ internal sealed class FakeUblkDevice
             }
         }
 
-        if (wasLive)
+        if (wasLive && recovers)
         {
-            State = !recovers ? UblkDeviceState.Dead
-                : Has(UblkFeatures.UserRecoveryFailIo) ? UblkDeviceState.FailIo
-                : UblkDeviceState.Quiesced;
+            State = Has(UblkFeatures.UserRecoveryFailIo) ? UblkDeviceState.FailIo : UblkDeviceState.Quiesced;
+        }
+        else if (wasLive)
+        {
+            State = UblkDeviceState.Dead;
         }
 
         IsQuiescing = false;

@@ -91,9 +91,7 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
         lock (_lock)
         {
             _seen.Add(certificate.SerialNumber);
-            string? refusal = !path.Build(certificate) ? "the certificate is not of this cluster's authority"
-                : _revoked.Contains(certificate.SerialNumber) ? "the certificate was revoked"
-                : TimeOf(certificate);
+            string? refusal = RefusalOf(certificate, path);
             return refusal is null && NodeOf(certificate) is { } node ? new PeerIdentity(node, null)
                 : new PeerIdentity(default, refusal ?? "the certificate names no node");
         }
@@ -106,11 +104,25 @@ public sealed class TestAuthority : IPeerTrust, IDisposable
         _issued.ForEach(certificate => certificate.Dispose());
     }
 
-    private string? TimeOf(X509Certificate2 certificate)
+    private string? RefusalOf(X509Certificate2 certificate, X509Chain path)
     {
+        if (!path.Build(certificate))
+        {
+            return "the certificate is not of this cluster's authority";
+        }
+
+        if (_revoked.Contains(certificate.SerialNumber))
+        {
+            return "the certificate was revoked";
+        }
+
         DateTime now = _time.GetUtcNow().UtcDateTime;
-        return now < certificate.NotBefore.ToUniversalTime() ? "the time of the certificate has not begun"
-            : now > certificate.NotAfter.ToUniversalTime() ? "the certificate has expired" : null;
+        if (now < certificate.NotBefore.ToUniversalTime())
+        {
+            return "the time of the certificate has not begun";
+        }
+
+        return now > certificate.NotAfter.ToUniversalTime() ? "the certificate has expired" : null;
     }
 
     private static NodeId? NodeOf(X509Certificate2 certificate)

@@ -79,15 +79,32 @@ internal sealed class BlockHistory
     {
         ulong stamp = SectorStamps.Read(bytes);
         value = stamp >> NumberBits;
-        ulong owed = (isFlushedOnly ? _flushed : _acknowledged)[block];
-        string? problem = stamp == SectorStamps.Mixed ? "is torn"
-            : stamp != 0 && (int)(stamp & ((1 << NumberBits) - 1)) != block
-            ? $"holds that of another: {stamp:x}"
-            : value > _written[block] ? $"holds {value}, which was never written there"
-            : value < owed ? $"holds {value}, and {owed} was {(isFlushedOnly ? "flushed" : "acknowledged")}"
-            : null;
+        string? problem = ProblemOf(block, stamp, value, isFlushedOnly);
         return problem is null ? null : $"block {block} {problem}; written until {_written[block]}, " +
             $"acknowledged until {_acknowledged[block]}, flushed until {_flushed[block]}";
+    }
+
+    private string? ProblemOf(int block, ulong stamp, ulong value, bool isFlushedOnly)
+    {
+        ulong owed = (isFlushedOnly ? _flushed : _acknowledged)[block];
+        if (stamp == SectorStamps.Mixed)
+        {
+            return "is torn";
+        }
+
+        if (stamp != 0 && (int)(stamp & ((1 << NumberBits) - 1)) != block)
+        {
+            return $"holds that of another: {stamp:x}";
+        }
+
+        if (value > _written[block])
+        {
+            return $"holds {value}, which was never written there";
+        }
+
+        return value < owed
+            ? $"holds {value}, and {owed} was {(isFlushedOnly ? "flushed" : "acknowledged")}"
+            : null;
     }
 
     private void Add(JournalEntry entry, ulong value, int first, int count)

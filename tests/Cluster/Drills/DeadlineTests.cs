@@ -38,7 +38,11 @@ public sealed class DeadlineTests
             using Process terminal = cluster.Alpha.Spawn(
                 ["drill", "run", .. DrillCluster.OnGamma(fault, SecondsOf(fault)), .. DrillCluster.Quick]);
             string drill = await cluster.UntilStageAsync(ValueWords.Read<DrillStage>(stage)!.Value);
-            await (stage == "active" ? witness.Begun : Task.CompletedTask);
+            if (stage == "active")
+            {
+                await witness.Begun;
+            }
+
             Func<Task> revive = await KillAsync(cluster, victim, terminal, isSupervised: fault == "kill");
             await witness.OutlastAsync(SecondsOf(fault));
             await revive();

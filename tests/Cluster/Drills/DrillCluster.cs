@@ -92,7 +92,12 @@ internal sealed class DrillCluster
     {
         await UntilReadyAsync();
         using var over = new CancellationTokenSource();
-        Task supervising = arguments[0] == "kill" ? SuperviseAsync(Gamma, over.Token) : Task.CompletedTask;
+        Task supervising = Task.CompletedTask;
+        if (arguments[0] == "kill")
+        {
+            supervising = SuperviseAsync(Gamma, over.Token);
+        }
+
         Outcome outcome = await AskAsync([.. arguments, "--json"]);
         await over.CancelAsync();
         await supervising;

@@ -24,9 +24,13 @@ internal sealed class FaultWitness : IAsyncDisposable
     public FaultWitness(DrillCluster cluster, string fault)
     {
         _cluster = cluster;
-        _watching = Task.WhenAll(
-            WatchAsync(fault),
-            fault == "kill" ? DrillCluster.SuperviseAsync(cluster.Gamma, _over.Token) : Task.CompletedTask);
+        List<Task> tasks = [WatchAsync(fault)];
+        if (fault == "kill")
+        {
+            tasks.Add(DrillCluster.SuperviseAsync(cluster.Gamma, _over.Token));
+        }
+
+        _watching = Task.WhenAll(tasks);
     }
 
     /// <summary>Whether the fault was last seen over a second before its deadline.</summary>

@@ -65,7 +65,11 @@ public sealed class DuplicateTests
 
     private static async Task CloneAsync(TestNode original, TestNode clone)
     {
-        await (clone.IsRunning ? clone.KillAsync() : Task.CompletedTask);
+        if (clone.IsRunning)
+        {
+            await clone.KillAsync();
+        }
+
         Directory.Delete(clone.Data, recursive: true);
         bool isRunning = original.IsRunning;
         if (isRunning)

@@ -55,7 +55,13 @@ internal sealed record JudgeFault(
                 cluster.Away[node] = Harm == Harm.Disk;
             }
 
-            Tell(Harm <= Harm.Space ? [] : Harm == Harm.Image ? [step.Volume!] : cluster.Volumes, node);
+            List<JudgedVolume> harmed = Harm switch
+            {
+                Harm.None or Harm.Space => [],
+                Harm.Image => [step.Volume!],
+                _ => cluster.Volumes,
+            };
+            Tell(harmed, node);
         }
 
         await Task.WhenAll(nodes.Select(node => StrikeAsync(step, node)));

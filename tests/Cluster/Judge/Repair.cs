@@ -231,13 +231,38 @@ internal sealed class Repair(JudgedCluster cluster)
         return _ailment is null;
     }
 
-    private string? AilmentOf(ClusterView view, List<JudgedVolume> unwell) =>
-        view.Jobs.FirstOrDefault(job => job.Stage == JobStage.Running) is { } job ? $"{job.Title}: {job.Step}"
-        : view.Nodes.FirstOrDefault(node => !node.IsReachable) is { } away ? $"{away.Name} does not answer"
-        : view.Nodes.Count(node => node.IsVoter) is not 3 and int voters ? $"{voters} nodes vote"
-        : DrainedIn(view).FirstOrDefault() is { } disk ? $"{disk.Title()} is still drained"
-        : view.Volumes.Count != cluster.Volumes.Count ? $"it has {view.Volumes.Count} volumes"
-        : unwell is [var first, ..] ? Describe(view.Volumes.FirstOrDefault(one => one.Id == first.Id)) : null;
+    private string? AilmentOf(ClusterView view, List<JudgedVolume> unwell)
+    {
+        if (view.Jobs.FirstOrDefault(one => one.Stage == JobStage.Running) is { } job)
+        {
+            return $"{job.Title}: {job.Step}";
+        }
+
+        if (view.Nodes.FirstOrDefault(node => !node.IsReachable) is { } away)
+        {
+            return $"{away.Name} does not answer";
+        }
+
+        int voters = view.Nodes.Count(node => node.IsVoter);
+        if (voters != 3)
+        {
+            return $"{voters} nodes vote";
+        }
+
+        if (DrainedIn(view).FirstOrDefault() is { } disk)
+        {
+            return $"{disk.Title()} is still drained";
+        }
+
+        if (view.Volumes.Count != cluster.Volumes.Count)
+        {
+            return $"it has {view.Volumes.Count} volumes";
+        }
+
+        return unwell is [var first, ..]
+            ? Describe(view.Volumes.FirstOrDefault(one => one.Id == first.Id))
+            : null;
+    }
 
     private static string Describe(VolumeView? view) => view is null ? "a volume is gone" :
         $"volume {view.Name} is {view.Health}, {view.Attachment?.Stage} on {view.Attachment?.Node}, with " +

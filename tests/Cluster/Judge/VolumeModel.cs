@@ -177,7 +177,12 @@ internal sealed class VolumeModel
             cut.Update((number, block) =>
             {
                 Block old = before.At(number);
-                ulong least = IsForfeited ? 0 : IsDoubted ? old.Flushed : Math.Max(old.Known, old.Flushed);
+                ulong least = 0;
+                if (!IsForfeited)
+                {
+                    least = IsDoubted ? old.Flushed : Math.Max(old.Known, old.Flushed);
+                }
+
                 return block with { Known = least, Flushed = least };
             });
             return cut;
@@ -211,13 +216,28 @@ internal sealed class VolumeModel
     private string? Objection(int number, ulong stamp)
     {
         Block block = At(number);
-        return stamp == ulong.MaxValue ? $"block {number} holds foreign bytes"
-            : stamp != 0 && !block.Written.Contains(stamp)
-                ? $"block {number} holds write {stamp}, which is foreign or was rolled back"
-            : IsForfeited || block.Open.Contains(stamp) ? null
-            : stamp < block.Flushed ? $"block {number} holds write {stamp}, but {block.Flushed} was flushed"
-            : stamp < block.Known
-                ? $"block {number} holds write {stamp}, but {block.Known} was acknowledged or read"
+        if (stamp == ulong.MaxValue)
+        {
+            return $"block {number} holds foreign bytes";
+        }
+
+        if (stamp != 0 && !block.Written.Contains(stamp))
+        {
+            return $"block {number} holds write {stamp}, which is foreign or was rolled back";
+        }
+
+        if (IsForfeited || block.Open.Contains(stamp))
+        {
+            return null;
+        }
+
+        if (stamp < block.Flushed)
+        {
+            return $"block {number} holds write {stamp}, but {block.Flushed} was flushed";
+        }
+
+        return stamp < block.Known
+            ? $"block {number} holds write {stamp}, but {block.Known} was acknowledged or read"
             : null;
     }
 

@@ -65,7 +65,10 @@ internal sealed class TestCollector : IAsyncDisposable
             kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen =>
             {
                 listen.Protocols = isGrpc ? HttpProtocols.Http2 : HttpProtocols.Http1;
-                _ = tls is null ? listen : listen.UseHttps(tls);
+                if (tls is not null)
+                {
+                    listen.UseHttps(tls);
+                }
             }));
         var collector = new TestCollector(builder.Build(), isGrpc);
         collector._app.Run(collector.AnswerAsync);

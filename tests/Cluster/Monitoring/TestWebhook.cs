@@ -26,8 +26,13 @@ internal sealed class TestWebhook : IAsyncDisposable
     private TestWebhook(X509Certificate2? certificate)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new());
-        builder.WebHost.UseKestrel(options => options.Listen(IPAddress.Loopback, 0,
-            listen => _ = certificate is null ? listen : listen.UseHttps(certificate)));
+        builder.WebHost.UseKestrel(options => options.Listen(IPAddress.Loopback, 0, listen =>
+        {
+            if (certificate is not null)
+            {
+                listen.UseHttps(certificate);
+            }
+        }));
         _host = builder.Build();
         _host.Run(AnswerAsync);
     }

@@ -88,7 +88,11 @@ internal sealed class ChainLoad : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await (_ending.IsCancellationRequested ? Task.CompletedTask : _ending.CancelAsync());
+        if (!_ending.IsCancellationRequested)
+        {
+            await _ending.CancelAsync();
+        }
+
         await _running.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         _ending.Dispose();

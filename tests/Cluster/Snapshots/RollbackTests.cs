@@ -159,7 +159,10 @@ public sealed class RollbackTests
         {
             Outcome read = await asked.AskAsync("snapshot", "create", "db", "--name", "half");
             Assert.True(read.Code != 0 || (await asked.BytesAsync("db@half")).SequenceEqual(db.Taken[name]));
-            _ = read.Code == 0 ? await asked.DoAsync("snapshot", "delete", "db@half", "--yes") : null;
+            if (read.Code == 0)
+            {
+                await asked.DoAsync("snapshot", "delete", "db@half", "--yes");
+            }
         }
 
         await victim.StartAsync();

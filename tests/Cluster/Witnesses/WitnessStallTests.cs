@@ -88,8 +88,10 @@ public sealed class WitnessStallTests
             }, leader);
         }
 
-        string what = victim is null ? "the link between the nodes" : isHost ? "a node" : "the witness";
-        string who = leader.IsWitness ? "the witness" : isHost ? "that node" : "a node";
+        string victimName = isHost ? "a node" : "the witness";
+        string leadingNode = isHost ? "that node" : "a node";
+        string what = victim is null ? "the link between the nodes" : victimName;
+        string who = leader.IsWitness ? "the witness" : leadingNode;
         _rows.Add($"| {what} is {fault.Name} | {who} | {TextOf(staying)} | {TextOf(moving)} |");
         TestContext.Current.TestOutputHelper?.WriteLine(_rows[^1]);
         if (staying.Max() > StayingLimit || moving.Any(stall => stall > MovingLimit))

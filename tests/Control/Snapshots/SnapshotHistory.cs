@@ -72,7 +72,7 @@ internal sealed partial class SnapshotHistory
             < 45 => () => _ = node.IsUp && _world.Step(node),
             < 58 => () => node.View = _world.State,
             < 65 => Use,
-            < 72 => () => _ = _taken.Count < MostSnapshots ? Take() : null,
+            < 72 => TakeIfBelowLimit,
             < 75 => Delete,
             < 78 => RollBack,
             < 82 => Restore,
@@ -87,6 +87,14 @@ internal sealed partial class SnapshotHistory
         step();
         Expect(_confirmed.All(one => _deleted.Contains(one) || _world.CopiesOf(one).Any()),
             "a confirmed snapshot survives");
+    }
+
+    private void TakeIfBelowLimit()
+    {
+        if (_taken.Count < MostSnapshots)
+        {
+            _ = Take();
+        }
     }
 
     private void Crash(SimulatedNode node)

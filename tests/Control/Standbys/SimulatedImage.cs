@@ -40,7 +40,12 @@ internal sealed class SimulatedCut(SimulatedImage image, bool knowsMarks, Func<T
     public async Task<IReadOnlyList<ByteRange>?> RangesAsync(string? since, CancellationToken ended)
     {
         await step();
-        return since is null ? image.Data() : knowsMarks ? image.Changed(since) : null;
+        if (since is null)
+        {
+            return image.Data();
+        }
+
+        return knowsMarks ? image.Changed(since) : null;
     }
 
     public Task DigestsAsync(

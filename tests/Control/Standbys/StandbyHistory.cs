@@ -221,7 +221,14 @@ internal sealed class StandbyHistory : IStandbySites
         if (_waiting.TryPeek(out _, out long dueMs) && dueMs <= NowMs)
         {
             TaskCompletionSource step = _waiting.Dequeue();
-            _ = _random.Next(100) == 0 ? step.TrySetException(Failure()) : step.TrySetResult();
+            if (_random.Next(100) == 0)
+            {
+                _ = step.TrySetException(Failure());
+            }
+            else
+            {
+                _ = step.TrySetResult();
+            }
         }
 
         NowMs++;
@@ -232,10 +239,16 @@ internal sealed class StandbyHistory : IStandbySites
         VolumeRecord[] volumes = [.. _own.Select(image => State.VolumeWithId(image.Id)!)];
         SimulatedImage[] served = [.. volumes.Zip(
             _own, (volume, image) => volume.Restore is { } back ? _images[back.Source.Snapshot] : image)];
-        Require(!isPlanned || _isDemoted, "a planned switch has left its source writable");
-        Require(
-            IsMoment(served, isPlanned ? long.MaxValue : point.IsFallback ? 0 : volumes[0].Common!.AtMs),
-            isPlanned ? "a planned switch has lost a write" : "the promoted volumes hold no such moment");
+        if (isPlanned)
+        {
+            Require(_isDemoted, "a planned switch has left its source writable");
+            Require(IsMoment(served, long.MaxValue), "a planned switch has lost a write");
+        }
+        else
+        {
+            long sinceMs = point.IsFallback ? 0 : volumes[0].Common!.AtMs;
+            Require(IsMoment(served, sinceMs), "the promoted volumes hold no such moment");
+        }
     }
 
     // The time 0 is that of a fallback.
@@ -249,8 +262,13 @@ internal sealed class StandbyHistory : IStandbySites
         return hash.ToHashCode();
     }
 
-    private static void Require(bool holds, string harm) =>
-        _ = holds ? true : throw new ControlHarmException(harm);
+    private static void Require(bool holds, string harm)
+    {
+        if (!holds)
+        {
+            throw new ControlHarmException(harm);
+        }
+    }
 
     private string Keep(SimulatedImage image)
     {

@@ -44,7 +44,18 @@ internal sealed partial class ClusterHistory
             },
         };
 
-    private long CopyIntervalOf(ulong epoch) =>
-        _options.CopyIntervalNs > 0 ? _options.CopyIntervalNs : LatencyModel.Millisecond *
-            (_isScripted ? CopyIntervalMs : epoch % 4 == 0 ? (int)(epoch * 991 % 4000) : 0);
+    private long CopyIntervalOf(ulong epoch)
+    {
+        if (_options.CopyIntervalNs > 0)
+        {
+            return _options.CopyIntervalNs;
+        }
+
+        if (_isScripted)
+        {
+            return LatencyModel.Millisecond * CopyIntervalMs;
+        }
+
+        return epoch % 4 == 0 ? LatencyModel.Millisecond * (int)(epoch * 991 % 4000) : 0;
+    }
 }

@@ -245,8 +245,8 @@ internal sealed class HostClient : IBlockCompletion
         // The hint is mostly wrong here, which must do no harm.
         bool isHinted = AnnouncesFlushes || _world.Options.Workload.Operations > 0 &&
             number % 16 < (int)(_world.Options.Seed % 5);
-        BlockRequestFlags flags = wish.IsDurable ? BlockRequestFlags.ForceUnitAccess
-            : isHinted ? BlockRequestFlags.FlushFollows : BlockRequestFlags.None;
+        BlockRequestFlags hint = isHinted ? BlockRequestFlags.FlushFollows : BlockRequestFlags.None;
+        BlockRequestFlags flags = wish.IsDurable ? BlockRequestFlags.ForceUnitAccess : hint;
         _writer!.Submit(RequestFor(call, wish.Block, wish.Count, flags), this);
     }
 

@@ -352,9 +352,15 @@ internal sealed partial class HistoryChecker
 
     private string DescribeValue(ulong value)
     {
+        if (value == 0)
+        {
+            return "zeros";
+        }
+
         ulong number = (value >> 32) - 1;
-        return value == 0 ? "zeros" : number < (ulong)_operations.Count
-            ? $"block {(uint)value} of {Describe((int)number)}" : $"{value:x16}, which is nothing of ours";
+        return number < (ulong)_operations.Count
+            ? $"block {(uint)value} of {Describe((int)number)}"
+            : $"{value:x16}, which is nothing of ours";
     }
 
     private void Fill(int number, int block, Span<byte> payload)

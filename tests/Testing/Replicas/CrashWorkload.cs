@@ -200,7 +200,12 @@ public sealed class CrashWorkload
         long places = (State.SizeBytes - length) / FileReplica.BlockBytes;
         long offset = _random.NextInt64(places + 1) * FileReplica.BlockBytes;
         ulong sequence = _next++;
-        Mutation mutation = kind < 8 ? Mutation.Write : kind == 8 ? Mutation.Discard : Mutation.WriteZeroes;
+        Mutation mutation = kind switch
+        {
+            < 8 => Mutation.Write,
+            8 => Mutation.Discard,
+            _ => Mutation.WriteZeroes,
+        };
         IoBuffer payload = mutation == Mutation.Write ? _replica.Rent(length) : default;
         if (mutation == Mutation.Write)
         {

@@ -176,6 +176,11 @@ public class ReplicaFiles : IDisposable
         int second = cut < bytes.Length ? file.WriteAt(bytes[cut..], offsetBytes + cut) : 0;
         int synced = isDurable ? file.Sync() : 0;
         Step(step, StepPlace.After);
-        return second < 0 ? second : synced < 0 ? synced : first + second;
+        if (second < 0)
+        {
+            return second;
+        }
+
+        return synced < 0 ? synced : first + second;
     }
 }

@@ -137,8 +137,15 @@ internal sealed partial class FakeOperations
     }
 
     // The last one stays.
-    private JobView NextJob() => Jobs.Count > 1 && Jobs.TryDequeue(out JobView? next) ? next
-        : Jobs.TryPeek(out JobView? last) ? last : Samples.Job();
+    private JobView NextJob()
+    {
+        if (Jobs.Count > 1 && Jobs.TryDequeue(out JobView? next))
+        {
+            return next;
+        }
+
+        return Jobs.TryPeek(out JobView? last) ? last : Samples.Job();
+    }
 
     private async Task<T> DoAsync<T>(string text, T answer, AdminCall call)
     {

@@ -67,10 +67,13 @@ internal sealed class OpenApiDocument
     private static JsonObject Reference(string kind, string name) =>
         Object(("$ref", $"#/components/{kind}/{name}"));
 
-    private static JsonArray? SecurityOf(Endpoint endpoint) =>
-        endpoint.RemoteRefusal is not null ? [Object()]
-        : endpoint.IsForStandby ? [Object(), AccessOf(endpoint.Role), AccessOf(AccessRole.Standby)]
-        : endpoint.Role == AccessRole.Read ? null : [Object(), AccessOf(endpoint.Role)];
+    private static JsonArray? SecurityOf(Endpoint endpoint) => endpoint switch
+    {
+        { RemoteRefusal: not null } => [Object()],
+        { IsForStandby: true } => [Object(), AccessOf(endpoint.Role), AccessOf(AccessRole.Standby)],
+        { Role: AccessRole.Read } => null,
+        _ => [Object(), AccessOf(endpoint.Role)],
+    };
 
     private static JsonObject AccessOf(AccessRole role) => Object(("access", Words([ValueWords.Of(role)])));
 
@@ -116,13 +119,26 @@ internal sealed class OpenApiDocument
 
     private JsonObject? ContentOf(Type body)
     {
-        (string media, JsonObject? schema) = body == typeof(Nothing) ? ("", null)
-            : body == typeof(byte[])
-            ? (AdminMedia.BytesType, Object(("type", "string"), ("format", "binary")))
-            : body == typeof(IAsyncEnumerable<EventView>) ? ("text/event-stream", SchemaOf(typeof(EventView)))
-            : (AdminMedia.JsonType,
-                body == typeof(JsonElement) ? Object(("type", "object")) : SchemaOf(body));
-        return schema is null ? null : Object((media, Object(("schema", schema))));
+        if (body == typeof(Nothing))
+        {
+            return null;
+        }
+
+        if (body == typeof(byte[]))
+        {
+            return Content(AdminMedia.BytesType, Object(("type", "string"), ("format", "binary")));
+        }
+
+        if (body == typeof(IAsyncEnumerable<EventView>))
+        {
+            return Content("text/event-stream", SchemaOf(typeof(EventView)));
+        }
+
+        return Content(
+            AdminMedia.JsonType, body == typeof(JsonElement) ? Object(("type", "object")) : SchemaOf(body));
+
+        static JsonObject Content(string media, JsonObject schema) =>
+            Object((media, Object(("schema", schema))));
     }
 
     private JsonObject SchemaOf(Type type) => Type.GetTypeCode(type) switch

@@ -110,8 +110,15 @@ public sealed class BackupRunTests
         using TestRepository repository = await TestRepository.MakeAsync();
         using var signal = new CancellationTokenSource();
         ChangingVolume volume = new ChangingVolume(Regions * Mebibyte).Write(0, Regions * Mebibyte, seed: 1);
-        volume.BeforeRead = offset => offset < (Regions - 1) * Mebibyte ? Task.CompletedTask
-            : isSignal ? signal.CancelAsync() : throw new IOException("the cut was dropped");
+        volume.BeforeRead = offset =>
+        {
+            if (offset < (Regions - 1) * Mebibyte)
+            {
+                return Task.CompletedTask;
+            }
+
+            return isSignal ? signal.CancelAsync() : throw new IOException("the cut was dropped");
+        };
         await Assert.ThrowsAnyAsync<SystemException>(() => repository.RunAsync(volume, ended: signal.Token));
         Assert.Empty((string[])[.. repository.Files("backups"), .. repository.Files("locks"),
             .. repository.Files("tmp")]);

@@ -34,11 +34,22 @@ public sealed class ClusterClientTests
                 .Order(StringComparer.Ordinal),
             daemon.Requests.Order(StringComparer.Ordinal), StringComparer.Ordinal);
 
-        static object? ValueFor(ParameterInfo parameter) => parameter.IsOptional ? Type.Missing
-            : parameter.ParameterType == typeof(ReportFile) ? new ReportFile("7")
-            : typeof(IConvertible).IsAssignableFrom(parameter.ParameterType)
+        static object? ValueFor(ParameterInfo parameter)
+        {
+            if (parameter.IsOptional)
+            {
+                return Type.Missing;
+            }
+
+            if (parameter.ParameterType == typeof(ReportFile))
+            {
+                return new ReportFile("7");
+            }
+
+            return typeof(IConvertible).IsAssignableFrom(parameter.ParameterType)
                 ? Convert.ChangeType(7, parameter.ParameterType)
-            : Activator.CreateInstance(parameter.ParameterType);
+                : Activator.CreateInstance(parameter.ParameterType);
+        }
     }
 
     [Fact]

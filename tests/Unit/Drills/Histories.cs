@@ -20,10 +20,11 @@ internal static class Histories
                 F = isWrite ? RequestKind.Write : RequestKind.Read, Value = isWrite ? i + 1 : null,
                 TimeNs = (i * 100) + random.Next(100),
             };
+            EventType failure = isWrite ? EventType.Info : EventType.Fail;
             HistoryEvent end = start with
             {
                 TimeNs = start.TimeNs + 2 + random.Next(250),
-                Type = random.Next(10) > 0 ? EventType.Ok : isWrite ? EventType.Info : EventType.Fail,
+                Type = random.Next(10) > 0 ? EventType.Ok : failure,
             };
 
             // A write in doubt takes effect at any later time, perhaps after the history's end.

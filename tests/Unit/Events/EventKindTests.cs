@@ -71,17 +71,28 @@ public sealed partial class EventKindTests
             foreach (string word in Word().Matches(call.Groups["arguments"].Value)
                 .Select(one => one.Groups["word"].Value))
             {
-                string[] kinds = file.Contains("/Drills/") ? [$"drill-{word}"]
-                    : Path.GetFileName(file) == "CertificateRenewer.cs"
-                    ? [$"{word}-not-renewed", $"{word}-renewed"]
-                    : call.Value.StartsWith("new Condition", StringComparison.Ordinal) &&
-                        EventKinds.EndOf(word) is { } end ? [word, end] : [word];
-                foreach (string kind in kinds)
+                foreach (string kind in KindsOfWord(file, call, word))
                 {
                     yield return kind;
                 }
             }
         }
+    }
+
+    private static string[] KindsOfWord(string file, Match call, string word)
+    {
+        if (file.Contains("/Drills/"))
+        {
+            return [$"drill-{word}"];
+        }
+
+        if (Path.GetFileName(file) == "CertificateRenewer.cs")
+        {
+            return [$"{word}-not-renewed", $"{word}-renewed"];
+        }
+
+        bool isCondition = call.Value.StartsWith("new Condition", StringComparison.Ordinal);
+        return isCondition && EventKinds.EndOf(word) is { } end ? [word, end] : [word];
     }
 
     // A call that makes an event, up to its text.

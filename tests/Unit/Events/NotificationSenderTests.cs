@@ -52,8 +52,12 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
     [Fact]
     public async Task PausesGrowToAMinuteAndAnAbsentReceiverLosesNothing()
     {
-        _answer = _ => _tried.Count <= 100 ? new Delivery(DeliveryOutcome.Absent, "away")
-            : _tried.Count == 101 ? new Delivery(DeliveryOutcome.Failed, "starting") : s_taken;
+        _answer = _ => _tried.Count switch
+        {
+            <= 100 => new Delivery(DeliveryOutcome.Absent, "away"),
+            101 => new Delivery(DeliveryOutcome.Failed, "starting"),
+            _ => s_taken,
+        };
         await RunAsync(["one", "two"], Taken("notify-resumed"));
         Assert.Equal("one two notify-failed notify-resumed", string.Join(' ', _taken));
         Assert.InRange(_time.Pauses.First().TotalSeconds, 0, 2);

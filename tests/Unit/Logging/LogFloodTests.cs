@@ -118,7 +118,13 @@ public sealed class LogFloodTests : IDisposable
     public void AFullDiskCostsOnlyTheRecordsOfThatTime()
     {
         int writes = 0;
-        _log.BeforeWrite = () => _ = ++writes > 3 ? 0 : throw new IOException("No space left on device");
+        _log.BeforeWrite = () =>
+        {
+            if (++writes <= 3)
+            {
+                throw new IOException("No space left on device");
+            }
+        };
         Flood(4);
         Assert.Equal(
             [Full, "<4>qublk[71] lost 3 records of this log, because its output took none"], _log.Close());

@@ -162,12 +162,21 @@ internal sealed class LargeCluster
         ],
     };
 
-    private PlaceReport PlaceOf(int volume, ReplicaRecord replica) =>
-        IsDead(replica.Node) ? new PlaceReport(replica.Place, ReplicaStage.Closed, "no connection", null)
-        : MissingOf(volume, replica) is { } missing
-        ? new PlaceReport(replica.Place, ReplicaStage.Resyncing, null, null)
+    private PlaceReport PlaceOf(int volume, ReplicaRecord replica)
+    {
+        if (IsDead(replica.Node))
+        {
+            return new PlaceReport(replica.Place, ReplicaStage.Closed, "no connection", null);
+        }
+
+        if (MissingOf(volume, replica) is not { } missing)
+        {
+            return new PlaceReport(replica.Place, ReplicaStage.InSync, null, null);
+        }
+
+        return new PlaceReport(replica.Place, ReplicaStage.Resyncing, null, null)
         {
             CountsWhereWhole = true, MissingRegions = missing, CopiedBytesPerSecond = 80 << 20,
-        }
-        : new PlaceReport(replica.Place, ReplicaStage.InSync, null, null);
+        };
+    }
 }

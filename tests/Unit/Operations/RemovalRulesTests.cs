@@ -28,14 +28,25 @@ public sealed class RemovalRulesTests
     public void ReplicaFilesAreKeptWhenInDoubt(string cause, string facts, string? reason)
     {
         bool Is(string fact) => facts.Split(' ').Contains(fact, StringComparer.Ordinal);
+        IReadOnlyList<uint>? givenUp = null;
+        if (Is("given-up"))
+        {
+            givenUp = [3];
+        }
+        else if (Is("lossy"))
+        {
+            givenUp = [2];
+        }
+
         VolumeRecord? volume = Is("unknown") ? null : ClusterWorld.WithVolume().V with
         {
             LastReplica = Is("forgotten") ? 2u : 3u,
-            GivenUp = Is("given-up") ? [3] : Is("lossy") ? [2] : null,
+            GivenUp = givenUp,
             Standing = Is("deleting") ? VolumeStanding.Deleting : VolumeStanding.Ready,
         };
         var order = new PeerRemovalRequest("", 3, Enum.Parse<RemovalCause>(cause)) { Incarnation = "own" };
-        var files = new ReplicaFilesFound(Is("unreadable") ? null : Is("another") ? "other" : "own")
+        string incarnation = Is("another") ? "other" : "own";
+        var files = new ReplicaFilesFound(Is("unreadable") ? null : incarnation)
         {
             WereForgotten = Is("recovered"),
         };

@@ -145,7 +145,11 @@ public sealed class SlowPeerTests
                         ? int.Parse(header[LengthHeader.Length..], CultureInfo.InvariantCulture) : length;
                 }
 
-                _ = length == 0 ? 0 : await text.ReadBlockAsync(new char[length]);
+                if (length != 0)
+                {
+                    _ = await text.ReadBlockAsync(new char[length]);
+                }
+
                 await _requests.Writer.WriteAsync(new Request(line, tls));
             }
         }

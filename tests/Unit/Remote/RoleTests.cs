@@ -60,11 +60,7 @@ public sealed class RoleTests
         using HttpClient http = host.HttpWith(role is null ? null : host.Admit(known).LoadCertificate());
         foreach (Endpoint route in OpenApiDocument.Endpoints)
         {
-            AccessRole needed = s_read.Contains(route.Name) ? AccessRole.Read
-                : s_operate.Contains(route.Name) ? AccessRole.Operate : AccessRole.Administer;
-            string expected = role is null ? "401" : s_local.Contains(route.Name) ? "local"
-                : role == AccessRole.Standby ? s_standby.Contains(route.Name) ? "let in" : "403"
-                : role < needed ? "403" : "let in";
+            string expected = ExpectedAnswer(route, role);
             int calls = host.Operations.Calls.Count;
             using var request = new HttpRequestMessage(
                 new HttpMethod(route.Method), Regex.Replace(route.Path.Replace("{id}", "1"), "{\\w+}", "a"));
@@ -122,5 +118,35 @@ public sealed class RoleTests
         Assert.Contains(advice, result.Error);
         Assert.Equal(2, result.Code);
         Assert.Empty(host.Operations.Calls);
+    }
+
+    private static string ExpectedAnswer(Endpoint route, AccessRole? role)
+    {
+        if (role is null)
+        {
+            return "401";
+        }
+
+        if (s_local.Contains(route.Name))
+        {
+            return "local";
+        }
+
+        if (role == AccessRole.Standby)
+        {
+            return s_standby.Contains(route.Name) ? "let in" : "403";
+        }
+
+        return role < NeededRole(route) ? "403" : "let in";
+    }
+
+    private static AccessRole NeededRole(Endpoint route)
+    {
+        if (s_read.Contains(route.Name))
+        {
+            return AccessRole.Read;
+        }
+
+        return s_operate.Contains(route.Name) ? AccessRole.Operate : AccessRole.Administer;
     }
 }

@@ -171,8 +171,14 @@ public sealed class HandoverRulesTests
         private void Propose(ClusterCommand command, bool hasFaults)
         {
             int fate = hasFaults ? _random.Next(3) : 0;
-            _ = fate == 0 ? Cluster.Try(command) : null;
-            _late.AddRange(fate == 1 ? [command] : []);
+            if (fate == 0)
+            {
+                _ = Cluster.Try(command);
+            }
+            else if (fate == 1)
+            {
+                _late.Add(command);
+            }
         }
     }
 }

@@ -41,7 +41,8 @@ public sealed partial class MessageGoldenTests
         (string goldenShown, string goldenHex) = s_golden.GetValueOrDefault(name);
         Assert.True(
             shown == goldenShown && hex == goldenHex,
-            $"{name} differs from docs/internals/protocol-examples.txt; it is now\n\n{name}\n{shown}\n{hex}\n");
+            $"{name} differs from docs/internals/protocol-examples.txt; " +
+            $"it is now\n\n{name}\n{shown}\n{hex}\n");
     }
 
     [Theory]

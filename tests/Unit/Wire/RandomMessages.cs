@@ -63,7 +63,12 @@ internal sealed class RandomMessages(int seed)
     private long Number(long max)
     {
         long value = (long)((ulong)_random.NextInt64(long.MaxValue) >> _random.Next(64));
-        return _random.Next(50) == 0 ? max : max == long.MaxValue ? value : value % (max + 1);
+        if (_random.Next(50) == 0)
+        {
+            return max;
+        }
+
+        return max == long.MaxValue ? value : value % (max + 1);
     }
 
     private Epoch Epoch() => new((ulong)Number(long.MaxValue));

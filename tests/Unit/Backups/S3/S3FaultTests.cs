@@ -208,7 +208,11 @@ public sealed class S3FaultTests : IDisposable
 
             char[] body = new char[int.Parse(lines.Find(
                 line => line.StartsWith("Content-Length", StringComparison.Ordinal))?.Split(' ')[1] ?? "0")];
-            _ = body.Length > 0 ? await reader.ReadBlockAsync(body) : 0;
+            if (body.Length > 0)
+            {
+                _ = await reader.ReadBlockAsync(body);
+            }
+
             _requests.Enqueue(string.Join('\n', [.. lines, new string(body)]));
             string answer = answers[Math.Min(i, answers.Length - 1)];
             if (answer == Silence)

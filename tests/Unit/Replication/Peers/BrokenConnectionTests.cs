@@ -88,9 +88,14 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
         int blocks = (int)(world.SizeBytes / PeerVolume.BlockBytes);
         for (int i = 0; i < 4 && world.OpenCount < 24; i++)
         {
-            _ = world.Random.Next(4) == 0
-                ? world.TryRead(world.Random.Next(blocks - 8), world.Random.Next(1, 9))
-                : world.TryWrite(world.Random.Next(10) == 0 ? 128 : 16);
+            if (world.Random.Next(4) == 0)
+            {
+                _ = world.TryRead(world.Random.Next(blocks - 8), world.Random.Next(1, 9));
+            }
+            else
+            {
+                _ = world.TryWrite(world.Random.Next(10) == 0 ? 128 : 16);
+            }
         }
 
         if (world.Random.Next(200) == 0)

@@ -171,9 +171,15 @@ internal sealed class Relay : IPeerNet, IDisposable
     // Returns whether this direction has ended.
     private async Task<bool> HurtAsync(Socket from, Socket to)
     {
-        int dice = Next(0, 100);
-        WireFault fault = dice < 40 || OnlyResets ? WireFault.Reset : dice < 60 ? WireFault.Cut
-            : dice < 70 ? WireFault.HalfCut : dice < 99 ? WireFault.Stall : WireFault.Unplug;
+        WireFault drawn = Next(0, 100) switch
+        {
+            < 40 => WireFault.Reset,
+            < 60 => WireFault.Cut,
+            < 70 => WireFault.HalfCut,
+            < 99 => WireFault.Stall,
+            _ => WireFault.Unplug,
+        };
+        WireFault fault = OnlyResets ? WireFault.Reset : drawn;
         lock (_lock)
         {
             _counts[(int)fault]++;

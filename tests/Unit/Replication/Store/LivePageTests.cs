@@ -164,8 +164,16 @@ public sealed class LivePageTests
         for (int i = 0; i < kills.Count; i++)
         {
             LivePageTrust trust = new LivePage<ArrayMemory>(kills[i]).TrustOf(s_incarnation, s_boot, 40);
-            LivePageTrust expected = i == 0 ? LivePageTrust.OtherBoot
-                : i == kills.Count - 1 ? LivePageTrust.Trusted : LivePageTrust.Absent;
+            LivePageTrust expected = LivePageTrust.Absent;
+            if (i == 0)
+            {
+                expected = LivePageTrust.OtherBoot;
+            }
+            else if (i == kills.Count - 1)
+            {
+                expected = LivePageTrust.Trusted;
+            }
+
             Assert.Equal(expected, trust);
         }
     }

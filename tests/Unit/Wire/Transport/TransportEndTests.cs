@@ -226,7 +226,12 @@ public sealed class TransportEndTests
 
             _ = near.Output.FlushAsync().AsTask().ContinueWith(
                 task => task.Exception, TaskScheduler.Default);
-            Task read = random.Next(2) == 0 ? Drop(far.Input) : Task.CompletedTask;
+            Task read = Task.CompletedTask;
+            if (random.Next(2) == 0)
+            {
+                read = Drop(far.Input);
+            }
+
             for (int i = random.Next(0, 6); i > 0; i--)
             {
                 world.Loop.Drain();
