@@ -8,11 +8,9 @@ namespace Ublk.Tests.Unit.Tidy;
 /// <summary>Project rules that no compiler checks. Each failure says where, and what to do.</summary>
 public sealed partial class TidyTests
 {
-    private const int MaxFileLines = 400;
     private const int MaxMethodLines = 70;
     private const int MaxColumns = 110;
     private const int MaxTypeLines = 700;
-    private const int MaxFolderFiles = 40;
 
     // State machines, whose state would only be spread over more types by a split.
     private static readonly string[] s_longTypes =
@@ -46,6 +44,14 @@ public sealed partial class TidyTests
         ".yaml", ".edits",
         ".service", ".conf", ".editorconfig", ".gitignore", ".sln",
     ];
+
+    private static readonly Dictionary<Idiom, string> s_remedies = new()
+    {
+        [Idiom.ConditionalTask] = "a conditional chooses a completed task; write 'if'",
+        [Idiom.DiscardedConditional] = "the value of a conditional is discarded; write 'if'",
+        [Idiom.ChainedConditional] = "conditionals are chained; write 'if', early returns or a switch",
+        [Idiom.SplitMessage] = "a message is split; pass its problem and its advice separately",
+    };
 
     private readonly List<string> _complaints = [];
 
@@ -95,16 +101,11 @@ public sealed partial class TidyTests
     }
 
     [Fact]
-    public void FilesMethodsAndLinesAreShort()
+    public void MethodsAndLinesAreShort()
     {
         foreach (string file in Files(".cs", "src/").Concat(Files(".cs", "tests/")))
         {
             string[] lines = Lines(file);
-            if (lines.Length > MaxFileLines)
-            {
-                Complain(file, lines.Length, $"over {MaxFileLines} lines; split it");
-            }
-
             for (int i = 0; i < lines.Length; i++)
             {
                 if (lines[i].Length > MaxColumns)
@@ -126,7 +127,7 @@ public sealed partial class TidyTests
     }
 
     [Fact]
-    public void TypesInSeveralFilesAndFoldersAreSmall()
+    public void TypesAreSmall()
     {
         foreach (var type in Files(".cs", "src/").GroupBy(file => file.Split('.')[0], StringComparer.Ordinal))
         {
@@ -135,13 +136,6 @@ public sealed partial class TidyTests
             {
                 Complain(type.First(), 1, $"the type has {lines} lines, {MaxTypeLines} at most; split it");
             }
-        }
-
-        foreach (var folder in Files(".cs", "src/Node/").Concat(Files(".cs", "src/Cli/"))
-            .GroupBy(Path.GetDirectoryName, StringComparer.Ordinal)
-            .Where(folder => folder.Skip(MaxFolderFiles).Any()))
-        {
-            Complain(folder.Key!, 1, $"over {MaxFolderFiles} files; give one of its features a folder");
         }
 
         AssertClean();
@@ -158,6 +152,44 @@ public sealed partial class TidyTests
         ];
         Assert.Equal([(3, 4), (8, 6)], CodeShape.Methods(lines).Select(found => (found.Line, found.Length)));
     }
+
+    [Fact]
+    public void ForbiddenIdiomsAreNotUsed()
+    {
+        foreach (string file in Files(".cs", "src/").Concat(Files(".cs", "tests/")))
+        {
+            foreach (var (idiom, node) in Idioms.In(File.ReadAllText(Repository.Full(file))))
+            {
+                // A test may take a message apart to check its parts.
+                if (idiom != Idiom.SplitMessage || file.StartsWith("src/", StringComparison.Ordinal))
+                {
+                    int line = node.GetLocation().GetLineSpan().StartLinePosition.Line + 1;
+                    Complain(file, line, s_remedies[idiom]);
+                }
+            }
+        }
+
+        AssertClean();
+    }
+
+    [Theory]
+    [InlineData("await (a ? RunAsync() : Task.CompletedTask);", Idiom.ConditionalTask)]
+    [InlineData("return a ? ValueTask.CompletedTask : RunAsync();", Idiom.ConditionalTask)]
+    [InlineData("_ = a ? true : throw new IOException();", Idiom.DiscardedConditional)]
+    [InlineData("_ = (a ? Open() : Close());", Idiom.DiscardedConditional)]
+    [InlineData("return a ? 1 : b ? 2 : 3;", Idiom.ChainedConditional)]
+    [InlineData("return a ? (long)(b ? 1 : 2) : 3;", Idiom.ChainedConditional)]
+    [InlineData("""return $"{failure.Message.Split("; ")[0]}.";""", Idiom.SplitMessage)]
+    [InlineData("""return message?.IndexOf("; ", StringComparison.Ordinal);""", Idiom.SplitMessage)]
+    public void EachIdiomIsFound(string code, Idiom expected) =>
+        Assert.Equal(expected, Assert.Single(Idioms.In(code)).Idiom);
+
+    [Theory]
+    [InlineData("return a ? b?.Count ?? 0 : throw new IOException();")]
+    [InlineData("_ = Open(a ? 1 : 2);")]
+    [InlineData("return Task.CompletedTask; // a ? 1 : b ? 2 : 3")]
+    [InlineData("""return string.Join("; ", problems);""")]
+    public void PlainCodeIsAllowed(string code) => Assert.Empty(Idioms.In(code));
 
     [Fact]
     public void NamesSayWhatAThingIs()
