@@ -189,9 +189,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         if (_inline is not null && transfer.Kind != TransferKind.Allocate &&
             (buffer.IsMemory || buffer.IsScattered))
         {
-            _inline.Add((ulong)slot, buffer.IsScattered ? _file.ScatterAt(buffer, transfer.OffsetBytes)
-                : transfer.Kind == TransferKind.Read ? _file.ReadAt(buffer.Span, transfer.OffsetBytes)
-                : _file.WriteAt(buffer.Span, transfer.OffsetBytes));
+            _inline.Add((ulong)slot, TransferInline(transfer, buffer));
             return;
         }
 
@@ -204,6 +202,21 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
                 _ringFile, transfer.Buffer, transfer.OffsetBytes, transfer.Kind == TransferKind.WriteSync),
         };
         _loop.Submit(entry, this, (ulong)slot, isDisk: true);
+    }
+
+    private int TransferInline(in Transfer transfer, in IoBuffer buffer)
+    {
+        if (buffer.IsScattered)
+        {
+            return _file.ScatterAt(buffer, transfer.OffsetBytes);
+        }
+
+        if (transfer.Kind == TransferKind.Read)
+        {
+            return _file.ReadAt(buffer.Span, transfer.OffsetBytes);
+        }
+
+        return _file.WriteAt(buffer.Span, transfer.OffsetBytes);
     }
 
     private void Allocate(

@@ -188,8 +188,12 @@ internal sealed partial class NbdTransmission
         ref Operation operation = ref _operations[slot];
         operation.Step = operation.Step == Step.Zeros ? Step.Zeros : Step.Range;
         bool isTrim = operation.Request.Command == NbdCommand.Trim;
-        long mostBytes = operation.Step == Step.Zeros ? NbdZeros.LengthBytes
-            : isTrim ? _export.Limits.MaxDiscardBytes : _export.Limits.MaxWriteZeroesBytes;
+        long mostBytes = NbdZeros.LengthBytes;
+        if (operation.Step != Step.Zeros)
+        {
+            mostBytes = isTrim ? _export.Limits.MaxDiscardBytes : _export.Limits.MaxWriteZeroesBytes;
+        }
+
         if (mostBytes == 0)
         {
             GoWithoutTarget(slot);

@@ -17,11 +17,24 @@ public static class WholeBlocks
         }
 
         string path = ShellWord.Quote(image.Path);
-        string remedy = image.IsBlockDevice ? "extend the device, or give a smaller --block-size"
-            : size == 0 ? $"give it a size, for example: truncate -s 1G {path}"
-            : $"fill its last block with zeros: truncate -s {(size / blockBytes + 1) * blockBytes} {path}";
+        string remedy = RemedyFor(image, path, size, blockBytes);
         throw new BlockImageException(BlockImageError.WrongSize,
             $"{image.Path} has {ByteSize.Exact(size)}, which is not a whole number of blocks of " +
             $"{blockBytes} bytes (at least one); {remedy}");
+    }
+
+    private static string RemedyFor(BlockImage image, string path, long size, int blockBytes)
+    {
+        if (image.IsBlockDevice)
+        {
+            return "extend the device, or give a smaller --block-size";
+        }
+
+        if (size == 0)
+        {
+            return $"give it a size, for example: truncate -s 1G {path}";
+        }
+
+        return $"fill its last block with zeros: truncate -s {(size / blockBytes + 1) * blockBytes} {path}";
     }
 }

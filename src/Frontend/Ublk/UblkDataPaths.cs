@@ -42,10 +42,20 @@ public static class UblkDataPaths
     };
 
     /// <summary>The fastest path that a driver's features, or any program's device, name.</summary>
-    public static UblkDataPath Best(UblkFeatures features) =>
-        features.HasFlag(UblkFeatures.AutoBufferRegistration) ? UblkDataPath.AutoBuffers
-        : features.HasFlag(UblkFeatures.SupportZeroCopy) ? UblkDataPath.ExplicitBuffers
-        : features.HasFlag(UblkFeatures.UserCopy) ? UblkDataPath.UserCopy : UblkDataPath.PlainCopy;
+    public static UblkDataPath Best(UblkFeatures features)
+    {
+        if (features.HasFlag(UblkFeatures.AutoBufferRegistration))
+        {
+            return UblkDataPath.AutoBuffers;
+        }
+
+        if (features.HasFlag(UblkFeatures.SupportZeroCopy))
+        {
+            return UblkDataPath.ExplicitBuffers;
+        }
+
+        return features.HasFlag(UblkFeatures.UserCopy) ? UblkDataPath.UserCopy : UblkDataPath.PlainCopy;
+    }
 
     /// <summary>The path of a new device.</summary>
     /// <exception cref="UblkException">The kernel lacks the path that is forced.</exception>

@@ -261,8 +261,16 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
         }
 
         bool hasPayload = operation is BlockOperation.Read or BlockOperation.Write;
-        int result = status != BlockStatus.Ok ? BlockStatusMap.ToErrno(status)
-            : hasPayload ? lengthBytes : 0;
+        int result = 0;
+        if (status != BlockStatus.Ok)
+        {
+            result = BlockStatusMap.ToErrno(status);
+        }
+        else if (hasPayload)
+        {
+            result = lengthBytes;
+        }
+
         _counters.CountEnd(operation, lengthBytes, status);
         Conclude(tag, result);
     }

@@ -111,8 +111,15 @@ internal sealed class UblkQueueSet(
     }
 
     /// <summary>Detaches the queues from the loops and unmaps their descriptors.</summary>
-    public Task LeaveAsync() =>
-        _hasLeft ? Task.CompletedTask : OnEachLoopAsync(static queues => queues.Leave());
+    public Task LeaveAsync()
+    {
+        if (_hasLeft)
+        {
+            return Task.CompletedTask;
+        }
+
+        return OnEachLoopAsync(static queues => queues.Leave());
+    }
 
     /// <summary>Frees what the kernel might have used until the device was closed.</summary>
     public async Task CloseAsync()

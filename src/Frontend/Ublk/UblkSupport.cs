@@ -21,9 +21,17 @@ public static class UblkSupport
 
         // Linux 6.4 does not know the question, and looks for a device. Earlier kernels may do the same, but
         // then fail to add one.
-        return result >= 0 ? features
-            : result == -Errno.ENODEV ? UblkFeatures.UserRecovery | UblkFeatures.UserRecoveryReissue
-            : throw UblkException.ForOldKernel();
+        if (result >= 0)
+        {
+            return features;
+        }
+
+        if (result == -Errno.ENODEV)
+        {
+            return UblkFeatures.UserRecovery | UblkFeatures.UserRecoveryReissue;
+        }
+
+        throw UblkException.ForOldKernel();
     }
 
     /// <summary>The flags to ask for.</summary>

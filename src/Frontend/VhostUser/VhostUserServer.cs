@@ -87,8 +87,7 @@ public sealed class VhostUserServer : IAsyncDisposable
     {
         for (long start = _time.GetTimestamp(); ;)
         {
-            string? why = IsInUse ? "another one is connected"
-                : _export.IsQuiet() ? null : "the previous daemon still waits for a disk";
+            string? why = RefusalNow();
             if (why is null || ended.IsCancellationRequested || _time.GetElapsedTime(start) > s_endLimit)
             {
                 return why;
@@ -96,6 +95,16 @@ public sealed class VhostUserServer : IAsyncDisposable
 
             await Task.Delay(s_pause, _time, CancellationToken.None).ConfigureAwait(false);
         }
+    }
+
+    private string? RefusalNow()
+    {
+        if (IsInUse)
+        {
+            return "another one is connected";
+        }
+
+        return _export.IsQuiet() ? null : "the previous daemon still waits for a disk";
     }
 
     private async Task ServeAsync(Socket socket, CancellationToken ended)

@@ -18,9 +18,16 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
     public VirtioBlkDevice Device { get; } = new(loop, export);
 
     /// <summary>Completes when a message may be handled: some take away what requests use.</summary>
-    public Task PrepareAsync(VhostUserMessage message) => message.Request
-        is VhostUserRequest.SetMemTable or VhostUserRequest.RemMemReg or VhostUserRequest.GetVringBase
-        ? Device.PauseAsync() : Task.CompletedTask;
+    public Task PrepareAsync(VhostUserMessage message)
+    {
+        if (message.Request
+            is VhostUserRequest.SetMemTable or VhostUserRequest.RemMemReg or VhostUserRequest.GetVringBase)
+        {
+            return Device.PauseAsync();
+        }
+
+        return Task.CompletedTask;
+    }
 
     /// <summary>Returns the reply, if one is due.</summary>
     /// <exception cref="IOException">The message is not valid; the connection has to end.</exception>
@@ -236,10 +243,12 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
     private VhostUserMessage SetLog(VhostUserMessage message)
     {
         (ulong length, ulong offset) = (message.UInt64(0), message.UInt64(8));
-        Device.Memory.SetLog(
-            length == 0 ? null : offset % sizeof(uint) == 0 ? message.MapFile(offset, length)
-                : throw new VhostUserException("its log is not aligned"),
-            offset, length);
+        if (length != 0 && offset % sizeof(uint) != 0)
+        {
+            throw new VhostUserException("its log is not aligned");
+        }
+
+        Device.Memory.SetLog(length == 0 ? null : message.MapFile(offset, length), offset, length);
         return message.Reply(0);
     }
 }

@@ -204,9 +204,17 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
         }
 
         _left = new BlockRequest(operation, flags, offset, length, default, 0);
-        return isChange && limits.IsReadOnly ? BlockStatus.ReadOnly
-            : length <= mostBytes && limits.Contains(offset, length, device.Target.SizeBytes)
-            ? BlockStatus.Ok : BlockStatus.InvalidRange;
+        if (isChange && limits.IsReadOnly)
+        {
+            return BlockStatus.ReadOnly;
+        }
+
+        if (length <= mostBytes && limits.Contains(offset, length, device.Target.SizeBytes))
+        {
+            return BlockStatus.Ok;
+        }
+
+        return BlockStatus.InvalidRange;
     }
 
     private void CopyFromGuest(long offsetBytes, Span<byte> bytes)

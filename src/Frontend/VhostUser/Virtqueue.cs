@@ -46,9 +46,15 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
 
     private bool IsUsable => IsStarted && !_isBroken && _used.LengthBytes > 0;
 
-    public void SetSize(uint size) => _size = IsStarted
-        ? throw new VhostUserException($"it changes the size of queue {index} while that runs")
-        : size <= MaxSize && BitOperations.IsPow2(size) ? (int)size : 0;
+    public void SetSize(uint size)
+    {
+        if (IsStarted)
+        {
+            throw new VhostUserException($"it changes the size of queue {index} while that runs");
+        }
+
+        _size = size <= MaxSize && BitOperations.IsPow2(size) ? (int)size : 0;
+    }
 
     /// <summary>
     /// Finds its parts, after its addresses or the memory have changed. QEMU replaces a region with two

@@ -164,9 +164,7 @@ internal sealed class WritePacer : IBlockCompletion
     {
         bool isCommit = _commits.OnWrite(write, isAlone: _writes == 0) &&
             write.LengthBytes <= LongestCommitBytes;
-        Kind kind = isCommit ? Kind.Commit
-            : Contention.IsBulk(write.LengthBytes, others: IsDurable(write) ? 0 : _writes) ? Kind.Bulk
-            : _writes == 0 ? Kind.Lone : Kind.Other;
+        Kind kind = KindOf(write, isCommit);
         _writes++;
         _arrivals++;
         int slot = Add(write, completion, kind);
@@ -180,6 +178,21 @@ internal sealed class WritePacer : IBlockCompletion
         StartHeldBefore(write);
         BlockRequestFlags flags = isCommit ? write.Flags | BlockRequestFlags.FlushFollows : write.Flags;
         _volume.Start(write with { Flags = flags, Token = TokenOf(slot, write.LengthBytes) }, this);
+    }
+
+    private Kind KindOf(in BlockRequest write, bool isCommit)
+    {
+        if (isCommit)
+        {
+            return Kind.Commit;
+        }
+
+        if (Contention.IsBulk(write.LengthBytes, others: IsDurable(write) ? 0 : _writes))
+        {
+            return Kind.Bulk;
+        }
+
+        return _writes == 0 ? Kind.Lone : Kind.Other;
     }
 
     private int Add(in BlockRequest request, IBlockCompletion completion, Kind kind)

@@ -28,9 +28,20 @@ internal sealed partial class Admissions
     }
 
     // As many as do not slow the host down; the maximum if the host has to wait for the whole resync.
-    private int RegionsNow(int underWay) => !IsCopying ? 0
-        : _volume is { Replicas.CanServe: true } volume
-        ? _pace.RegionsAt(volume.RequestCount, underWay, Now) : _options.RegionsAtOnce;
+    private int RegionsNow(int underWay)
+    {
+        if (!IsCopying)
+        {
+            return 0;
+        }
+
+        if (_volume is { Replicas.CanServe: true } volume)
+        {
+            return _pace.RegionsAt(volume.RequestCount, underWay, Now);
+        }
+
+        return _options.RegionsAtOnce;
+    }
 
     /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)

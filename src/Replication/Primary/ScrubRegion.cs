@@ -205,8 +205,15 @@ internal sealed class ScrubRegion(ScrubWorld world)
         };
     }
 
-    private ScrubOutcome OutcomeOf(int block) => !BlockBits.Has(_differs, block) ? ScrubOutcome.Repaired
-        : BlockBits.Has(_hopeless, block) ? ScrubOutcome.NoMajority : ScrubOutcome.NotRepaired;
+    private ScrubOutcome OutcomeOf(int block)
+    {
+        if (!BlockBits.Has(_differs, block))
+        {
+            return ScrubOutcome.Repaired;
+        }
+
+        return BlockBits.Has(_hopeless, block) ? ScrubOutcome.NoMajority : ScrubOutcome.NotRepaired;
+    }
 
     private void Compare()
     {

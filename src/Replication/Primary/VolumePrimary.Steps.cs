@@ -49,15 +49,27 @@ public sealed partial class VolumePrimary
         }
 
         _scrub.Step(_now);
-        PrimaryStage stage = _volume is null ? _promotion.Stage
-            : _volume.Stage is VolumeStage.Fenced or VolumeStage.Released ? PrimaryStage.Ended
-            : _volume.IsLeft ? PrimaryStage.Failed
-            : PrimaryStage.Serving;
+        PrimaryStage stage = CurrentStage();
         if (stage != Stage)
         {
             Stage = stage;
             _effects.StageChanged(stage);
         }
+    }
+
+    private PrimaryStage CurrentStage()
+    {
+        if (_volume is null)
+        {
+            return _promotion.Stage;
+        }
+
+        if (_volume.Stage is VolumeStage.Fenced or VolumeStage.Released)
+        {
+            return PrimaryStage.Ended;
+        }
+
+        return _volume.IsLeft ? PrimaryStage.Failed : PrimaryStage.Serving;
     }
 
     private void Admit(int place)

@@ -173,8 +173,12 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void OnLocalReadEnded(ulong read, int result, int lengthBytes, long now)
     {
         SetClock(now);
-        BlockStatus status = result == lengthBytes ? BlockStatus.Ok
-            : result == -Uring.Native.Errno.EINVAL ? BlockStatus.NeedsMemory : BlockStatus.IoError;
+        BlockStatus status = BlockStatus.Ok;
+        if (result != lengthBytes)
+        {
+            status = result == -Uring.Native.Errno.EINVAL ? BlockStatus.NeedsMemory : BlockStatus.IoError;
+        }
+
         _volume!.OnReadEnded(read, _options.Local, status, now);
         Step();
     }

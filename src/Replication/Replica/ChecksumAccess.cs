@@ -78,9 +78,15 @@ internal sealed partial class ChecksumAccess : ImageAccess
         Block + (blockBytes < Block ? operations * Edges * Block : 0);
 
     /// <summary>For observers: a block's current checksum; null if the one on disk applies.</summary>
-    public uint? Peek(long block) => _pages.TryGet(ChecksumPages.PageOf(block), out Span<uint> checksums)
-        ? checksums[(int)(block % checksums.Length)]
-        : _pages.IsInDoubt(block) ? BlockChecksum.Unknown : null;
+    public uint? Peek(long block)
+    {
+        if (_pages.TryGet(ChecksumPages.PageOf(block), out Span<uint> checksums))
+        {
+            return checksums[(int)(block % checksums.Length)];
+        }
+
+        return _pages.IsInDoubt(block) ? BlockChecksum.Unknown : null;
+    }
 
     public override void Write(ulong io, long offsetBytes, in IoBuffer bytes) => Add(new ChecksumOperation
     {
@@ -145,8 +151,15 @@ internal sealed partial class ChecksumAccess : ImageAccess
         }
     }
 
-    private static int ResultOf(int result, int wanted) =>
-        result < 0 ? result : result == wanted ? 0 : -Errno.EIO;
+    private static int ResultOf(int result, int wanted)
+    {
+        if (result < 0)
+        {
+            return result;
+        }
+
+        return result == wanted ? 0 : -Errno.EIO;
+    }
 
     private void Add(in ChecksumOperation operation)
     {
@@ -318,8 +331,12 @@ internal sealed partial class ChecksumAccess : ImageAccess
     private void End(int slot)
     {
         ref ChecksumOperation operation = ref _operations[slot];
-        int result = operation.Result < 0 ? operation.Result
-            : operation.Bad is not null ? -Errno.EILSEQ : operation.Bytes.LengthBytes;
+        int result = operation.Result;
+        if (result >= 0)
+        {
+            result = operation.Bad is not null ? -Errno.EILSEQ : operation.Bytes.LengthBytes;
+        }
+
         int before = _ending;
         _ending = slot;
         OnEnded(operation.Io, result);

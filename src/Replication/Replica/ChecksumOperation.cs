@@ -48,7 +48,12 @@ internal struct ChecksumOperation
     {
         bool isCut = Offset > block * Block ||
             Offset + Length < Math.Min((block + 1) * Block, SizeBytes);
-        return !isCut ? -1 : block == FirstBlock ? 0 : 1;
+        if (!isCut)
+        {
+            return -1;
+        }
+
+        return block == FirstBlock ? 0 : 1;
     }
 
     // The touched part of the block at an edge.

@@ -127,7 +127,12 @@ internal sealed partial class ChecksumPages
     public void OnRead(int frame, int result)
     {
         int page = _frames[frame].Page, waiter = _frames[frame].FirstWaiter;
-        int ended = result == PageBytes ? 0 : result < 0 ? result : -Errno.EIO;
+        int ended = result switch
+        {
+            PageBytes => 0,
+            < 0 => result,
+            _ => -Errno.EIO,
+        };
         if (ended == 0)
         {
             _frames[frame] = new Frame { Page = page, FirstWaiter = None, WasUsed = true };

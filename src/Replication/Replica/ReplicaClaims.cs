@@ -51,12 +51,21 @@ internal sealed class ReplicaClaims
             Configuration = new ConfigurationNumber(State.Configuration?.Number ?? 0),
             Applied = new Sequence(_progress.Applied),
             Durable = new Sequence(_context.Durable),
-            Stage = !isInStream ? StreamStage.Behind
-                : State.Missing.Count > 0 ? StreamStage.Resyncing : StreamStage.InStream,
+            Stage = StageOf(isInStream),
             Flags = Flags,
             MissingRegions = State.Missing.Count,
             History = new MessageList<HistoryEntry>(History()),
         });
+    }
+
+    private StreamStage StageOf(bool isInStream)
+    {
+        if (!isInStream)
+        {
+            return StreamStage.Behind;
+        }
+
+        return State.Missing.Count > 0 ? StreamStage.Resyncing : StreamStage.InStream;
     }
 
     /// <summary>Sends the claim: its head, then its lists.</summary>

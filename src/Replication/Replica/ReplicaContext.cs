@@ -82,13 +82,30 @@ internal sealed class ReplicaContext
 
     /// <summary>Why a pushed piece is refused; null if it is accepted.</summary>
     /// <param name="payload">Its bytes, if it has any.</param>
-    public string? RefusalOf(in CopyChunk chunk, in IoBuffer payload) =>
-        chunk.Status != AnswerStatus.Ok ? "a pushed piece has an error status" :
-        chunk.Flags == CopyFlags.ChecksumOnly && !Image.HasChecksums
-            ? "a checksum-only piece was sent to a replica without checksums" :
-        !IsLegal(chunk.OffsetBytes, chunk.LengthBytes) ? "a pushed piece has an invalid range" :
-        chunk.PayloadBytes > 0 && Crc32C.Compute(payload.Span) != chunk.Crc32C
-            ? $"the bytes of the piece at {chunk.OffsetBytes} do not match their checksum" : null;
+    public string? RefusalOf(in CopyChunk chunk, in IoBuffer payload)
+    {
+        if (chunk.Status != AnswerStatus.Ok)
+        {
+            return "a pushed piece has an error status";
+        }
+
+        if (chunk.Flags == CopyFlags.ChecksumOnly && !Image.HasChecksums)
+        {
+            return "a checksum-only piece was sent to a replica without checksums";
+        }
+
+        if (!IsLegal(chunk.OffsetBytes, chunk.LengthBytes))
+        {
+            return "a pushed piece has an invalid range";
+        }
+
+        if (chunk.PayloadBytes > 0 && Crc32C.Compute(payload.Span) != chunk.Crc32C)
+        {
+            return $"the bytes of the piece at {chunk.OffsetBytes} do not match their checksum";
+        }
+
+        return null;
+    }
 
     /// <summary>
     /// Whether region versions describe the data after a restart that lost nothing. False with checksums:

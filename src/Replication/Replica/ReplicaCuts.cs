@@ -71,14 +71,30 @@ internal sealed class ReplicaCuts(
     private void Pause() =>
         writes.PauseAbove(_draining.Count == 0 ? ulong.MaxValue : _draining.Min(cut => cut.Point.Sequence));
 
-    private string? ObstacleTo(Cut cut, bool isInStream) =>
-        context.IsFailed || context.Breaking.Count > 0 ? DiskFailed :
-        !isInStream || context.State.EpochStart.Epoch != cut.Point.Epoch
-            ? "the replica does not follow the volume's writer now" :
-        context.State.Missing.Count > 0 || context.State.Condition != ReplicaCondition.Sound
-            ? "the replica is not in sync" :
-        context.Now - cut.BegunAt > DrainLimitNs
-            ? "the replica did not apply the writes before the cut in time" : null;
+    private string? ObstacleTo(Cut cut, bool isInStream)
+    {
+        if (context.IsFailed || context.Breaking.Count > 0)
+        {
+            return DiskFailed;
+        }
+
+        if (!isInStream || context.State.EpochStart.Epoch != cut.Point.Epoch)
+        {
+            return "the replica does not follow the volume's writer now";
+        }
+
+        if (context.State.Missing.Count > 0 || context.State.Condition != ReplicaCondition.Sound)
+        {
+            return "the replica is not in sync";
+        }
+
+        if (context.Now - cut.BegunAt > DrainLimitNs)
+        {
+            return "the replica did not apply the writes before the cut in time";
+        }
+
+        return null;
+    }
 
     // An operation that a killed process had begun is in no slot. But like all that may have reached the
     // image, it has intents, and has stamped its regions.

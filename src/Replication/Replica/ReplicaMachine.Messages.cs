@@ -83,8 +83,20 @@ public sealed partial class ReplicaMachine
             open.RegionBytes == StoreFormat.RegionBytes && open.GrainBytes == StoreFormat.GrainBytes;
         if (!isThis || !isGeometry || _sessions.Count == _context.Options.MaxSessions)
         {
-            CloseReason reason = !isThis ? CloseReason.UnknownReplica
-                : !isGeometry ? CloseReason.WrongGeometry : CloseReason.Overloaded;
+            CloseReason reason;
+            if (!isThis)
+            {
+                reason = CloseReason.UnknownReplica;
+            }
+            else if (!isGeometry)
+            {
+                reason = CloseReason.WrongGeometry;
+            }
+            else
+            {
+                reason = CloseReason.Overloaded;
+            }
+
             _effects.Close(session, reason, $"this is replica {identity.Replica} {identity.Incarnation}");
             return null;
         }

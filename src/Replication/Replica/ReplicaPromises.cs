@@ -61,10 +61,7 @@ internal sealed class ReplicaPromises
     public bool TryPromise(int session, in Promise wanted)
     {
         ulong known = Math.Max(Current.Configuration, _context.State.Configuration?.Number ?? 0);
-        ClaimAnswer answer =
-            wanted.Epoch.Value < Current.Epoch ? ClaimAnswer.HigherEpoch :
-            wanted.Epoch.Value == Current.Epoch && wanted.Writer != Current.Writer ? ClaimAnswer.OtherWriter :
-            wanted.Configuration.Value < known ? ClaimAnswer.NewerConfiguration : ClaimAnswer.Granted;
+        ClaimAnswer answer = AnswerTo(wanted, known);
         var entry = new PromiseEntry(wanted.Epoch.Value, wanted.Writer, wanted.Configuration.Value);
         if (answer == ClaimAnswer.Granted && entry != Current)
         {
@@ -88,6 +85,21 @@ internal sealed class ReplicaPromises
         _askedBy = session;
         _askedAt = _context.Now;
         return true;
+    }
+
+    private ClaimAnswer AnswerTo(in Promise wanted, ulong known)
+    {
+        if (wanted.Epoch.Value < Current.Epoch)
+        {
+            return ClaimAnswer.HigherEpoch;
+        }
+
+        if (wanted.Epoch.Value == Current.Epoch && wanted.Writer != Current.Writer)
+        {
+            return ClaimAnswer.OtherWriter;
+        }
+
+        return wanted.Configuration.Value < known ? ClaimAnswer.NewerConfiguration : ClaimAnswer.Granted;
     }
 
     /// <summary>A promise is durable.</summary>

@@ -121,9 +121,7 @@ internal sealed class ReplicaReads
     {
         ref PeerRead current = ref _reads[slot];
         bool isCorrupt = result == -Errno.EILSEQ;
-        AnswerStatus status = result == current.Buffer.LengthBytes ? AnswerStatus.Ok
-            : !isCorrupt ? AnswerStatus.IoError
-            : current.Kind == MessageKind.Digests ? AnswerStatus.Ok : AnswerStatus.Corrupt;
+        AnswerStatus status = StatusOf(current, result, isCorrupt);
         status = status == AnswerStatus.Ok ? MayNotShow(current) ?? status : status;
         if (status == AnswerStatus.Ok && current.Kind == MessageKind.Digests &&
             !TryFinishDigests(slot, isCorrupt))
@@ -152,6 +150,21 @@ internal sealed class ReplicaReads
             case MessageKind.Digests: AnswerDigests(read); break;
             default: CopyAnswer.Send(_context.Effects, read, Issued(read)); break;
         }
+    }
+
+    private static AnswerStatus StatusOf(in PeerRead read, int result, bool isCorrupt)
+    {
+        if (result == read.Buffer.LengthBytes)
+        {
+            return AnswerStatus.Ok;
+        }
+
+        if (!isCorrupt)
+        {
+            return AnswerStatus.IoError;
+        }
+
+        return read.Kind == MessageKind.Digests ? AnswerStatus.Ok : AnswerStatus.Corrupt;
     }
 
     // For a block request, starts all runs at once, as far as slots and memory allow.

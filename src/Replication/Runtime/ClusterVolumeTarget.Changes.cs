@@ -157,7 +157,12 @@ public sealed partial class ClusterVolumeTarget
 
         _places[place] = s_nobody;
         Links[place] = NoLink.Instance;
-        Task gone = link is PeerLink peer ? peer.DisposeAsync().AsTask() : Task.CompletedTask;
+        Task gone = Task.CompletedTask;
+        if (link is PeerLink peer)
+        {
+            gone = peer.DisposeAsync().AsTask();
+        }
+
         _leaving = Task.WhenAll(_leaving, gone);
         return gone;
     }

@@ -135,11 +135,20 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
         }
     }
 
-    private IReplicaLink LinkTo(VolumePlace place) =>
-        place.Local is { } local ? new LocalLink(local.Replica, Memory)
-        : place.Peer is { } peer
-        ? new PeerLink(peer, Loop, Turn, Memory, _time) { OnReachable = ConnectAll }
-        : NoLink.Instance;
+    private IReplicaLink LinkTo(VolumePlace place)
+    {
+        if (place.Local is { } local)
+        {
+            return new LocalLink(local.Replica, Memory);
+        }
+
+        if (place.Peer is { } peer)
+        {
+            return new PeerLink(peer, Loop, Turn, Memory, _time) { OnReachable = ConnectAll };
+        }
+
+        return NoLink.Instance;
+    }
 
     private void OnNoEpoch(string problem)
     {

@@ -225,9 +225,19 @@ internal sealed class FileWatch : IDisposable
         public string Shortened => $"{path} was made shorter while it was in use";
 
         // A volume's size rises only after its files have grown.
-        public string? LossOf(long sizeBytes) =>
-            FileFacts.At(_name) is not { } now ? $"{path} was deleted or moved, or its filesystem is gone"
-            : now.Identity != _identity ? $"{path} was replaced by another file while it was in use"
-            : now.SizeBytes < lengthFor(sizeBytes) ? Shortened : null;
+        public string? LossOf(long sizeBytes)
+        {
+            if (FileFacts.At(_name) is not { } now)
+            {
+                return $"{path} was deleted or moved, or its filesystem is gone";
+            }
+
+            if (now.Identity != _identity)
+            {
+                return $"{path} was replaced by another file while it was in use";
+            }
+
+            return now.SizeBytes < lengthFor(sizeBytes) ? Shortened : null;
+        }
     }
 }

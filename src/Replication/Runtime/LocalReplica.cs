@@ -84,7 +84,18 @@ internal sealed class LocalReplica : IReplicaHome
     public IHostReader? Reader { get; set; }
 
     /// <summary>Why it was closed or could not be opened.</summary>
-    public string? Problem { get; set; }
+    public string? Problem
+    {
+        get;
+        set
+        {
+            field = value;
+            ProblemInCluster = value;
+        }
+    }
+
+    /// <summary>The problem without advice to format the replica, which a cluster would refuse.</summary>
+    public string? ProblemInCluster { get; private set; }
 
     /// <summary>The kind of problem; even an open replica may be out of space.</summary>
     public ReplicaFault Fault => IsOpen && Driver!.Machine.LacksRoom ? ReplicaFault.NoSpace : _fault;
@@ -118,8 +129,18 @@ internal sealed class LocalReplica : IReplicaHome
     public bool IsClosed => Driver is null && !IsOpening;
 
     /// <summary>Completes when its files are closed, and no other thread is opening them.</summary>
-    public Task Closed => IsClosed ? Task.CompletedTask
-        : (_closed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+    public Task Closed
+    {
+        get
+        {
+            if (IsClosed)
+            {
+                return Task.CompletedTask;
+            }
+
+            return (_closed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+    }
 
     /// <summary>Something failed: the next attempt waits.</summary>
     public void Pause()
@@ -164,7 +185,7 @@ internal sealed class LocalReplica : IReplicaHome
         catch (Exception failure) when (failure is LoopFullException or IOException)
         {
             files.Dispose();
-            Problem = failure.Message;
+            SetProblem(failure);
             Pause();
         }
     }
@@ -177,12 +198,20 @@ internal sealed class LocalReplica : IReplicaHome
         if (IsOpen)
         {
             Problem = problem;
-            _fault = !hasFailed ? ReplicaFault.None
-                : Driver!.FirstError == 0 && Driver.Files.Watch.Loss is not null ? ReplicaFault.FileMissing
-                : ReplicaFaults.Of(Driver.FirstError);
+            _fault = hasFailed ? FaultOfDriver() : ReplicaFault.None;
             Pause();
             Driver!.Stop(hasFailed, problem);
         }
+    }
+
+    private ReplicaFault FaultOfDriver()
+    {
+        if (Driver!.FirstError == 0 && Driver.Files.Watch.Loss is not null)
+        {
+            return ReplicaFault.FileMissing;
+        }
+
+        return ReplicaFaults.Of(Driver.FirstError);
     }
 
     /// <summary>Periodic check: closes a failed replica, or opens one that is due.</summary>
@@ -273,8 +302,7 @@ internal sealed class LocalReplica : IReplicaHome
         _ = OpeningQueue.RunAsync(Image, () =>
         {
             ReplicaFiles? files = null;
-            string problem = "";
-            ReplicaFault fault = default;
+            Exception? failed = null;
             try
             {
                 files = ReplicaFiles.Open(Image, settings.Direct, settings.LiveDirectory);
@@ -282,28 +310,48 @@ internal sealed class LocalReplica : IReplicaHome
             catch (Exception failure) when (failure is not OutOfMemoryException)
             {
                 // Whatever it is, the loop must hear of it: a stop waits for that.
-                problem = failure.Message;
-                fault = ReplicaFaults.Of(failure);
+                failed = failure;
             }
 
-            if (!_loop.Post(() => OnOpened(files, problem, fault)))
+            if (!_loop.Post(() => OnOpened(files, failed)))
             {
                 files?.Dispose();
             }
         });
     }
 
-    private void OnOpened(ReplicaFiles? files, string problem, ReplicaFault fault)
+    private void SetProblem(Exception failure)
+    {
+        Problem = failure.Message;
+        ProblemInCluster = failure switch
+        {
+            ReplicaStoreException store => store.WithoutFormatAdvice,
+            BlockImageException { Error: BlockImageError.Missing } => $"{Image} does not exist",
+            _ => failure.Message,
+        };
+    }
+
+    private void OnOpened(ReplicaFiles? files, Exception? failure)
     {
         _turn.Begin();
         IsOpening = false;
+        ReplicaFault fault = failure is null ? ReplicaFault.None : ReplicaFaults.Of(failure);
         Meter.FailedCount += fault is ReplicaFault.DiskFailed or ReplicaFault.NoSpace ? 1 : 0;
-        string? refusal = files is null ? problem : _owner.RefusalOf(this, files);
-        if (refusal is not null || IsHeld)
+        string? refusal = files is null ? null : _owner.RefusalOf(this, files);
+        if (failure is not null || refusal is not null || IsHeld)
         {
             files?.Dispose();
-            Problem = refusal ?? Problem;
-            _fault = files is null ? fault : refusal is null ? _fault : ReplicaFault.WrongReplica;
+            if (failure is not null)
+            {
+                SetProblem(failure);
+                _fault = fault;
+            }
+            else if (refusal is not null)
+            {
+                Problem = refusal;
+                _fault = ReplicaFault.WrongReplica;
+            }
+
             Pause();
             OnClosed();
         }

@@ -170,11 +170,7 @@ public sealed partial class MirrorTarget
             problem ??= driver.IsStopped ? null : room.Problem;
         }
 
-        VolumeGrowthException? refusal = problem is not null
-            ? new VolumeGrowthException(VolumeGrowthError.NoSpace, problem)
-            : Primary.Stage != PrimaryStage.Serving
-            ? new VolumeGrowthException(VolumeGrowthError.NotServed, "the volume is not served now")
-            : growth.IsAsked ? ShortageOf() : null;
+        VolumeGrowthException? refusal = RefusalOfGrowth(growth, problem);
         if (refusal is null)
         {
             growth.IsTold = true;
@@ -184,6 +180,21 @@ public sealed partial class MirrorTarget
         {
             GiveBack(growth, refusal);
         }
+    }
+
+    private VolumeGrowthException? RefusalOfGrowth(Growth growth, string? problem)
+    {
+        if (problem is not null)
+        {
+            return new VolumeGrowthException(VolumeGrowthError.NoSpace, problem);
+        }
+
+        if (Primary.Stage != PrimaryStage.Serving)
+        {
+            return new VolumeGrowthException(VolumeGrowthError.NotServed, "the volume is not served now");
+        }
+
+        return growth.IsAsked ? ShortageOf() : null;
     }
 
     private void GiveBack(Growth growth, VolumeGrowthException refusal)

@@ -18,11 +18,20 @@ public sealed partial class MirrorTarget
             ReplicaStage stage = StageOf(place);
             status[place] = new LocalReplicaStatus(
                 replica.Image, stage, replica.IsOpen ? replica.Driver!.Machine.State.Missing.Count : 0,
-                HasLostWrites ? "all requests fail, because unflushed writes may be lost; attach it anew"
-                : stage == ReplicaStage.InSync ? null : replica.Problem, replica.Damage);
+                ProblemOf(replica, stage), replica.Damage);
         }
 
         return status;
+    }
+
+    private string? ProblemOf(LocalReplica replica, ReplicaStage stage)
+    {
+        if (HasLostWrites)
+        {
+            return "all requests fail, because unflushed writes may be lost; attach it anew";
+        }
+
+        return stage == ReplicaStage.InSync ? null : replica.Problem;
     }
 
     /// <inheritdoc/>

@@ -14,9 +14,18 @@ internal sealed partial class ReplicaDriver
         long before = Machine.State.SizeBytes;
         Superblock? longer = _longer = LongerRing.For(_files.Superblock, sizeBytes);
         WorkElsewhere(
-            () => ReplicaGrowth.Extend(_files, before, sizeBytes) is < 0 and int error ? error
-                : longer is null ? 0 : LongerRing.Prepare(_files.Path, longer),
+            () => ExtendFiles(before, sizeBytes, longer),
             result => OnImageExtended(result, sizeBytes));
+    }
+
+    private int ExtendFiles(long before, long sizeBytes, Superblock? longer)
+    {
+        if (ReplicaGrowth.Extend(_files, before, sizeBytes) is < 0 and int error)
+        {
+            return error;
+        }
+
+        return longer is null ? 0 : LongerRing.Prepare(_files.Path, longer);
     }
 
     void IReplicaEffects.MoveRing() => WorkElsewhere(() => _files.MoveTo(_longer!), OnRingMoved);

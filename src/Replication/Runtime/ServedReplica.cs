@@ -62,7 +62,7 @@ public sealed class ServedReplica : IReplicaOwner
     public bool IsOfHost { get; internal set; }
 
     /// <summary>Why it is, or recently was, closed; null if all is well.</summary>
-    public string? Problem => Replica.Problem is { } problem ? StoreFiles.WithoutFormatAdvice(problem) : null;
+    public string? Problem => Replica.ProblemInCluster;
 
     /// <summary>The kind of problem.</summary>
     public ReplicaFault Fault => Replica.Fault;

@@ -99,8 +99,15 @@ internal sealed class VolumeMemory
     }
 
     /// <summary>The pool that owns a block.</summary>
-    public PayloadPool PoolOf(in IoBuffer buffer) => _answers.Owns(buffer) ? _answers
-        : _incoming is not null && _incoming.Owns(buffer) ? _incoming : Host!;
+    public PayloadPool PoolOf(in IoBuffer buffer)
+    {
+        if (_answers.Owns(buffer))
+        {
+            return _answers;
+        }
+
+        return _incoming is not null && _incoming.Owns(buffer) ? _incoming : Host!;
+    }
 }
 
 /// <summary>

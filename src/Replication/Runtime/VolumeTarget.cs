@@ -259,10 +259,20 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     private protected ReplicaStage StageOf(int place) =>
         IsOpen(place) ? Writer.StageOf(place) : ReplicaStage.Closed;
 
-    private WaitCounts CountWaiting() =>
-        Stage != PrimaryStage.Serving ? new WaitCounts(Recovery: Meter.InFlightCount)
-        : !IsLeased ? new WaitCounts(Quorum: Meter.InFlightCount)
-        : new WaitCounts(Meter.InFlightCount - _pacer.HeldCount, _pacer.HeldCount);
+    private WaitCounts CountWaiting()
+    {
+        if (Stage != PrimaryStage.Serving)
+        {
+            return new WaitCounts(Recovery: Meter.InFlightCount);
+        }
+
+        if (!IsLeased)
+        {
+            return new WaitCounts(Quorum: Meter.InFlightCount);
+        }
+
+        return new WaitCounts(Meter.InFlightCount - _pacer.HeldCount, _pacer.HeldCount);
+    }
 
     private void ReportChanges()
     {

@@ -70,9 +70,12 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     public ReplicaStage StageOf(int place)
     {
         VolumeMachine? volume = _primary?.Volume;
-        return volume is null || !volume.Replicas.InStream.Has(place) || volume.LacksRoom(place)
-            ? ReplicaStage.Behind
-            : volume.Replicas.Counting.Has(place) ? ReplicaStage.InSync : ReplicaStage.Resyncing;
+        if (volume is null || !volume.Replicas.InStream.Has(place) || volume.LacksRoom(place))
+        {
+            return ReplicaStage.Behind;
+        }
+
+        return volume.Replicas.Counting.Has(place) ? ReplicaStage.InSync : ReplicaStage.Resyncing;
     }
 
     /// <summary>Blocks of payload held.</summary>

@@ -44,17 +44,37 @@ internal sealed record ChangeTable(
     }
 
     // Tags are compared only if both have one, so that an upgrade costs no full copy.
-    private bool IsNamedBy(int at, ulong first) =>
-        first < TaggedBit ? first == History[at].Sequence
-        : TagAt(at).Writer == 0 ? (uint)first == (uint)History[at].Sequence
-        : first == TaggedFirst(at);
+    private bool IsNamedBy(int at, ulong first)
+    {
+        if (first < TaggedBit)
+        {
+            return first == History[at].Sequence;
+        }
+
+        if (TagAt(at).Writer == 0)
+        {
+            return (uint)first == (uint)History[at].Sequence;
+        }
+
+        return first == TaggedFirst(at);
+    }
 
     // Only the very next epoch tells where one has ended. A later one begins so much higher that operations
     // which were lost would seem to be there.
-    private ulong KnownEndOf(int at) =>
-        at == History.Length - 1 ? Sequence
-        : TagAt(at + 1).FollowsAbsence ? History[at].Sequence - 1
-        : EpochHistory.EndBefore(History[at + 1]);
+    private ulong KnownEndOf(int at)
+    {
+        if (at == History.Length - 1)
+        {
+            return Sequence;
+        }
+
+        if (TagAt(at + 1).FollowsAbsence)
+        {
+            return History[at].Sequence - 1;
+        }
+
+        return EpochHistory.EndBefore(History[at + 1]);
+    }
 
     private ulong TaggedFirst(int at) => TagAt(at).Writer == 0 ? History[at].Sequence
         : TaggedBit | (History[at].Sequence ^ ((ulong)TagAt(at).Writer << 32));

@@ -28,7 +28,12 @@ internal static class SnapshotChecksums
         }
 
         int result = sums.WriteAt(made, LengthOf(offsetBytes));
-        return result == made.Length ? 0 : result < 0 ? result : -Errno.ENOSPC;
+        if (result == made.Length)
+        {
+            return 0;
+        }
+
+        return result < 0 ? result : -Errno.ENOSPC;
     }
 
     /// <summary>The stored checksums, without the pages of 4 KiB that have only those of zeros.</summary>

@@ -102,9 +102,14 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
         bool isKnown = image.ReadAt(found, offsetBytes) == found.Length;
         foreach ((int start, int length, bool isZeros) in DataRanges.Differences(bytes, isKnown ? found : []))
         {
-            int result = isZeros ? image.Zero(offsetBytes + start, length)
-                : hasRoom(length) ? image.WriteAt(bytes.Slice(start, length), offsetBytes + start)
-                : throw new SnapshotException("the room for snapshots on the replica's disk is used up");
+            if (!isZeros && !hasRoom(length))
+            {
+                throw new SnapshotException("the room for snapshots on the replica's disk is used up");
+            }
+
+            int result = isZeros
+                ? image.Zero(offsetBytes + start, length)
+                : image.WriteAt(bytes.Slice(start, length), offsetBytes + start);
             Check(!isZeros && result >= 0 && result < length ? -Errno.ENOSPC : result, "write");
             _unsyncedBytes += length;
         }

@@ -122,25 +122,26 @@ public static class ChecksumFile
     internal static void Verify(string image, Incarnation incarnation, long sizeBytes)
     {
         string path = PathOf(image);
-        string replace = StoreFiles.Replace(image);
+        ReplicaStoreException Unusable(ReplicaStoreError error, string what) =>
+            ReplicaStoreException.NeedsFormat(
+                error, $"{path} {what}: {StoreFiles.Unusable}", StoreFiles.FormatAsReplacement(image));
         ReplicaStoreException Wrong(ReplicaStoreError error, string what) => new(error, $"{path} {what}");
         int opened = FileHandle.TryOpen(path, FileAccess.Read, OpenOptions.None, out FileHandle? file);
-        using FileHandle found = file ?? throw Wrong(ReplicaStoreError.Damaged, opened == -Errno.ENOENT
-            ? $"does not exist, but the replica keeps checksums: {replace}"
-            : $"cannot be opened: {Errno.Describe(opened)}");
+        using FileHandle found = file ?? throw (opened == -Errno.ENOENT
+            ? Unusable(ReplicaStoreError.Damaged, "does not exist, but the replica keeps checksums")
+            : Wrong(ReplicaStoreError.Damaged, $"cannot be opened: {Errno.Describe(opened)}"));
         Span<byte> header = stackalloc byte[PageBytes];
         bool isRead = new FileMetadataReader(found).TryRead(0, header);
         if (!isRead || BinaryPrimitives.ReadUInt64LittleEndian(header) != Magic)
         {
-            throw Wrong(ReplicaStoreError.Damaged,
-                $"has no checksum file header, or cannot be read: {replace}");
+            throw Unusable(ReplicaStoreError.Damaged, "has no checksum file header, or cannot be read");
         }
 
         uint crc = BinaryPrimitives.ReadUInt32LittleEndian(header[CrcAt..]);
         header.Slice(CrcAt, sizeof(uint)).Clear();
         if (crc != Crc32C.Compute(header))
         {
-            throw Wrong(ReplicaStoreError.Damaged, $"has a damaged header: {replace}");
+            throw Unusable(ReplicaStoreError.Damaged, "has a damaged header");
         }
 
         if (BinaryPrimitives.ReadUInt16LittleEndian(header[VersionAt..]) > StoreFormat.Version ||
@@ -152,16 +153,16 @@ public static class ChecksumFile
 
         if (BinaryPrimitives.ReadUInt128BigEndian(header[IncarnationAt..]) != incarnation.Value)
         {
-            throw Wrong(ReplicaStoreError.WrongReplica,
-                $"belongs to another replica, or to another incarnation of this one: {replace}");
+            throw Unusable(ReplicaStoreError.WrongReplica,
+                "belongs to another replica, or to another incarnation of this one");
         }
 
         long length = new FileInfo(path).Length;
         if (length < LengthOf(sizeBytes) || length % PageBytes != 0)
         {
-            throw Wrong(ReplicaStoreError.WrongSize,
-                $"has {ByteSize.Exact(length)}, but needs {ByteSize.Exact(LengthOf(sizeBytes))}: " +
-                $"it was truncated; {replace}");
+            throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.WrongSize,
+                $"{path} has {ByteSize.Exact(length)}, but needs {ByteSize.Exact(LengthOf(sizeBytes))}: " +
+                "it was truncated", StoreFiles.Replace(image));
         }
     }
 

@@ -179,6 +179,6 @@ internal sealed class ImageGuard
     private bool IsSampleGone() =>
         _image.IsZeros(_sample.OffsetBytes) == true && _image.IsHole(_sample.Region);
 
-    private ReplicaStoreException Refusal(string problem) =>
-        new(ReplicaStoreError.WrongImage, $"{_image.Path} {problem}; {StoreFiles.Replace(_image.Path)}");
+    private ReplicaStoreException Refusal(string problem) => ReplicaStoreException.NeedsFormat(
+        ReplicaStoreError.WrongImage, $"{_image.Path} {problem}", StoreFiles.Replace(_image.Path));
 }

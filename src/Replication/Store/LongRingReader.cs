@@ -72,8 +72,17 @@ internal sealed class LongRingReader : IMetadataReader, IDisposable
         int length = (int)Math.Min(PieceBytes, _ringEnd - offsetBytes);
         _start = offsetBytes;
         _end = offsetBytes + length;
-        _piece = _wasBlank && _file.IsHole(offsetBytes, length) ? Piece.Hole
-            : (_direct ?? _file).ReadAt(_memory.Slice(0, length).Span, offsetBytes) == length ? Piece.Read
-            : Piece.Unreadable;
+        if (_wasBlank && _file.IsHole(offsetBytes, length))
+        {
+            _piece = Piece.Hole;
+        }
+        else if ((_direct ?? _file).ReadAt(_memory.Slice(0, length).Span, offsetBytes) == length)
+        {
+            _piece = Piece.Read;
+        }
+        else
+        {
+            _piece = Piece.Unreadable;
+        }
     }
 }

@@ -50,8 +50,16 @@ public sealed class RegionVersions
         while (from < end)
         {
             int inChunk = from % ChunkRegions, count = Math.Min(ChunkRegions - inChunk, end - from);
-            int found = _chunks[from / ChunkRegions] is { } chunk
-                ? chunk.AsSpan(inChunk, count).IndexOfAnyExcept(version) : version == 0 ? -1 : 0;
+            int found;
+            if (_chunks[from / ChunkRegions] is { } chunk)
+            {
+                found = chunk.AsSpan(inChunk, count).IndexOfAnyExcept(version);
+            }
+            else
+            {
+                found = version == 0 ? -1 : 0;
+            }
+
             if (found >= 0)
             {
                 return from + found;

@@ -216,9 +216,9 @@ public static class ReplicaStore
     {
         if (imageBytes < sizeBytes)
         {
-            throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
+            throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.WrongSize,
                 $"{image} has {ByteSize.Exact(imageBytes)}, but the volume needs " +
-                $"{ByteSize.Exact(sizeBytes)}: it was truncated; " + StoreFiles.Replace(image));
+                $"{ByteSize.Exact(sizeBytes)}: it was truncated", StoreFiles.Replace(image));
         }
     }
 }

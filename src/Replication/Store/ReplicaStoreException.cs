@@ -45,4 +45,12 @@ public sealed class ReplicaStoreException(ReplicaStoreError error, string messag
 
     /// <summary>Offset in the metadata file; −1 if not applicable.</summary>
     public long OffsetBytes { get; } = offsetBytes;
+
+    /// <summary>The message without any advice to format the replica by hand.</summary>
+    internal string WithoutFormatAdvice { get; private init; } = message;
+
+    /// <summary>A problem that 'qublk replica format' solves, but only outside a cluster.</summary>
+    internal static ReplicaStoreException NeedsFormat(
+        ReplicaStoreError error, string problem, string advice, long offsetBytes = -1) =>
+        new(error, $"{problem}; {advice}", offsetBytes) { WithoutFormatAdvice = problem };
 }

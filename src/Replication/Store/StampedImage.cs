@@ -50,7 +50,10 @@ internal sealed class StampedImage : IStampedImage, IDisposable
         {
             stamp.Encode(_block.Bytes);
             _ = _metadata.WriteAt(_block.Bytes, ImageStamp.OffsetBytes);
-            _ = isDurable ? _metadata.Sync() : 0;
+            if (isDurable)
+            {
+                _ = _metadata.Sync();
+            }
         }
     }
 

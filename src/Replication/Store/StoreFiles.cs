@@ -7,6 +7,8 @@ namespace Ublk.Replication.Store;
 /// <summary>The files of one replica, read on the caller's thread.</summary>
 internal static class StoreFiles
 {
+    public const string Unusable = "this replica is unusable";
+
     /// <summary>Makes the names in a file's directory durable.</summary>
     public static void SyncDirectoryOf(string path)
     {
@@ -31,9 +33,9 @@ internal static class StoreFiles
         }
 
         throw result == -Errno.ENOENT
-            ? new ReplicaStoreException(ReplicaStoreError.Missing,
-                $"{path} does not exist: {image} is not a replica; to make it one, see " +
-                "qublk replica format --help")
+            ? ReplicaStoreException.NeedsFormat(ReplicaStoreError.Missing,
+                $"{path} does not exist: {image} is not a replica",
+                "to make it one, see qublk replica format --help")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
                 $"cannot open {path}: {Errno.Describe(result)}");
     }
@@ -62,16 +64,16 @@ internal static class StoreFiles
         RefuseNewer(path, verdicts);
         if (copies[0] is { } first && copies[1] is { } second && first != second)
         {
-            throw new ReplicaStoreException(ReplicaStoreError.Damaged,
+            throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.Damaged,
                 $"{path}: the two superblocks, at 0 and {length - Superblock.Bytes}, are from different " +
-                $"replicas; {Replace(image)}", 0);
+                "replicas", Replace(image), 0);
         }
 
         if (length != found.FileBytes)
         {
-            throw new ReplicaStoreException(ReplicaStoreError.WrongSize,
+            throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.WrongSize,
                 $"{path} has {ByteSize.Exact(length)}, its superblock says " +
-                $"{ByteSize.Exact(found.FileBytes)}: it was truncated or extended; {Replace(image)}", 0);
+                $"{ByteSize.Exact(found.FileBytes)}: it was truncated or extended", Replace(image), 0);
         }
 
         for (int copy = 0; copy < Superblock.Copies; copy++)
@@ -102,13 +104,11 @@ internal static class StoreFiles
     }
 
     /// <summary>The advice for a replica that cannot be repaired.</summary>
-    public static string Replace(string image) =>
-        "this replica is unusable; format it as a replacement, which is copied from the other replicas: " +
-        $"qublk replica format --replacement --overwrite {ShellWord.Quote(image)}";
+    public static string Replace(string image) => $"{Unusable}; {FormatAsReplacement(image)}";
 
-    /// <summary>A message for a node's replica: a cluster refuses one that was formatted by hand.</summary>
-    public static string WithoutFormatAdvice(string message) =>
-        message.Contains(" replica format ", StringComparison.Ordinal) ? message.Split("; ")[0] : message;
+    public static string FormatAsReplacement(string image) =>
+        "format it as a replacement, which is copied from the other replicas: " +
+        $"qublk replica format --replacement --overwrite {ShellWord.Quote(image)}";
 
     /// <summary>What a recovery found, as an exception.</summary>
     public static ReplicaStoreException Failure(string image, RecoveryResult recovery)
@@ -118,9 +118,9 @@ internal static class StoreFiles
             ? new ReplicaStoreException(ReplicaStoreError.Newer,
                 $"{path}, offset {recovery.OffsetBytes}: {recovery.Text}; use that version",
                 recovery.OffsetBytes)
-            : new ReplicaStoreException(ReplicaStoreError.Damaged,
-                $"{path} is damaged ({recovery.Damage}) at offset {recovery.OffsetBytes}: " +
-                $"{recovery.Text}; {Replace(image)}", recovery.OffsetBytes);
+            : ReplicaStoreException.NeedsFormat(ReplicaStoreError.Damaged,
+                $"{path} is damaged ({recovery.Damage}) at offset {recovery.OffsetBytes}: {recovery.Text}",
+                Replace(image), recovery.OffsetBytes);
     }
 
     private static void RefuseNewer(string path, SuperblockVerdict[] verdicts)
@@ -141,17 +141,18 @@ internal static class StoreFiles
         string where = $"{path} ({length} bytes)";
         if (length == 0 || Array.TrueForAll(verdicts, verdict => verdict == SuperblockVerdict.Blank))
         {
-            return new ReplicaStoreException(ReplicaStoreError.NotFormatted,
-                $"{where} has no superblock: its format was never completed; " +
+            return ReplicaStoreException.NeedsFormat(ReplicaStoreError.NotFormatted,
+                $"{where} has no superblock: its format was never completed",
                 $"format it again: qublk replica format --overwrite {ShellWord.Quote(image)} " +
                 "--cluster ID --volume ID --replica NUMBER");
         }
 
         return verdicts[0] != SuperblockVerdict.NotOurs &&
             Array.IndexOf(verdicts, SuperblockVerdict.Damaged) >= 0 && length >= 2 * Superblock.Bytes
-            ? new ReplicaStoreException(ReplicaStoreError.Damaged,
-                $"{where}: both superblocks are damaged; format it as a replacement, which is copied " +
-                "from the other replicas: qublk replica format --replacement --overwrite " +
+            ? ReplicaStoreException.NeedsFormat(ReplicaStoreError.Damaged,
+                $"{where}: both superblocks are damaged",
+                "format it as a replacement, which is copied from the other replicas: " +
+                "qublk replica format --replacement --overwrite " +
                 $"{ShellWord.Quote(image)} --cluster ID --volume ID --replica NUMBER", 0)
             : new ReplicaStoreException(ReplicaStoreError.NotOurs,
                 $"{where} is not the metadata of a replica; move it away, or specify another image", 0);

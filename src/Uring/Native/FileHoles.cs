@@ -18,7 +18,12 @@ public static class FileHoles
     public static long NextData(this FileHandle file, long offsetBytes)
     {
         long data = Libc.Seek(file.Fd, offsetBytes, Libc.SeekData);
-        return data >= 0 ? data : Libc.LastError == -Errno.ENXIO ? long.MaxValue : offsetBytes;
+        if (data >= 0)
+        {
+            return data;
+        }
+
+        return Libc.LastError == -Errno.ENXIO ? long.MaxValue : offsetBytes;
     }
 
     /// <summary>

@@ -16,8 +16,12 @@ public static class ByteSize
     public static string Exact(long bytes)
     {
         (decimal value, int power) = Scale(bytes);
-        return power == 0 ? $"{bytes} bytes"
-            : value * 10 % 1 == 0 ? Rounded(bytes) : $"{Rounded(bytes)} ({bytes} bytes)";
+        if (power == 0)
+        {
+            return $"{bytes} bytes";
+        }
+
+        return value * 10 % 1 == 0 ? Rounded(bytes) : $"{Rounded(bytes)} ({bytes} bytes)";
     }
 
     private static (decimal Value, int Power) Scale(long bytes)
