@@ -36,25 +36,40 @@ internal static class BackupNames
     public static string Find(IReadOnlyList<string> all, string wanted, string address, DateTimeOffset now)
     {
         string text = wanted.Trim().TrimEnd('/');
-        string[] found = all.Contains(text, StringComparer.Ordinal) ? [text]
-            : text.Contains('/', StringComparison.Ordinal)
-                ? [.. all.Where(name => name.StartsWith(text, StringComparison.Ordinal))]
-                : [.. all.Where(name => VolumeOf(name) == text).TakeLast(1)];
+        string[] found = Matching(all, text);
         return found switch
         {
             [string one] when text == VolumeOf(one) && IsAhead(one, now) => throw new CommandException(
-                ExitCode.Usage, $"{one} is dated after now, so a clock is or was wrong, and it may not be " +
-                $"the newest backup; give a full name, see: qublk backup list {WordOf(address)}"),
+                ExitCode.Usage,
+                $"{one} is dated after now, so a clock is or was wrong, and it may not be the newest backup",
+                $"give a full name, see: qublk backup list {WordOf(address)}"),
             [string one] => one,
             [] => throw Missing(text, address),
             _ => throw new CommandException(ExitCode.Usage,
-                $"{found.Length} backups begin with {text}, from {found[0]} to {found[^1]}; name one"),
+                $"{found.Length} backups begin with {text}, from {found[0]} to {found[^1]}",
+                "name one"),
         };
     }
 
+    private static string[] Matching(IReadOnlyList<string> all, string text)
+    {
+        if (all.Contains(text, StringComparer.Ordinal))
+        {
+            return [text];
+        }
+
+        if (text.Contains('/', StringComparison.Ordinal))
+        {
+            return [.. all.Where(name => name.StartsWith(text, StringComparison.Ordinal))];
+        }
+
+        return [.. all.Where(name => VolumeOf(name) == text).TakeLast(1)];
+    }
+
     public static CommandException Missing(string wanted, string address) => new(ExitCode.NotFound,
-        $"{address} has no backup {(wanted.Contains('/', StringComparison.Ordinal) ? "" : "of a volume ")}" +
-        $"'{wanted}'; see: qublk backup list {WordOf(address)}");
+        $"{address} has no backup " +
+        $"{(wanted.Contains('/', StringComparison.Ordinal) ? "" : "of a volume ")}'{wanted}'",
+        $"see: qublk backup list {WordOf(address)}");
 
     /// <summary>A repository's address as words of a command in a message.</summary>
     public static string WordOf(string address) =>

@@ -29,8 +29,9 @@ internal sealed partial class BackupRepository
             List<string> flaws = [];
             RepositoryConfig config = await ReadEitherAsync(store, ConfigKey, ParseConfig, flaws, ended)
                 ?? throw new CommandException(ExitCode.NotFound,
-                    $"there is no repository at {store.Address}; if its disk is mounted and the address is " +
-                    $"right, make one: qublk backup init {BackupNames.WordOf(store.Address)}");
+                    $"there is no repository at {store.Address}",
+                    "if its disk is mounted and the address is right, make one: " +
+                    $"qublk backup init {BackupNames.WordOf(store.Address)}");
             var repository = new BackupRepository(store, config);
             repository._flaws.AddRange(flaws);
             return repository;
@@ -58,7 +59,8 @@ internal sealed partial class BackupRepository
                 !DirectoryStore.IsUnfinished(found.Key))
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"{store.Address} is not empty: it has {found.Key}; name a new or empty place");
+                    $"{store.Address} is not empty: it has {found.Key}",
+                    "name a new or empty place");
             }
         }
 

@@ -62,8 +62,8 @@ internal sealed partial class BackupRepository : IDisposable
 
         NamingKey key = ReadKeys(() => NamingKey.ReadFile(namingKeyFile!));
         Use(Config.IsSignedBy(key) ? key : throw new CommandException(ExitCode.Usage,
-            $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed its " +
-            "public keys; give the file that 'backup init' wrote for it"), []);
+            $"{namingKeyFile} is not the naming key of {Address}, or somebody has changed its public keys",
+            "give the file that 'backup init' wrote for it"), []);
     }
 
     /// <summary>Prepares it for reading chunks.</summary>
@@ -106,8 +106,8 @@ internal sealed partial class BackupRepository : IDisposable
         string[] named = [.. all.Where(name => BackupNames.VolumeOf(name) == volume)];
         Dictionary<VolumeId, string> newest = named.Length < 2 ? [] : await OriginsAsync(named, ended);
         return newest.Count < 2 ? found : throw new CommandException(ExitCode.Usage,
-            $"{newest.Count} volumes have had the name {volume}, in this cluster or another; give a full " +
-            "name. Their newest backups are " +
+            $"{newest.Count} volumes have had the name {volume}, in this cluster or another",
+            "give a full name. Their newest backups are " +
             string.Join(" and ", newest.Select(one => $"{one.Value} (volume ID {one.Key})")));
     }
 
@@ -137,10 +137,7 @@ internal sealed partial class BackupRepository : IDisposable
         {
             byte[]? file = await Store.GetAsync(Backups + backup, ended);
             Manifest? manifest = file is null ? null : Manifest.Parse(file);
-            string? problem = manifest is null ? null
-                : manifest.Id != backup ? $"its manifest is that of {manifest.Id}, under another name"
-                : _namingKey is not null && !CheckedText.IsSigned(file, _namingKey)
-                    ? "its manifest was not written with this repository's naming key" : null;
+            string? problem = manifest is null ? null : ProblemOf(manifest, backup, file);
             return (problem is null ? manifest : null, problem);
         }
         catch (DamageException damage)
@@ -151,6 +148,21 @@ internal sealed partial class BackupRepository : IDisposable
         {
             return (null, $"its manifest is not readable: {failure.Message}");
         }
+    }
+
+    private string? ProblemOf(Manifest manifest, string backup, byte[]? file)
+    {
+        if (manifest.Id != backup)
+        {
+            return $"its manifest is that of {manifest.Id}, under another name";
+        }
+
+        if (_namingKey is not null && !CheckedText.IsSigned(file, _namingKey))
+        {
+            return "its manifest was not written with this repository's naming key";
+        }
+
+        return null;
     }
 
     /// <summary>Reads a manifest.</summary>
@@ -337,9 +349,10 @@ internal sealed partial class BackupRepository : IDisposable
     private bool NeedsKey(string? file, string option, string what) => (Config.IsEncrypted, file) switch
     {
         (true, null) => throw new CommandException(
-            ExitCode.Usage, $"{Address} is encrypted; give its {what} with {option} FILE"),
+            ExitCode.Usage, $"{Address} is encrypted", $"give its {what} with {option} FILE"),
         (false, not null) => throw new CommandException(ExitCode.Usage,
-            $"{Address} is not encrypted; leave out {option}, or see 'qublk backup init --help'"),
+            $"{Address} is not encrypted",
+            $"leave out {option}, or see 'qublk backup init --help'"),
         _ => Config.IsEncrypted,
     };
 }

@@ -136,12 +136,25 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
                 return (BackupPlan.Increment(image.SizeBytes, data, parent, changed, stock.Has), name, null);
             }
 
-            whyFull ??= parent is null ? $"{name} cannot be used: {problem ?? "it is gone"}"
-                : parent.Mark.Volume != image.Mark.Volume ? $"{name} is of another volume with this name"
-                : $"the volume cannot tell what has changed since {name}";
+            whyFull ??= WhyUnusable(name, parent, problem, image);
         }
 
         return (BackupPlan.Full(data), null, whyFull ?? "it is the first backup of this volume here");
+    }
+
+    private static string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
+    {
+        if (parent is null)
+        {
+            return $"{name} cannot be used: {problem ?? "it is gone"}";
+        }
+
+        if (parent.Mark.Volume != image.Mark.Volume)
+        {
+            return $"{name} is of another volume with this name";
+        }
+
+        return $"the volume cannot tell what has changed since {name}";
     }
 
     private async IAsyncEnumerable<string> ParentsAsync(

@@ -76,8 +76,9 @@ internal static class CheckedText
             else if (!line[(space + 1)..].SequenceEqual($"{Format}"))
             {
                 throw new CommandException(ExitCode.Unsupported,
-                    $"the repository has a file of format '{line}', and this program knows only " +
-                    $"format {Format}; use the release that wrote it, or a later one");
+                    $"the repository has a file of format '{line}', and this program " +
+                    $"knows only format {Format}",
+                    "use the release that wrote it, or a later one");
             }
         }
     }

@@ -16,7 +16,15 @@ internal readonly record struct ChunkName(UInt128 High, UInt128 Low)
     public static ChunkName Of(ReadOnlySpan<byte> plain, NamingKey? key)
     {
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
-        _ = key is null ? SHA256.HashData(plain, hash) : HMACSHA256.HashData(key.Bytes, plain, hash);
+        if (key is null)
+        {
+            _ = SHA256.HashData(plain, hash);
+        }
+        else
+        {
+            _ = HMACSHA256.HashData(key.Bytes, plain, hash);
+        }
+
         return From(hash);
     }
 

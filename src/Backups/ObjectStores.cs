@@ -27,7 +27,8 @@ internal static class ObjectStores
 
         return credentialsFile is null ? new DirectoryStore(address)
             : throw new CommandException(ExitCode.Usage,
-                $"{address} is a directory, and needs no credentials file; a bucket is s3://BUCKET/PREFIX");
+                $"{address} is a directory, and needs no credentials file",
+                "a bucket is s3://BUCKET/PREFIX");
     }
 
     /// <summary>Refuses a store in which new backups would be lost with this container.</summary>

@@ -147,8 +147,9 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         // A volume's name would mean its newest backup, which is seldom what its user wants to lose.
         if (request.Delete.FirstOrDefault(name => !all.Contains(name, StringComparer.Ordinal)) is { } unknown)
         {
-            throw new CommandException(ExitCode.NotFound, "--delete needs the full name of a " +
-                $"backup, and none is called '{unknown}'; see: qublk backup list {repository.Word}");
+            throw new CommandException(ExitCode.NotFound,
+                $"--delete needs the full name of a backup, and none is called '{unknown}'",
+                $"see: qublk backup list {repository.Word}");
         }
 
         string[] left = [.. all.Except(request.Delete, StringComparer.Ordinal)];

@@ -161,10 +161,10 @@ internal sealed class RepositoryLock : IAsyncDisposable
 
             if (_time.GetElapsedTime(began) >= attendance.Wait)
             {
-                throw new CommandException(
-                    ExitCode.Busy, $"{_store.Address} is in use by {other}; repeat this later, or with a " +
-                    $"longer --wait. If that process has crashed, its lock {other.Key} ends within " +
-                    $"{LockName.Life.TotalMinutes} minutes");
+                throw new CommandException(ExitCode.Busy,
+                    $"{_store.Address} is in use by {other}",
+                    "repeat this later, or with a longer --wait. If that process has crashed, its lock " +
+                    $"{other.Key} ends within {LockName.Life.TotalMinutes} minutes");
             }
 
             if (round == 0)

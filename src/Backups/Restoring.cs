@@ -42,7 +42,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         if (Directory.Exists(path) || !Directory.Exists(Path.GetDirectoryName(path)))
         {
             throw Directory.Exists(path)
-                ? new CommandException(ExitCode.Usage, $"{path} is a directory; name a file in it")
+                ? new CommandException(ExitCode.Usage, $"{path} is a directory", "name a file in it")
                 : new CommandException(
                     ExitCode.NotFound, $"there is no directory {Path.GetDirectoryName(path)}");
         }
@@ -50,8 +50,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         bool exists = Path.Exists(path);
         if (exists && !overwrites)
         {
-            throw new CommandException(
-                ExitCode.Busy, $"{path} exists; name a new file, or give up what it holds with --overwrite");
+            throw new CommandException(ExitCode.Busy,
+                $"{path} exists",
+                "name a new file, or give up what it holds with --overwrite");
         }
 
         // Refuses what is mounted or served, and what is neither a file nor a block device.

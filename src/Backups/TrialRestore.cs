@@ -22,9 +22,9 @@ internal sealed class TrialRestore(
         .FirstOrDefault(path => File.Exists(path) && (File.GetUnixFileMode(path) &
             (UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) !=
             UnixFileMode.None)
-        ?? throw new CommandException(
-            ExitCode.Usage, $"--check: '{name}' is not an executable file; it gets " +
-            "the image as its only argument, so put a command with options into a script");
+        ?? throw new CommandException(ExitCode.Usage,
+            $"--check: '{name}' is not an executable file",
+            "it gets the image as its only argument, so put a command with options into a script");
 
     /// <summary>Tries one backup.</summary>
     /// <returns>Its state, and why the check program has refused it, if it has.</returns>

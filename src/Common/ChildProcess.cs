@@ -74,12 +74,15 @@ internal static class ChildProcess
         {
             using var over = new CancellationTokenSource(
                 limit == Timeout.InfiniteTimeSpan ? limit : limit + s_outputGrace, time);
-            await Task.WhenAll(
-                    ReadAsync(process.StandardOutput, output, keep, over.Token),
-                    !start.RedirectStandardError ? Task.CompletedTask
-                    : ReadAsync(process.StandardError, keep == AllOutput ? error : output, keep, over.Token),
-                    FeedAsync(process.StandardInput.BaseStream, input, over.Token))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            List<Task> pumps = [ReadAsync(process.StandardOutput, output, keep, over.Token)];
+            if (start.RedirectStandardError)
+            {
+                StringBuilder kept = keep == AllOutput ? error : output;
+                pumps.Add(ReadAsync(process.StandardError, kept, keep, over.Token));
+            }
+
+            pumps.Add(FeedAsync(process.StandardInput.BaseStream, input, over.Token));
+            await Task.WhenAll(pumps).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         Task pipes = PumpAsync();

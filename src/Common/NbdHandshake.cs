@@ -44,9 +44,11 @@ internal sealed record NbdHandshake(Socket Socket, long SizeBytes, ushort Flags)
         {
             socket?.Dispose();
             throw failure is SocketException { SocketErrorCode: SocketError.AccessDenied }
-                ? new CommandException(ExitCode.NoPermission, $"this user may not use {address}; run as root")
-                : new CommandException(ExitCode.Failure, $"the NBD export at {address} cannot be used: " +
-                    $"{failure.Message.TrimEnd('.')}; see 'qublk volume explain {export}'");
+                ? new CommandException(
+                    ExitCode.NoPermission, $"this user may not use {address}", "run as root")
+                : new CommandException(ExitCode.Failure,
+                    $"the NBD export at {address} cannot be used: {failure.Message.TrimEnd('.')}",
+                    $"see 'qublk volume explain {export}'");
         }
     }
 }

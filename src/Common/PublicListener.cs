@@ -41,8 +41,9 @@ internal sealed partial class PublicListener : IDisposable
         catch (SocketException failure)
         {
             throw new CommandException(CodeOf(failure),
-                $"cannot serve {served} at {options.Listen}: {failure.Message}; choose a free port on an " +
-                $"address of this host with --{setting} ADDRESS:PORT, or use --{setting} off");
+                $"cannot serve {served} at {options.Listen}: {failure.Message}",
+                $"choose a free port on an address of this host with --{setting} ADDRESS:PORT, or use " +
+                $"--{setting} off");
         }
 
         Address = (IPEndPoint)_socket.LocalEndPoint!;

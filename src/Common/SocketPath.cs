@@ -17,8 +17,8 @@ internal static class SocketPath
         catch (ArgumentException)
         {
             throw new CommandException(ExitCode.Usage,
-                $"'{path}' is too long for the name of a socket, or empty; choose a shorter path, or " +
-                "a shorter QUBLK_RUN_DIR if it lies there");
+                $"'{path}' is too long for the name of a socket, or empty",
+                "choose a shorter path, or a shorter QUBLK_RUN_DIR if it lies there");
         }
     }
 
@@ -39,7 +39,7 @@ internal static class SocketPath
 
         if (!PathStatus.IsSocket(path))
         {
-            throw new CommandException(ExitCode.Busy, $"{path} exists and is not a socket; {remedy}");
+            throw new CommandException(ExitCode.Busy, $"{path} exists and is not a socket", remedy);
         }
 
         // Without blocking: a server that accepts nothing may have a full queue.

@@ -22,9 +22,20 @@ internal sealed class CsiErrors(ILogger<CsiErrors> log) : Interceptor
         ? id : throw Fail(StatusCode.NotFound, $"there is no volume {id}");
 
     /// <summary>Null for an exception that is a bug.</summary>
-    public static Status? StatusOf(Exception failure) => failure is RpcException known ? known.Status
-        : ExitCodes.Of(failure) is { } code ? new Status(CodeOf(code, Reasons.Of(failure)), failure.Message)
-        : null;
+    public static Status? StatusOf(Exception failure)
+    {
+        if (failure is RpcException known)
+        {
+            return known.Status;
+        }
+
+        if (ExitCodes.Of(failure) is { } code)
+        {
+            return new Status(CodeOf(code, Reasons.Of(failure)), failure.Message);
+        }
+
+        return null;
+    }
 
     /// <summary>Waits for a call; null if what it names does not exist.</summary>
     public static async Task<T?> FindAsync<T>(Task<T> call) where T : class

@@ -37,9 +37,21 @@ internal static class CsiServer
             .AddGrpc(options => options.Interceptors.Add<CsiErrors>());
         WebApplication server = builder.Build();
         _ = server.MapGrpcService<IdentityService>();
-        _ = controller is null ? null : server.MapGrpcService<ControllerService>();
-        _ = node is null ? null : server.MapGrpcService<NodeService>();
-        _ = registration is null ? null : server.MapGrpcService<RegistrationService>();
+        if (controller is not null)
+        {
+            _ = server.MapGrpcService<ControllerService>();
+        }
+
+        if (node is not null)
+        {
+            _ = server.MapGrpcService<NodeService>();
+        }
+
+        if (registration is not null)
+        {
+            _ = server.MapGrpcService<RegistrationService>();
+        }
+
         await server.StartAsync();
         foreach (string socket in sockets)
         {

@@ -36,10 +36,20 @@ internal static class DriverNames
     public const string FailedPodLabel = $"{Driver}/failed-pod";
 
     /// <summary>A name for a volume, snapshot or node: the given one if the cluster allows it.</summary>
-    public static string Allowed(string name) =>
-        ClusterRules.ProblemOfName(name) is null ? name
-        : ClusterRules.ProblemOfName($"n-{name}") is null && char.IsAsciiDigit(name[0]) ? $"n-{name}"
-        : $"csi-{DigestOf(name)}";
+    public static string Allowed(string name)
+    {
+        if (ClusterRules.ProblemOfName(name) is null)
+        {
+            return name;
+        }
+
+        if (ClusterRules.ProblemOfName($"n-{name}") is null && char.IsAsciiDigit(name[0]))
+        {
+            return $"n-{name}";
+        }
+
+        return $"csi-{DigestOf(name)}";
+    }
 
     public static string DigestOf(string text) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)).AsSpan(0, 16));

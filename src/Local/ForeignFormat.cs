@@ -45,27 +45,81 @@ internal sealed record ForeignFormat(string Description, Func<string, string, st
     }
 
     // A vhd image of fixed size has only its footer.
-    private static ForeignFormat? DiskOf(string head, string tail) =>
-        Has(head, "QFI\u00FB\0\0\0\u0001") ? Disk("qcow")
-        : Has(head, "QFI\u00FB") ? Disk("qcow2")
-        : Has(head, "QED\0") ? Disk("qed")
-        : Has(head, "KDMV") || IsVmdkDescriptor(head) ? Disk("vmdk")
-        : Has(head, "\u007F\u0010\u00DA\u00BE", at: 64) ? Disk("vdi")
-        : Has(head, "vhdxfile") ? Disk("vhdx")
-        : Has(head, "conectix") || Has(tail, "conectix") ? Disk("vhd", driver: "vpc")
-        : Has(head, "WithoutFreeSpace") || Has(head, "WithouFreSpacExt") ? Disk("parallels")
-        : null;
+    private static ForeignFormat? DiskOf(string head, string tail)
+    {
+        if (Has(head, "QFI\u00FB\0\0\0\u0001"))
+        {
+            return Disk("qcow");
+        }
+
+        if (Has(head, "QFI\u00FB"))
+        {
+            return Disk("qcow2");
+        }
+
+        if (Has(head, "QED\0"))
+        {
+            return Disk("qed");
+        }
+
+        if (Has(head, "KDMV") || IsVmdkDescriptor(head))
+        {
+            return Disk("vmdk");
+        }
+
+        if (Has(head, "\u007F\u0010\u00DA\u00BE", at: 64))
+        {
+            return Disk("vdi");
+        }
+
+        if (Has(head, "vhdxfile"))
+        {
+            return Disk("vhdx");
+        }
+
+        if (Has(head, "conectix") || Has(tail, "conectix"))
+        {
+            return Disk("vhd", driver: "vpc");
+        }
+
+        return Has(head, "WithoutFreeSpace") || Has(head, "WithouFreSpacExt") ? Disk("parallels") : null;
+    }
 
     // pzstd begins with a frame that readers skip.
-    private static ForeignFormat? PackingOf(string head) =>
-        head is ['\u001F', '\u008B', '\u0008', < '\u0020', ..] ? Compressed("gzip")
-        : Has(head, "\u00FD7zXZ\0") ? Compressed("xz")
-        : Has(head, "(\u00B5/\u00FD") || Has(head, "P*M\u0018") ? Compressed("zstd")
-        : Has(head, "BZh") && Has(head, "1AY&SY", at: 4) ? Compressed("bzip2")
-        : Has(head, "\u0004\"M\u0018") ? Compressed("lz4")
-        : Has(head, "PK\u0003\u0004") ? Archive("zip", "unzip -n")
-        : Has(head, "ustar", at: 257) ? Archive("tar", "tar -xvkf")
-        : null;
+    private static ForeignFormat? PackingOf(string head)
+    {
+        if (head is ['\u001F', '\u008B', '\u0008', < '\u0020', ..])
+        {
+            return Compressed("gzip");
+        }
+
+        if (Has(head, "\u00FD7zXZ\0"))
+        {
+            return Compressed("xz");
+        }
+
+        if (Has(head, "(\u00B5/\u00FD") || Has(head, "P*M\u0018"))
+        {
+            return Compressed("zstd");
+        }
+
+        if (Has(head, "BZh") && Has(head, "1AY&SY", at: 4))
+        {
+            return Compressed("bzip2");
+        }
+
+        if (Has(head, "\u0004\"M\u0018"))
+        {
+            return Compressed("lz4");
+        }
+
+        if (Has(head, "PK\u0003\u0004"))
+        {
+            return Archive("zip", "unzip -n");
+        }
+
+        return Has(head, "ustar", at: 257) ? Archive("tar", "tar -xvkf") : null;
+    }
 
     // A text that names the files with the data. People edit it, so its first line may be anything.
     private static bool IsVmdkDescriptor(string head)

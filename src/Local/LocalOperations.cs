@@ -34,7 +34,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     /// <summary>Finds a device by its number, its path, or an attached image.</summary>
     /// <exception cref="CommandException">No device matches.</exception>
     public int Resolve(string text) => Find(text) ?? throw new CommandException(ExitCode.NotFound,
-        $"{text} is neither a device number nor an attached image; see 'qublk local list'");
+        $"{text} is neither a device number nor an attached image",
+        "see 'qublk local list'");
 
     /// <summary>Like <see cref="Resolve"/>; null for an image that is not attached.</summary>
     public int? Find(string text)
@@ -102,7 +103,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         if (device.Image is null && !isMirror)
         {
             throw new CommandException(ExitCode.Usage,
-                $"device {deviceId} serves no image; only images and mirrors can be resized");
+                $"device {deviceId} serves no image",
+                "only images and mirrors can be resized");
         }
 
         if (sizeBytes % device.BlockBytes != 0)
@@ -122,8 +124,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         {
             throw new CommandException(ExitCode.Usage,
                 $"{ByteSize.Exact(sizeBytes)} is smaller than the current size " +
-                $"({ByteSize.Exact(device.SizeBytes)}): data beyond the new end would be lost; shrink the " +
-                "filesystem first, then use --shrink");
+                $"({ByteSize.Exact(device.SizeBytes)}): data beyond the new end would be lost",
+                "shrink the filesystem first, then use --shrink");
         }
 
         // To grow, resize the backing store first, then the device. To shrink, do the reverse.
@@ -156,13 +158,14 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         }
 
         LocalDeviceState state = run.Read(deviceId) ?? throw new CommandException(ExitCode.NotFound,
-            $"nothing is known about what device {deviceId} served; name the image: qublk local recover " +
-            $"{deviceId} --image PATH (for a mirror, once for each of its images)");
+            $"nothing is known about what device {deviceId} served",
+            $"name the image: qublk local recover {deviceId} --image PATH (for a mirror, once for each of " +
+            "its images)");
         return state.Options.Target != LocalTargetKind.Memory
             ? state.Options
             : throw new CommandException(ExitCode.Failure,
-                $"device {deviceId} served memory of a process that is gone; its data is lost. " +
-                $"Remove it with 'qublk local detach {deviceId}'");
+                $"device {deviceId} served memory of a process that is gone",
+                $"its data is lost. Remove it with 'qublk local detach {deviceId}'");
     }
 
     /// <summary>Devices of ours that wait for a server.</summary>
@@ -216,9 +219,10 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             if (shared is not null)
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"device {id} waits for the mirror that {shared} belongs to; remove it with " +
-                    $"'qublk local detach {id}', or take it over with 'qublk local recover {id}' or: qublk " +
-                    $"local mirror --take-over {string.Join(' ', known.Images.Select(ShellWord.Quote))}");
+                    $"device {id} waits for the mirror that {shared} belongs to",
+                    $"remove it with 'qublk local detach {id}', or take it over with " +
+                    $"'qublk local recover {id}' or: qublk local mirror --take-over " +
+                    string.Join(' ', known.Images.Select(ShellWord.Quote)));
             }
         }
 
@@ -234,7 +238,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             return known is null || isMirror
                 ? (known ?? LocalOptions.MirrorDefaults) with { Images = images }
                 : throw new CommandException(ExitCode.Usage,
-                    $"device {deviceId} served {known.Image}, not a mirror; name one image");
+                    $"device {deviceId} served {known.Image}, not a mirror",
+                    "name one image");
         }
 
         if (isMirror)

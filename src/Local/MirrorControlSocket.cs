@@ -87,8 +87,8 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         catch (OperationCanceledException)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"the mirror has not grown within {s_answerLimit.TotalSeconds} s, and will grow when it " +
-                "can; check 'qublk local show DEVICE', then repeat the resize with the same size");
+                $"the mirror has not grown within {s_answerLimit.TotalSeconds} s, and will grow when it can",
+                "check 'qublk local show DEVICE', then repeat the resize with the same size");
         }
         catch (Exception failure) when (failure is SocketException or JsonException)
         {

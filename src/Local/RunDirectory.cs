@@ -68,8 +68,8 @@ internal sealed class RunDirectory
         catch (JsonException exception)
         {
             throw new CommandException(ExitCode.Failure,
-                $"{path} is damaged ({exception.Message}); name the image: " +
-                $"qublk local recover {deviceId} --image PATH");
+                $"{path} is damaged ({exception.Message})",
+                $"name the image: qublk local recover {deviceId} --image PATH");
         }
     }
 

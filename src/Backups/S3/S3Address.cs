@@ -26,7 +26,8 @@ internal sealed record S3Address(string Bucket, string Prefix)
         {
             throw new CommandException(ExitCode.Usage,
                 "s3:// must be followed by a bucket's name (letters, digits, '.', '-', '_'), as in " +
-                "s3://BUCKET/PREFIX; the server and the keys belong in the file of --credentials-file");
+                "s3://BUCKET/PREFIX",
+                "the server and the keys belong in the file of --credentials-file");
         }
 
         // Clients and servers would resolve the dots, and so reach another place.

@@ -29,7 +29,7 @@ internal sealed class S3Credentials
         if (s_names[..3].Where(name => !_values.ContainsKey(name)).ToArray() is [_, ..] missing)
         {
             throw new CommandException(
-                ExitCode.Usage, $"{path} lacks {string.Join(" and ", missing)}; it needs {Form}");
+                ExitCode.Usage, $"{path} lacks {string.Join(" and ", missing)}", $"it needs {Form}");
         }
 
         Endpoint = new Uri(Checked(
@@ -144,9 +144,20 @@ internal sealed class S3Credentials
         }
     }
 
-    private string? Checked(string name, Func<string, bool> isGood, string form) =>
-        !_values.TryGetValue(name, out (int Line, string Text) value) ? null
-        : isGood(value.Text) ? value.Text : throw Problem(value.Line, $"{name} must be {form}");
+    private string? Checked(string name, Func<string, bool> isGood, string form)
+    {
+        if (!_values.TryGetValue(name, out (int Line, string Text) value))
+        {
+            return null;
+        }
+
+        if (isGood(value.Text))
+        {
+            return value.Text;
+        }
+
+        throw Problem(value.Line, $"{name} must be {form}");
+    }
 
     private CommandException Problem(int line, string what) =>
         new(ExitCode.Usage, $"{FilePath}, line {line}: {what}");

@@ -181,8 +181,8 @@ internal sealed class S3Server : IDisposable
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)
         {
             throw new CommandException(ExitCode.Usage,
-                $"cannot read the certificate authorities: {e.Message.TrimEnd('.')}; name a PEM file as " +
-                $"ca_bundle in {_credentials.FilePath}");
+                $"cannot read the certificate authorities: {e.Message.TrimEnd('.')}",
+                $"name a PEM file as ca_bundle in {_credentials.FilePath}");
         }
     }
 }

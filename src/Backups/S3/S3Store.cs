@@ -35,8 +35,17 @@ internal sealed class S3Store : IObjectStore
     {
         S3Reply reply = await SendAsync(
             $"read {key}", HttpMethod.Get, PathOf(key), default, startBytes, cancellationToken);
-        return !reply.IsGood ? null
-            : reply.HasTag ? reply.Body : throw Failure($"read {key}", $"sends no ETag; {S3Reply.NotS3}");
+        if (!reply.IsGood)
+        {
+            return null;
+        }
+
+        if (reply.HasTag)
+        {
+            return reply.Body;
+        }
+
+        throw Failure($"read {key}", $"sends no ETag; {S3Reply.NotS3}");
     }
 
     public async Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)

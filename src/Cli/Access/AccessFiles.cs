@@ -21,11 +21,23 @@ internal static class AccessFiles
         : [];
 
     // A relative $XDG_CONFIG_HOME is ignored. Source: XDG Base Directory Specification, 2.
-    private static string? Root =>
-        Environment.GetEnvironmentVariable("XDG_CONFIG_HOME") is ['/', ..] config
-            ? Path.Combine(config, "qublk", "clusters")
-        : Environment.GetFolderPath(Environment.SpecialFolder.UserProfile) is { Length: > 0 } home
-            ? Path.Combine(home, ".config", "qublk", "clusters") : null;
+    private static string? Root
+    {
+        get
+        {
+            if (Environment.GetEnvironmentVariable("XDG_CONFIG_HOME") is ['/', ..] config)
+            {
+                return Path.Combine(config, "qublk", "clusters");
+            }
+
+            if (Environment.GetFolderPath(Environment.SpecialFolder.UserProfile) is { Length: > 0 } home)
+            {
+                return Path.Combine(home, ".config", "qublk", "clusters");
+            }
+
+            return null;
+        }
+    }
 
     /// <summary>Whether a text names a file rather than one of the user's clusters.</summary>
     public static bool IsPath(string text) =>
@@ -40,7 +52,7 @@ internal static class AccessFiles
         return problem is not null ? throw new CommandException(ExitCode.Usage, $"cluster: {problem}")
             : Path.Combine(
                 Root ?? throw new CommandException(
-                    ExitCode.NotFound, "this user has no home directory; set XDG_CONFIG_HOME"),
+                    ExitCode.NotFound, "this user has no home directory", "set XDG_CONFIG_HOME"),
                 name + Extension);
     }
 
@@ -56,7 +68,7 @@ internal static class AccessFiles
         string path = PathOf(cluster);
         string known = string.Join(", ", Names);
         return File.Exists(path) ? path : throw new CommandException(ExitCode.NotFound,
-            $"there is no cluster {cluster} in {Root}{(known.Length > 0 ? $", only {known}" : "")}; " +
+            $"there is no cluster {cluster} in {Root}{(known.Length > 0 ? $", only {known}" : "")}",
             $"add it: qublk access import FILE --as {cluster}");
     }
 

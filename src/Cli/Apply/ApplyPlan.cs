@@ -53,9 +53,20 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
 
     /// <summary>The step of a later plan that this one covers, on the node that this one has named.</summary>
     /// <returns>Null if it is not due any more.</returns>
-    public ApplyStep? DueIn(ApplyPlan later) => later.Steps.FirstOrDefault(Covers) is not { } step ? null
-        : step.Replica.Node == Replica.Node ? step
-        : step with { Text = Text, Replica = step.Replica with { Node = Replica.Node } };
+    public ApplyStep? DueIn(ApplyPlan later)
+    {
+        if (later.Steps.FirstOrDefault(Covers) is not { } step)
+        {
+            return null;
+        }
+
+        if (step.Replica.Node == Replica.Node)
+        {
+            return step;
+        }
+
+        return step with { Text = Text, Replica = step.Replica with { Node = Replica.Node } };
+    }
 
     public override string ToString() => $"{Wanted.Name}: {Text}";
 }

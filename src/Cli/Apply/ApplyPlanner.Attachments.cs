@@ -56,12 +56,24 @@ internal sealed partial class ApplyPlanner
 
     private void PlanDetachment(AttachmentView now)
     {
-        Refuse(Key.Attachment, _found!.Sharing is not null
-            ? "it is shared for a live migration; end that first, see 'qublk volume unshare --help'"
-            : _room.IsReachable(now.Node) ? null
-            : $"its node {now.Node} does not answer; if that node is down, run " +
-            $"'qublk volume detach {_wanted.Name} --force'");
+        Refuse(Key.Attachment, ObstacleToDetaching(now));
         Add(StepKind.Detach, $"detach it from {now.Node}");
+    }
+
+    private string? ObstacleToDetaching(AttachmentView now)
+    {
+        if (_found!.Sharing is not null)
+        {
+            return "it is shared for a live migration; end that first, see 'qublk volume unshare --help'";
+        }
+
+        if (_room.IsReachable(now.Node))
+        {
+            return null;
+        }
+
+        return $"its node {now.Node} does not answer; if that node is down, run " +
+            $"'qublk volume detach {_wanted.Name} --force'";
     }
 
     private void PlanMove(AttachmentView now, AttachRequest wanted)

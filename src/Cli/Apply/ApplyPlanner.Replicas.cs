@@ -133,10 +133,23 @@ internal sealed partial class ApplyPlanner
     // Without a quorum in the file, a majority stays a majority. Any other was somebody's choice.
     private void CheckQuorum(VolumeView found, int before, int after) => Refuse(
         _wanted.WriteQuorum is null ? ReplicasKey : Key.Quorum,
-        _wanted.WriteQuorum is { } quorum ? ClusterRules.ProblemOfQuorum(after, quorum)
-        : before == after || found.GoalQuorum() == QuorumRule.Majority(before).WriteQuorum ? null
-        : $"its writes wait for {found.GoalQuorum()} of {before} replicas, not for a majority; add " +
-        $"'{Key.Quorum}' to say for how many of {after} they wait");
+        ProblemOfQuorum(found, before, after));
+
+    private string? ProblemOfQuorum(VolumeView found, int before, int after)
+    {
+        if (_wanted.WriteQuorum is { } quorum)
+        {
+            return ClusterRules.ProblemOfQuorum(after, quorum);
+        }
+
+        if (before == after || found.GoalQuorum() == QuorumRule.Majority(before).WriteQuorum)
+        {
+            return null;
+        }
+
+        return $"its writes wait for {found.GoalQuorum()} of {before} replicas, not for a majority; add " +
+            $"'{Key.Quorum}' to say for how many of {after} they wait";
+    }
 
     private void CheckRemoval(ReplicaView leaving, List<ReplicaView> staying) => Refuse(
         ReplicasKey, leaving.IsWell() && staying.Find(one => !one.IsWell()) is { } late

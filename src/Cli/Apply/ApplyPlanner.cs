@@ -221,8 +221,12 @@ internal sealed partial class ApplyPlanner
             JobView? job =
                 jobs.FirstOrDefault(one => $"{one.Title} ".Contains(own, StringComparison.Ordinal)) ??
                 (_found!.Replicas.All(replica => replica.IsWanted()) ? null : jobs.FirstOrDefault());
-            return job is not null ? $"job {job.Id} ({job.Title})"
-                : _found!.IsChanging ? "the change that is under way" : null;
+            if (job is not null)
+            {
+                return $"job {job.Id} ({job.Title})";
+            }
+
+            return _found!.IsChanging ? "the change that is under way" : null;
         }
     }
 

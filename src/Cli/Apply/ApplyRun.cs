@@ -66,8 +66,8 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 await wait.BrieflyAsync(
                     () => Idempotency.FindAsync(() => LookAsync(volume)), IsDue, s_patience));
             return !isFailure ? null : throw new CommandException(failure.Code,
-                $"stopped at '{step}': {failure.Message}. The steps before it are done; run the command " +
-                "again for the rest");
+                $"stopped at '{step}': {failure.Message}. The steps before it are done",
+                "run the command again for the rest");
         }
     }
 
@@ -81,7 +81,8 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         ApplyPlan left = await wait.BrieflyAsync(
             () => SettledPlanAsync(file.Volumes), plan => !isReached(plan) && !wait.IsWaived, s_patience);
         return isReached(left) || wait.IsWaived ? left : throw new CommandException(ExitCode.Busy,
-            "the cluster has changed meanwhile, and still differs; run the command again:\n" +
+            "the cluster has changed meanwhile, and still differs",
+            "run the command again:\n" +
             (left.Problems.Count > 0 ? file.Describe(left.Problems) : string.Join('\n', left.Steps)));
     }
 
@@ -103,13 +104,20 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         }
 
         ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
-        return cluster.Cluster is null
-            ? throw new CommandException(
-                ExitCode.NotFound, "this node belongs to no cluster yet; see 'qublk node init --help'")
-            : cluster.Leader is null
-            ? throw new CommandException(ExitCode.TimedOut,
-                "the metadata has no leader, so the volumes cannot be compared; see 'qublk status'")
-            : ApplyPlanner.Plan(volumes, cluster, mayMove);
+        if (cluster.Cluster is null)
+        {
+            throw new CommandException(
+                ExitCode.NotFound, "this node belongs to no cluster yet", "see 'qublk node init --help'");
+        }
+
+        if (cluster.Leader is null)
+        {
+            throw new CommandException(ExitCode.TimedOut,
+                "the metadata has no leader, so the volumes cannot be compared",
+                "see 'qublk status'");
+        }
+
+        return ApplyPlanner.Plan(volumes, cluster, mayMove);
     }
 
     private async Task<ApplyPlan> SettledPlanAsync(IReadOnlyList<VolumeSpec> volumes)

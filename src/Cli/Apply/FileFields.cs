@@ -74,8 +74,16 @@ internal sealed class FileFields
     public string? Name(string key)
     {
         string? name = Text(key);
-        string? problem = this[key] is null ? "it is missing; add this key"
-            : name is null ? null : ClusterRules.ProblemOfName(name);
+        string? problem = null;
+        if (this[key] is null)
+        {
+            problem = "it is missing; add this key";
+        }
+        else if (name is not null)
+        {
+            problem = ClusterRules.ProblemOfName(name);
+        }
+
         Refuse(key, problem);
         return problem is null ? name : null;
     }

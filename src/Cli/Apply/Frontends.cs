@@ -27,24 +27,48 @@ internal static class Frontends
     /// The request that attaches a volume as it is now. With an older daemon, it has no frontends if they do
     /// not run or use TLS.
     /// </summary>
-    public static AttachRequest RequestOf(string volume, AttachmentView now) => now.Requested is { } requested
-        ? requested with { Node = now.Node }
-        : now.HasTls() ? new AttachRequest { Node = now.Node }
-        : new AttachRequest
+    public static AttachRequest RequestOf(string volume, AttachmentView now)
+    {
+        if (now.Requested is { } requested)
         {
-            Node = now.Node,
-            Ublk = now.Device is not null,
-            Nbd = now.Nbd is null ? null : IsUsual(volume, AddressOf(now.Nbd)) ? "" : AddressOf(now.Nbd),
-        };
+            return requested with { Node = now.Node };
+        }
+
+        if (now.HasTls())
+        {
+            return new AttachRequest { Node = now.Node };
+        }
+
+        string? nbd = null;
+        if (now.Nbd is not null)
+        {
+            nbd = IsUsual(volume, AddressOf(now.Nbd)) ? "" : AddressOf(now.Nbd);
+        }
+
+        return new AttachRequest { Node = now.Node, Ublk = now.Device is not null, Nbd = nbd };
+    }
 
     /// <summary>Whether a volume has the frontends of a request.</summary>
     /// <param name="nodeAddress">HOST:PORT of the node that it is attached to.</param>
     public static bool AreAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress) =>
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
         now.Requested?.IsReadOnly == wanted.IsReadOnly && now.Requested?.VhostUser == wanted.VhostUser &&
-        (now.Nbd is null || wanted.Nbd is null ? now.Nbd == wanted.Nbd
-            : wanted.Nbd.Length == 0 ? IsUsual(volume, AddressOf(now.Nbd))
-            : IsAt(Parsed(AddressOf(now.Nbd)), Parsed(wanted.Nbd), Parsed(nodeAddress).Host));
+        IsNbdAs(volume, now, wanted, nodeAddress);
+
+    private static bool IsNbdAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress)
+    {
+        if (now.Nbd is null || wanted.Nbd is null)
+        {
+            return now.Nbd == wanted.Nbd;
+        }
+
+        if (wanted.Nbd.Length == 0)
+        {
+            return IsUsual(volume, AddressOf(now.Nbd));
+        }
+
+        return IsAt(Parsed(AddressOf(now.Nbd)), Parsed(wanted.Nbd), Parsed(nodeAddress).Host);
+    }
 
     /// <summary>The frontends in words.</summary>
     public static string Describe(AttachRequest request) => string.Join(" and ", new[]

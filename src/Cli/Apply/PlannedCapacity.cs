@@ -50,14 +50,37 @@ internal sealed class PlannedCapacity
         : $"there is no node {name}; use {string.Join(", ", _state.Nodes.Select(node => node.Name))}";
 
     /// <summary>Why a node takes no new replica or attachment; null if it does.</summary>
-    public string? ProblemOf(string name) => Find(name) is not { } node ? ProblemOfName(name)
-        : WitnessRules.ProblemOf(_state, node) is { } unfit ? unfit
-        : _maintained.Contains(node.Id)
-        ? $"node {name} is in maintenance; name another node, or run 'qublk node maintain {name} --end'"
-        : !IsReachable(name) ? $"node {name} does not answer; start it, or name another node"
-        : node.Standing == NodeStanding.Active ? null
-        : $"node {name} is {ValueWords.Of(node.Standing)}; name another node, or run " +
-        $"'qublk node uncordon {name}'";
+    public string? ProblemOf(string name)
+    {
+        if (Find(name) is not { } node)
+        {
+            return ProblemOfName(name);
+        }
+
+        if (WitnessRules.ProblemOf(_state, node) is { } unfit)
+        {
+            return unfit;
+        }
+
+        if (_maintained.Contains(node.Id))
+        {
+            return $"node {name} is in maintenance; name another node, or run " +
+                $"'qublk node maintain {name} --end'";
+        }
+
+        if (!IsReachable(name))
+        {
+            return $"node {name} does not answer; start it, or name another node";
+        }
+
+        if (node.Standing == NodeStanding.Active)
+        {
+            return null;
+        }
+
+        return $"node {name} is {ValueWords.Of(node.Standing)}; name another node, or run " +
+            $"'qublk node uncordon {name}'";
+    }
 
     /// <summary>Takes room for a new replica. Says why not; null if it can, or the node is silent.</summary>
     public string? Take(string name, long bytes, string? diskClass) =>

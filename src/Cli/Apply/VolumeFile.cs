@@ -200,9 +200,15 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         if (request.Nbd is { Length: > 0 } text)
         {
             bool isAddress = NbdAddress.TryParse(text, out NbdAddress? address, out string? problem);
-            fields.Refuse(Key.Nbd, !isAddress ? problem
-                : address!.SocketPath is null || Path.IsPathRooted(text) ? null
-                : $"'{text}' is not valid; write true, HOST:PORT or the absolute path of a socket");
+            if (!isAddress)
+            {
+                fields.Refuse(Key.Nbd, problem);
+            }
+            else if (address!.SocketPath is not null && !Path.IsPathRooted(text))
+            {
+                fields.Refuse(Key.Nbd,
+                    $"'{text}' is not valid; write true, HOST:PORT or the absolute path of a socket");
+            }
         }
 
         fields.Refuse(Key.VhostUser, RequestRules.ProblemOfVhostUser(request));
@@ -213,7 +219,13 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
 
         if (!request.HasFrontends() && (ublk, nbd, socket) is not (null, null, null))
         {
-            fields.Refuse(ublk is not null ? Key.Ublk : nbd is not null ? Key.Nbd : Key.VhostUser,
+            string key = (ublk, nbd) switch
+            {
+                (not null, _) => Key.Ublk,
+                (_, not null) => Key.Nbd,
+                _ => Key.VhostUser,
+            };
+            fields.Refuse(key,
                 $"no frontend is left; set {Key.Ublk} or {Key.Nbd} to true, or write " +
                 $"'{Key.Attachment}: {Key.Absent}'");
         }

@@ -59,9 +59,11 @@ internal sealed record BenchPlan(
         new(WorkloadKind.Commit, 8 << 10, 1),
         .. from size in sizes.Length > 0 ? sizes : [4 << 10, Mebibyte]
            from kind in (WorkloadKind[])[WorkloadKind.Read, WorkloadKind.Write]
-           from depth in depths.Length > 0 ? depths : size >= Workload.LargeBytes ? [LargeDepth] : [1, 32]
+           from depth in depths.Length > 0 ? depths : UsualDepths(size)
            select new Workload(kind, size, depth),
     ];
+
+    private static int[] UsualDepths(int size) => size >= Workload.LargeBytes ? [LargeDepth] : [1, 32];
 
     /// <summary>The plan with a span that fits into a volume.</summary>
     /// <exception cref="CommandException">A request does not fit into that span.</exception>
@@ -69,9 +71,15 @@ internal sealed record BenchPlan(
     {
         long span = Math.Min(SpanBytes, volumeBytes) / Mebibyte * Mebibyte;
         long needed = (Workloads.Max(one => one.SizeBytes) + Mebibyte - 1) / Mebibyte * Mebibyte;
-        return span >= needed ? this with { SpanBytes = span } : throw new CommandException(ExitCode.Usage,
-            $"the requests need a span of {Sizes.Format(needed)}, but " + (volumeBytes < needed
-                ? $"volume {Volume} has only {Sizes.Format(volumeBytes)}; choose a larger volume"
-                : $"--span is {Sizes.Format(SpanBytes)}; raise it"));
+        if (span >= needed)
+        {
+            return this with { SpanBytes = span };
+        }
+
+        (string limit, string advice) = volumeBytes < needed
+            ? ($"volume {Volume} has only {Sizes.Format(volumeBytes)}", "choose a larger volume")
+            : ($"--span is {Sizes.Format(SpanBytes)}", "raise it");
+        throw new CommandException(
+            ExitCode.Usage, $"the requests need a span of {Sizes.Format(needed)}, but {limit}", advice);
     }
 }

@@ -90,7 +90,8 @@ internal sealed class BenchRun(
         {
             directory.Dispose();
             throw new CommandException(ExitCode.Busy,
-                $"another benchmark is running on node {survey.Node}; wait until it has ended");
+                $"another benchmark is running on node {survey.Node}",
+                "wait until it has ended");
         }
 
         return directory;
@@ -141,17 +142,19 @@ internal sealed class BenchRun(
 
     private AttachmentView Usable(AttachmentView? attachment) => attachment switch
     {
-        { Node: var node } when node != survey.Node => throw new CommandException(ExitCode.Busy,
-            $"volume {Name} is attached to node {node}; run this command there"),
+        { Node: var node } when node != survey.Node => throw new CommandException(
+            ExitCode.Busy, $"volume {Name} is attached to node {node}", "run this command there"),
         { VhostUser: not null } => throw new CommandException(ExitCode.Busy,
-            $"volume {Name} is served only to a guest; measure it there, or detach it first with " +
-            $"'qublk volume detach {Name}'"),
+            $"volume {Name} is served only to a guest",
+            $"measure it there, or detach it first with 'qublk volume detach {Name}'"),
         null or { Stage: not PrimaryStage.Serving } or { Device: null, Nbd: null } =>
             throw new CommandException(ExitCode.Busy,
-                $"volume {Name} is not served to clients now; see 'qublk volume explain {Name}'"),
+                $"volume {Name} is not served to clients now",
+                $"see 'qublk volume explain {Name}'"),
         { Device: null } when VolumeAccess.AddressOf(attachment.Nbd) is null =>
-            throw new CommandException(ExitCode.Busy, $"volume {Name} is served only with TLS, for which " +
-                $"this command has no certificate; detach it first with 'qublk volume detach {Name}'"),
+            throw new CommandException(ExitCode.Busy,
+                $"volume {Name} is served only with TLS, for which this command has no certificate",
+                $"detach it first with 'qublk volume detach {Name}'"),
         _ => attachment,
     };
 
@@ -195,14 +198,21 @@ internal sealed class BenchRun(
                 workload => _hasWritten || workload.Kind == WorkloadKind.Read))
             {
                 tell($"volume: {one}");
-                await (one.Kind == WorkloadKind.Read ? Task.CompletedTask : RequireAloneAsync(access));
+                if (one.Kind != WorkloadKind.Read)
+                {
+                    await RequireAloneAsync(access);
+                }
+
                 Figures figures = await load.MeasureAsync(one, plan.Duration, ended);
                 _results.Add(new WorkloadResult(one.Kind, one.SizeBytes, one.Depth, figures, Disk: null));
             }
         }
         finally
         {
-            await (_hasWritten ? ZeroAsync(access, load) : Task.CompletedTask);
+            if (_hasWritten)
+            {
+                await ZeroAsync(access, load);
+            }
         }
     }
 

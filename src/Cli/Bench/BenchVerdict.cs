@@ -60,11 +60,19 @@ internal sealed record BenchVerdict(Bottleneck Limit, string Text)
         string parts = $"{takes}, the disk alone needs {BenchText.Time(diskUs)}, and " + (peers == 0
             ? "it waits for no other node"
             : $"{(isCommit ? "two round trips take" : "a round trip takes")} {BenchText.Time(wireUs)}");
-        return restUs > Math.Max(diskUs, wireUs)
-            ? new(Bottleneck.Nodes, $"Neither this disk nor the network limits {subject}: {parts}; the " +
+        if (restUs > Math.Max(diskUs, wireUs))
+        {
+            return new(Bottleneck.Nodes,
+                $"Neither this disk nor the network limits {subject}: {parts}; the " +
                 $"other {BenchText.Time(restUs)} are the nodes' own work and waits for processors" +
-                $"{(peers == 0 ? "" : " or slower disks")}.")
-            : wireUs > diskUs ? new(Bottleneck.Network, $"The network limits {subject}: {parts}.")
-            : new(Bottleneck.Disk, $"The disk limits {subject}: {parts}.");
+                $"{(peers == 0 ? "" : " or slower disks")}.");
+        }
+
+        if (wireUs > diskUs)
+        {
+            return new(Bottleneck.Network, $"The network limits {subject}: {parts}.");
+        }
+
+        return new(Bottleneck.Disk, $"The disk limits {subject}: {parts}.");
     }
 }

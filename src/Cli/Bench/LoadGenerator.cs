@@ -86,7 +86,11 @@ internal sealed class LoadGenerator : IAsyncDisposable
         await RunAsync(pass);
 
         // The next workload must not pay for this one's writes.
-        await (isRead ? Task.CompletedTask : FlushAsync());
+        if (!isRead)
+        {
+            await FlushAsync();
+        }
+
         return pass.Latencies.FiguresOf(
             _time.GetElapsedTime(pass.CountsFrom, pass.LastEnd), workload.SizeBytes);
     }
@@ -188,7 +192,14 @@ internal sealed class LoadGenerator : IAsyncDisposable
         else if (--_inFlight == 0)
         {
             _watch.Cancel();
-            _ = pass.Failure is { } failure ? pass.Done.TrySetException(failure) : pass.Done.TrySetResult();
+            if (pass.Failure is { } failure)
+            {
+                _ = pass.Done.TrySetException(failure);
+            }
+            else
+            {
+                _ = pass.Done.TrySetResult();
+            }
         }
     }
 

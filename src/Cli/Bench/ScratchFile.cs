@@ -13,8 +13,9 @@ internal static class ScratchFile
         long free = new DriveInfo(directory).AvailableFreeSpace;
         if (!WriteRules.HasRoom(free, sizeBytes))
         {
-            throw new CommandException(ExitCode.Failure, $"it has only {Sizes.Format(free)} free, less " +
-                "than twice the span; free some space, or lower --span");
+            throw new CommandException(ExitCode.Failure,
+                $"it has only {Sizes.Format(free)} free, less than twice the span",
+                "free some space, or lower --span");
         }
 
         string path = Path.Combine(directory, ".qublk-bench");

@@ -55,9 +55,17 @@ internal sealed class VolumeAccess(string volume, AttachmentView attachment, Tim
 
         int result = FileHandle.TryOpen(
             path, FileAccess.ReadWrite, OpenOptions.Direct | OpenOptions.Exclusive, out _device);
-        return result == -Errno.EBUSY ? $"{path} is mounted or otherwise in use; release it first"
-            : result < 0 ? throw new SystemCallException($"open {path}", result)
-            : await OtherUserAsync();
+        if (result == -Errno.EBUSY)
+        {
+            return $"{path} is mounted or otherwise in use; release it first";
+        }
+
+        if (result < 0)
+        {
+            throw new SystemCallException($"open {path}", result);
+        }
+
+        return await OtherUserAsync();
     }
 
     /// <summary>Who has opened the device in spite of the claim; null if nobody has.</summary>

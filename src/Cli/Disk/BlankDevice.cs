@@ -39,55 +39,90 @@ internal sealed class BlankDevice(string path, DirectoryInfo entry, TimeProvider
             return request with { Path = known.Path!, Name = request.Name ?? known.Name };
         }
 
-        if (await ObstacleAsync(mounts) is { } obstacle)
+        if (await ObstacleAsync(mounts) is var (obstacle, advice))
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {path} {obstacle}");
+            throw Refusal($"{path} {obstacle}", advice);
         }
 
         string name = request.Name ?? entry.Name;
         request = DiskRequest.Checked(
             request with { Name = name, Path = Path.GetFullPath(mount ?? Path.Combine(MountRoot, name)) });
         _ = await session.Cluster.CallAsync(DiskApi.AddDisk, request with { IsDryRun = true }, session.Ended);
-        if ((disks.Any(disk => disk.Name == name)
-            ? $"this node has a disk {name} already; choose another --name"
-            : ObstacleAt(request.Path)) is { } problem)
+        if (disks.Any(disk => disk.Name == name))
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+            throw Refusal($"this node has a disk {name} already", "choose another --name");
         }
 
+        RequireUnused(request.Path);
         await FormatAsync(request.Path, session.Output);
         return request;
     }
 
-    private static string? ObstacleAt(string directory) =>
-        directory.Any(letter => char.IsWhiteSpace(letter) || letter == '\\')
-            ? $"'{directory}' has a blank or a backslash; choose another --mount-at"
-        : File.Exists(directory) || (Directory.Exists(directory) &&
-            (Directory.EnumerateFileSystemEntries(directory).Any() ||
-                PathStatus.DeviceOf(directory) != PathStatus.DeviceOf(directory + "/..")))
-            ? $"{directory} is in use; choose another --mount-at"
-        : File.Exists(Fstab) && File.ReadLines(Fstab).Any(line => !line.TrimStart().StartsWith('#') &&
-            line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries) is [_, var at, ..] &&
-            at == directory)
-            ? $"{Fstab} has a line for {directory}; delete that, or choose another --mount-at" : null;
+    private static CommandException Refusal(string problem, string advice) =>
+        new(ExitCode.Busy, $"nothing was changed: {problem}", advice);
 
-    private async Task<string?> ObstacleAsync(string[] mounts)
+    private static void RequireUnused(string directory)
+    {
+        if (directory.Any(letter => char.IsWhiteSpace(letter) || letter == '\\'))
+        {
+            throw Refusal($"'{directory}' has a blank or a backslash", "choose another --mount-at");
+        }
+
+        if (File.Exists(directory) || (Directory.Exists(directory) &&
+            (Directory.EnumerateFileSystemEntries(directory).Any() ||
+                PathStatus.DeviceOf(directory) != PathStatus.DeviceOf(directory + "/.."))))
+        {
+            throw Refusal($"{directory} is in use", "choose another --mount-at");
+        }
+
+        if (File.Exists(Fstab) && File.ReadLines(Fstab).Any(line => !line.TrimStart().StartsWith('#') &&
+            line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries) is [_, var at, ..] &&
+            at == directory))
+        {
+            throw Refusal($"{Fstab} has a line for {directory}", "delete that, or choose another --mount-at");
+        }
+    }
+
+    private async Task<(string Problem, string Advice)?> ObstacleAsync(string[] mounts)
     {
         string[] parts = [.. entry.EnumerateDirectories($"{entry.Name}*").Select(part => part.Name)];
         string[] holders = [.. entry.EnumerateDirectories("holders")
             .SelectMany(all => all.GetFileSystemInfos())
             .Select(holder => holder.Name)];
-        return mounts is [var at, ..] ? $"is mounted at {at}; to use that filesystem: qublk disk add {at}"
-            : parts.Length > 0 ? $"has partitions: {Phrase.And(parts)}; name a blank device"
-            : holders.Length > 0 ? $"is in use by {Phrase.And(holders)}; name a blank device"
-            : entry.Name.StartsWith("ublkb", StringComparison.Ordinal) ? "is a ublk device; name a real disk"
-            : Required(await RunAsync("wipefs", "--no-act", "--noheadings", "--output", "TYPE", path))
-                .LastLines(99).Distinct(StringComparer.Ordinal).ToArray() is [_, ..] found
-                ? $"has a signature: {Phrase.And(found)}; name a blank device, or see what it holds: " +
-                    $"wipefs {path}"
-            : !BeginsWithZeros() ? "holds data of an unknown kind; name a blank device, or make and " +
-                "mount a filesystem yourself, and add its directory"
-            : null;
+        if (mounts is [var at, ..])
+        {
+            return ($"is mounted at {at}", $"to use that filesystem: qublk disk add {at}");
+        }
+
+        if (parts.Length > 0)
+        {
+            return ($"has partitions: {Phrase.And(parts)}", "name a blank device");
+        }
+
+        if (holders.Length > 0)
+        {
+            return ($"is in use by {Phrase.And(holders)}", "name a blank device");
+        }
+
+        if (entry.Name.StartsWith("ublkb", StringComparison.Ordinal))
+        {
+            return ("is a ublk device", "name a real disk");
+        }
+
+        if (Required(await RunAsync("wipefs", "--no-act", "--noheadings", "--output", "TYPE", path))
+            .LastLines(99).Distinct(StringComparer.Ordinal).ToArray() is [_, ..] found)
+        {
+            return ($"has a signature: {Phrase.And(found)}",
+                $"name a blank device, or see what it holds: wipefs {path}");
+        }
+
+        if (!BeginsWithZeros())
+        {
+            return ("holds data of an unknown kind",
+                "name a blank device, or make and mount a filesystem yourself, and add its directory");
+        }
+
+        return null;
     }
 
     // Plain dm-crypt and raw databases have no signature.
@@ -116,12 +151,12 @@ internal sealed class BlankDevice(string path, DirectoryInfo entry, TimeProvider
 
         output.Remark($"qublk: {path} has XFS now, and a line in {Fstab}");
         _ = Required(
-            await RunAsync("mount", path, directory), $"; mount it, then run: qublk disk add {directory}");
+            await RunAsync("mount", path, directory), $"mount it, then run: qublk disk add {directory}");
     }
 
-    private static ChildResult Required(ChildResult result, string remedy = "") =>
+    private static ChildResult Required(ChildResult result, string? advice = null) =>
         result.ExitCode == 0 ? result
-        : throw new CommandException(ExitCode.Failure, result.Error.Split('\n')[0] + remedy);
+        : throw new CommandException(ExitCode.Failure, result.Error.Split('\n')[0], advice);
 
     private async Task<ChildResult> RunAsync(string program, params string[] arguments)
     {
@@ -134,8 +169,8 @@ internal sealed class BlankDevice(string path, DirectoryInfo entry, TimeProvider
         catch (Win32Exception failure)
         {
             throw new CommandException(ExitCode.Failure,
-                $"{program} cannot be started: {ChildProcess.ReasonOf(failure)}; run the command as root, " +
-                "with the packages xfsprogs and util-linux installed");
+                $"{program} cannot be started: {ChildProcess.ReasonOf(failure)}",
+                "run the command as root, with the packages xfsprogs and util-linux installed");
         }
     }
 }

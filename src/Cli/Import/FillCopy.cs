@@ -30,7 +30,11 @@ internal static class FillCopy
             {
                 foreach ((long start, long length) in ImagePieces.DataIn(bytes.Span))
                 {
-                    await (writes.Count == WritesInFlight ? writes.Dequeue() : Task.CompletedTask);
+                    if (writes.Count == WritesInFlight)
+                    {
+                        await writes.Dequeue();
+                    }
+
                     writes.Enqueue(WriteAsync(offset + start, bytes.Slice((int)start, (int)length)));
                 }
 

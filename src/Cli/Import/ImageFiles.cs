@@ -79,8 +79,8 @@ internal static class ImageFiles
 
         // Nothing tells whether the device's own user wrote that signature.
         var found when file.IsBlockDevice => throw new CommandException(ExitCode.BadImage,
-            $"the device {file.Path} looks like {found.Description}; give --format {found.Driver} if it is " +
-            "one, or --format raw to copy its bytes as they are"),
+            $"the device {file.Path} looks like {found.Description}",
+            $"give --format {found.Driver} if it is one, or --format raw to copy its bytes as they are"),
         var found => found.Driver,
     };
 }

@@ -51,7 +51,8 @@ internal sealed class ImageParts(JsonElement info, string path, string driver)
         if (driver == "vpc" && IsDifferencingVhd())
         {
             throw new CommandException(ExitCode.BadImage,
-                $"{path} is a differencing VHD, and QEMU does not read its parent; merge the two first");
+                $"{path} is a differencing VHD, and QEMU does not read its parent",
+                "merge the two first");
         }
 
         foreach (JsonElement extent in Extents.Where(
@@ -62,7 +63,8 @@ internal sealed class ImageParts(JsonElement info, string path, string driver)
             if (LengthOf(name.GetString()!) is var bytes && bytes < wanted)
             {
                 throw new CommandException(ExitCode.BadImage,
-                    $"{name.GetRawText()} is cut off: it has {bytes} of its {wanted} bytes; copy it again");
+                    $"{name.GetRawText()} is cut off: it has {bytes} of its {wanted} bytes",
+                    "copy it again");
             }
         }
     }

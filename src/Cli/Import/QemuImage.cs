@@ -57,7 +57,7 @@ internal sealed class QemuImage : IFrozenImage
         if (info.RootElement.TryGetProperty("encrypted", out JsonElement encrypted) && encrypted.GetBoolean())
         {
             throw new CommandException(
-                ExitCode.BadImage, $"{path} is encrypted; decrypt it first with 'qemu-img convert'");
+                ExitCode.BadImage, $"{path} is encrypted", "decrypt it first with 'qemu-img convert'");
         }
 
         var parts = new ImageParts(info.RootElement, path, format);
@@ -145,8 +145,8 @@ internal sealed class QemuImage : IFrozenImage
         if (code is not (0 or OnlyLeaks or NoChecks))
         {
             throw new CommandException(ExitCode.BadImage,
-                $"{path} is damaged or incomplete ({FirstLine(errors)}); see " +
-                $"qemu-img check -f {driver} {ShellWord.Quote(path)}");
+                $"{path} is damaged or incomplete ({FirstLine(errors)})",
+                $"see qemu-img check -f {driver} {ShellWord.Quote(path)}");
         }
     }
 
@@ -176,15 +176,15 @@ internal sealed class QemuImage : IFrozenImage
     private static CommandException Missing(string program, string path, string driver, Win32Exception why) =>
         new(ExitCode.NotFound,
             $"reading {path} as {driver} needs the program {program}, which cannot be started " +
-            $"({ChildProcess.ReasonOf(why)}); install the package qemu-utils or qemu-img, or give " +
-            "--format raw if it is a raw image");
+            $"({ChildProcess.ReasonOf(why)})",
+            "install the package qemu-utils or qemu-img, or give --format raw if it is a raw image");
 
     private static CommandException Unreadable(string path, string driver, string errors) =>
         errors.Contains("\" lock", StringComparison.Ordinal)
-            ? new(ExitCode.Busy, $"{path} is in use ({FirstLine(errors)}); stop its guest first")
+            ? new(ExitCode.Busy, $"{path} is in use ({FirstLine(errors)})", "stop its guest first")
             : new(ExitCode.BadImage,
-                $"{path} cannot be read as {driver} ({FirstLine(errors)}); if it is a raw image, give " +
-                "--format raw");
+                $"{path} cannot be read as {driver} ({FirstLine(errors)})",
+                "if it is a raw image, give --format raw");
 
     private static string FirstLine(string errors) =>
         string.Concat(errors.Trim().TakeWhile(letter => !char.IsControl(letter)));
@@ -221,7 +221,8 @@ internal sealed class QemuImage : IFrozenImage
                 offset.GetInt64() > fileBytes - length)
             {
                 throw new CommandException(ExitCode.BadImage,
-                    $"{file} is cut off: the image names data beyond its {fileBytes} bytes; copy it again");
+                    $"{file} is cut off: the image names data beyond its {fileBytes} bytes",
+                    "copy it again");
             }
 
             if (!range.GetProperty("zero").GetBoolean())

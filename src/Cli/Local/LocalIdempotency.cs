@@ -68,13 +68,13 @@ internal sealed class LocalIdempotency(IUblkDriver driver, RunDirectory run, Tim
             Idempotency.RequireSame(
                 $"device {id}", Differences(found.Options, one), $"detach it first: qublk local detach {id}");
             served.Add(!orphans.Contains(id) ? id : throw new CommandException(
-                ExitCode.Busy, $"device {id} exists, but waits for a server; add --take-over"));
+                ExitCode.Busy, $"device {id} exists, but waits for a server", "add --take-over"));
         }
 
         return served.Count == 0 || served.Count == wanted.Count ? [.. served] : throw new CommandException(
             ExitCode.Busy,
-            $"only some of the images are attached, as device {string.Join(", ", served)}; attach the " +
-            "others with a command of their own");
+            $"only some of the images are attached, as device {string.Join(", ", served)}",
+            "attach the others with a command of their own");
     }
 
     private static IEnumerable<string> ImagesOf(LocalOptions options) =>

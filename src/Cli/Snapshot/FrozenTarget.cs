@@ -44,8 +44,17 @@ internal sealed class FrozenTarget(
             return;
         }
 
-        completion.OnBlockCompleted(request.Token, Lost.IsCompleted ? BlockStatus.IoError
-            : request.Operation == BlockOperation.Flush ? BlockStatus.Ok : BlockStatus.ReadOnly);
+        completion.OnBlockCompleted(request.Token, StatusWithoutReading(request.Operation));
+    }
+
+    private BlockStatus StatusWithoutReading(BlockOperation operation)
+    {
+        if (Lost.IsCompleted)
+        {
+            return BlockStatus.IoError;
+        }
+
+        return operation == BlockOperation.Flush ? BlockStatus.Ok : BlockStatus.ReadOnly;
     }
 
     public void Dispose()

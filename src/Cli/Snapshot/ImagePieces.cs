@@ -112,8 +112,12 @@ internal static class ImagePieces
         }
 
         bool isInside = first < ranges.Count && ranges[first].OffsetBytes <= offsetBytes;
-        long next = first == ranges.Count ? sizeBytes
-            : isInside ? ranges[first].EndBytes : ranges[first].OffsetBytes;
+        long next = sizeBytes;
+        if (first < ranges.Count)
+        {
+            next = isInside ? ranges[first].EndBytes : ranges[first].OffsetBytes;
+        }
+
         return (Math.Min(next, sizeBytes) - offsetBytes, isInside);
     }
 

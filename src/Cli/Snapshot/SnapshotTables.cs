@@ -154,10 +154,7 @@ internal static class SnapshotTables
                 volume.Name, volume.LastBackup is { } good ? $"{good.At:u}" : "never",
                 volume.LastTrialRestore is { } trial
                     ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
-                ScheduleOf(volume) is not { } schedule ? "-"
-                    : schedule.IsStranded is true ? "STOPPED"
-                    : schedule.Every is null ? $"{schedule.At} UTC on {schedule.Node}"
-                    : $"{When(schedule)} on {schedule.Node}",
+                ScheduleCell(volume),
                 volume.LastBackup?.Repository ?? ScheduleOf(volume)?.Repository ?? "-",
             }));
         foreach (VolumeView volume in volumes)
@@ -178,6 +175,14 @@ internal static class SnapshotTables
             }
         }
     }
+
+    private static string ScheduleCell(VolumeView volume) => ScheduleOf(volume) switch
+    {
+        null => "-",
+        { IsStranded: true } => "STOPPED",
+        { Every: null } schedule => $"{schedule.At} UTC on {schedule.Node}",
+        var schedule => $"{When(schedule)} on {schedule.Node}",
+    };
 
     /// <summary>A snapshot schedule in one line.</summary>
     public static string Describe(SnapshotScheduleSettings schedule) => "keeps " +

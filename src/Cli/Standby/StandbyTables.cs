@@ -25,8 +25,7 @@ internal static class StandbyTables
             standbys.Select(standby => new[]
             {
                 NameOf(standby),
-                standby.IsSwitching == true ? "switching" : standby.Problem is not null ? "failing"
-                    : standby.Point is null ? "first copy" : standby.IsBehind ? "behind" : "following",
+                StateOf(standby),
                 standby.AgeSeconds is { } age ? Durations.Format((long)age) : "-",
                 standby.PointAt is { } at ? $"{at:u}" : "-", Durations.Format(standby.EverySeconds),
                 standby.ReceivedBytes is { } bytes ? Sizes.Format(bytes) : "-",
@@ -37,6 +36,15 @@ internal static class StandbyTables
             output.Say($"the last round of standby {NameOf(standby)} failed: {standby.Problem}");
         }
     }
+
+    private static string StateOf(StandbyView standby) => standby switch
+    {
+        { IsSwitching: true } => "switching",
+        { Problem: not null } => "failing",
+        { Point: null } => "first copy",
+        { IsBehind: true } => "behind",
+        _ => "following",
+    };
 
     /// <summary>The part of the cluster's status.</summary>
     public static void Status(IReadOnlyList<VolumeView> volumes, Output output)

@@ -102,7 +102,8 @@ internal sealed class NodeFacts(SupportContents contents, AdminClient daemon, st
         catch (DirectoryNotFoundException)
         {
             throw new CommandException(ExitCode.NotFound,
-                $"no node is in {data ?? "a known directory"}; name its directory with --data");
+                $"no node is in {data ?? "a known directory"}",
+                "name its directory with --data");
         }
     }
 

@@ -15,13 +15,14 @@ internal static class SupportArchive
     {
         if (Path.Exists(path))
         {
-            throw new CommandException(ExitCode.Busy, $"{path} exists; name a new file with --output");
+            throw new CommandException(ExitCode.Busy, $"{path} exists", "name a new file with --output");
         }
 
         if (!Directory.Exists(Path.GetDirectoryName(path)))
         {
             throw new CommandException(ExitCode.NotFound,
-                $"there is no directory {Path.GetDirectoryName(path)}; name another file with --output");
+                $"there is no directory {Path.GetDirectoryName(path)}",
+                "name another file with --output");
         }
     }
 
@@ -70,7 +71,8 @@ internal static class SupportArchive
         {
             string why = failure.Message.Replace(part, path, StringComparison.Ordinal).TrimEnd('.');
             throw new CommandException(ExitCodes.Of(failure)!.Value,
-                $"nothing was written: {why}; name a file elsewhere with --output");
+                $"nothing was written: {why}",
+                "name a file elsewhere with --output");
         }
         finally
         {

@@ -26,7 +26,13 @@ internal static class TopFigures
     public static string Time(double? seconds) =>
         seconds is null ? "-" : Scaled(seconds.Value * 1e6, 1000, ["us", "ms", "s"]);
 
-    private static string Scaled(double value, int step, ReadOnlySpan<string> units) =>
-        value >= 999.5 && units.Length > 1 ? Scaled(value / step, step, units[1..])
-        : value < 9.95 ? $"{value:0.0}{units[0]}" : $"{value:0}{units[0]}";
+    private static string Scaled(double value, int step, ReadOnlySpan<string> units)
+    {
+        if (value >= 999.5 && units.Length > 1)
+        {
+            return Scaled(value / step, step, units[1..]);
+        }
+
+        return value < 9.95 ? $"{value:0.0}{units[0]}" : $"{value:0}{units[0]}";
+    }
 }

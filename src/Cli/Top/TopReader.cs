@@ -29,7 +29,8 @@ internal sealed class TopReader(AdminClient daemon, TimeSpan interval, TimeProvi
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"the daemon has not answered within {s_limit.TotalSeconds} s; see its log");
+                $"the daemon has not answered within {s_limit.TotalSeconds} s",
+                "see its log");
         }
     }
 

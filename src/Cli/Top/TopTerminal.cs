@@ -54,13 +54,15 @@ internal sealed class TopTerminal : IDisposable
     public void Draw(IReadOnlyList<TopLine> lines, int height)
     {
         string text = string.Concat(Enumerable.Range(0, height).Select(at => $"\e[{at + 1}H\e[K" +
-            (at >= lines.Count ? "" : lines[at].IsHeading ? $"\e[7m{lines[at].Text}\e[m" : lines[at].Text)));
+            (at < lines.Count ? Styled(lines[at]) : "")));
         lock (_writing)
         {
             _screen.Write(_isEntered ? text : Enter + text);
             _isEntered = true;
         }
     }
+
+    private static string Styled(TopLine line) => line.IsHeading ? $"\e[7m{line.Text}\e[m" : line.Text;
 
     /// <summary>Gives the screen back.</summary>
     public void Dispose()

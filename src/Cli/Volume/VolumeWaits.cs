@@ -29,14 +29,35 @@ internal static class VolumeWaits
         volume.Attachment is { } now && !AdminTables.IsServed(now) ? AdminTables.Attached(volume) : null;
 
     /// <summary>Says what --wait still waits for; null if nothing.</summary>
-    public static string? Unsettled(VolumeView volume) => Unserved(volume) ??
-        (volume.Replicas.FirstOrDefault(replica => !replica.IsWell()) is { } late
-            ? $"replica {late.Id} of volume {volume.Name} on node {late.Node} is not in sync yet"
-            : volume.IsOffGoal()
-                ? $"volume {volume.Name} does not have its {volume.GoalReplicas()} replicas yet"
-            : volume.IsChanging ? $"the change of volume {volume.Name} is not in force yet"
-            : volume is { Attachment: not null, WantedQuorum: not null }
-                ? $"the excluded replicas of volume {volume.Name} do not vote again yet" : null);
+    public static string? Unsettled(VolumeView volume)
+    {
+        if (Unserved(volume) is { } unserved)
+        {
+            return unserved;
+        }
+
+        if (volume.Replicas.FirstOrDefault(replica => !replica.IsWell()) is { } late)
+        {
+            return $"replica {late.Id} of volume {volume.Name} on node {late.Node} is not in sync yet";
+        }
+
+        if (volume.IsOffGoal())
+        {
+            return $"volume {volume.Name} does not have its {volume.GoalReplicas()} replicas yet";
+        }
+
+        if (volume.IsChanging)
+        {
+            return $"the change of volume {volume.Name} is not in force yet";
+        }
+
+        if (volume is { Attachment: not null, WantedQuorum: not null })
+        {
+            return $"the excluded replicas of volume {volume.Name} do not vote again yet";
+        }
+
+        return null;
+    }
 
     /// <summary>Waits for a volume that a request has changed, as far as the command's options say.</summary>
     /// <param name="session">The run of the verb.</param>
@@ -76,6 +97,7 @@ internal static class VolumeWaits
         static bool IsHalf(VolumeView? volume) => volume is { Standing: not VolumeStanding.Ready };
         VolumeView? found = await wait.BrieflyAsync(() => session.NewestAsync(name), IsHalf, s_standingLimit);
         return !IsHalf(found) ? found : throw new CommandException(ExitCode.Busy,
-            $"volume {name} is still {ValueWords.Of(found!.Standing)}; see 'qublk volume explain {name}'");
+            $"volume {name} is still {ValueWords.Of(found!.Standing)}",
+            $"see 'qublk volume explain {name}'");
     }
 }

@@ -102,10 +102,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         foreach (VolumeRecord volume in moment.Only ?? moment.State.Volumes)
         {
             ForgetOutdated(volume, moment.NowMs);
-            ControlAction? next = volume.Standing == VolumeStanding.Deleting ? Delete(moment, volume)
-                : volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment } ? null
-                : _watch.IsSilent(attachment.Node, moment.NowMs)
-                ? FailOver(moment, volume, notes) : Repair(moment, volume, notes);
+            ControlAction? next = NextAction(moment, volume, notes);
             if (next is not null)
             {
                 _work[(next.Volume, next.GetType())] = new Work(IsRunning: true, 0);
@@ -114,6 +111,26 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         return new ControlPlan(actions, notes);
+    }
+
+    private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
+    {
+        if (volume.Standing == VolumeStanding.Deleting)
+        {
+            return Delete(moment, volume);
+        }
+
+        if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
+        {
+            return null;
+        }
+
+        if (_watch.IsSilent(attachment.Node, moment.NowMs))
+        {
+            return FailOver(moment, volume, notes);
+        }
+
+        return Repair(moment, volume, notes);
     }
 
     // A note is about an attachment, and one about a waiting failover only while that waits.
@@ -277,17 +294,37 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         bool hasRoom = moment.State.Nodes.Any(node => node.TakesReplicas &&
             _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
         bool isBegun = volume.Replicas.Any(one => !volume.IsWanted(one.Id));
-        string? problem = inSync < needed
-            ? $"the rebuild waits until {needed} other replicas are in sync"
-            : volume.IsInDoubt() ? "the rebuild waits, because that replica may have the only correct data"
-            : !hasRoom && !isBegun ? "no other node is available for the replica"
-            : _work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=
-                options.MaxRebuilds
-            ? "other replicas are being rebuilt first" : null;
+        string? problem = ObstacleToRebuild(volume, inSync, needed, hasPlace: hasRoom || isBegun);
         Tell(volume.Name, new ControlNote(
             problem is null ? "rebuild" : "rebuild-waits", volume.Name,
             $"{what}; {problem ?? "the replica is being rebuilt on another node"}"), notes);
         return problem is null ? new RebuildAction(volume.Name, what, gone.Id) : null;
+    }
+
+    private string? ObstacleToRebuild(VolumeRecord volume, int inSync, int needed, bool hasPlace)
+    {
+        if (inSync < needed)
+        {
+            return $"the rebuild waits until {needed} other replicas are in sync";
+        }
+
+        if (volume.IsInDoubt())
+        {
+            return "the rebuild waits, because that replica may have the only correct data";
+        }
+
+        if (!hasPlace)
+        {
+            return "no other node is available for the replica";
+        }
+
+        if (_work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=
+            options.MaxRebuilds)
+        {
+            return "other replicas are being rebuilt first";
+        }
+
+        return null;
     }
 
     // Each step of a change raises the record's version, so an unchanged version means no progress.

@@ -100,7 +100,18 @@ internal sealed class HostChoice(NodeWatch watch)
 
     // Reads from a local replica avoid the network, and an in-sync replica can serve all reads. An excluded
     // one serves none until it is back.
-    private static int RankOf(VolumeRecord volume, uint node, IReadOnlyList<int> inSync) =>
-        volume.Replicas.FirstOrDefault(replica => replica.Node == node) is not { } replica ? 0
-        : volume.IsExcluded(replica.Id) ? 1 : inSync.Contains(replica.Place) ? 3 : 2;
+    private static int RankOf(VolumeRecord volume, uint node, IReadOnlyList<int> inSync)
+    {
+        if (volume.Replicas.FirstOrDefault(replica => replica.Node == node) is not { } replica)
+        {
+            return 0;
+        }
+
+        if (volume.IsExcluded(replica.Id))
+        {
+            return 1;
+        }
+
+        return inSync.Contains(replica.Place) ? 3 : 2;
+    }
 }

@@ -38,7 +38,14 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         }
 
         bool hearsMajority = heard > voters.Count / 2;
-        _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
+        if (!hearsMajority)
+        {
+            _steadyMs = null;
+        }
+        else if (stoodStill || _steadyMs is null)
+        {
+            _steadyMs = nowMs;
+        }
     }
 
     /// <summary>
@@ -115,9 +122,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
-    public long AliveMs(uint node, long nowMs) =>
-        node == self ? nowMs - _beganMs
-        : _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
+    public long AliveMs(uint node, long nowMs)
+    {
+        if (node == self)
+        {
+            return nowMs - _beganMs;
+        }
+
+        return _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
+    }
 
     /// <summary>The nodes that are heard directly.</summary>
     public IReadOnlyList<LiveNode> LiveAt(long nowMs) =>
@@ -143,8 +156,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         }
 
         Seen? seen = _nodes.GetValueOrDefault(node);
-        long limitMs = seen is null ? options.UnheardMs
-            : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
+        long limitMs = seen switch
+        {
+            null => options.UnheardMs,
+            { Beat.IsPausing: true } => options.PausingMs,
+            _ => options.SilenceMs,
+        };
         return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs;
     }
 

@@ -35,7 +35,11 @@ internal static class PieceDigests
     {
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
         hash.Clear();
-        _ = piece.ContainsAnyExcept((byte)0) ? SHA256.HashData(piece, hash) : 0;
+        if (piece.ContainsAnyExcept((byte)0))
+        {
+            _ = SHA256.HashData(piece, hash);
+        }
+
         hash[..Bytes].CopyTo(digest);
     }
 }

@@ -111,16 +111,24 @@ internal sealed class ReplicaUpkeep(
     private uint? Place(IReadOnlyList<NodeCapacity> candidates, ReplicaRecord? leaving)
     {
         var disks = DiskChoice.For(state, candidates, volume);
-        return volume.Replicas.Except(Members).FirstOrDefault(Answers)?.Node ??
-            (leaving is not null && disks.HasRoomBeside(volume, leaving) ? leaving.Node
-            : Placement.Choose(
-                state,
-                [.. disks.Best.Where(room => volume.Replicas.All(replica => replica.Node != room.Node))],
-                [.. Members.Where(replica => replica != leaving).Select(replica => replica.Node)], 1,
-                volume.Configuration.SizeBytes,
-                volume.Policies.Goal is { RequiresDomains: true }
-                    ? DomainSpread.Require : DomainSpread.Prefer,
-                out IReadOnlyList<uint> nodes) is null ? nodes[0] : null);
+        if (volume.Replicas.Except(Members).FirstOrDefault(Answers) is { } learner)
+        {
+            return learner.Node;
+        }
+
+        if (leaving is not null && disks.HasRoomBeside(volume, leaving))
+        {
+            return leaving.Node;
+        }
+
+        string? problem = Placement.Choose(
+            state,
+            [.. disks.Best.Where(room => volume.Replicas.All(replica => replica.Node != room.Node))],
+            [.. Members.Where(replica => replica != leaving).Select(replica => replica.Node)], 1,
+            volume.Configuration.SizeBytes,
+            volume.Policies.Goal is { RequiresDomains: true } ? DomainSpread.Require : DomainSpread.Prefer,
+            out IReadOnlyList<uint> nodes);
+        return problem is null ? nodes[0] : null;
     }
 
     private IEnumerable<ReplicaRecord> LeastUseful() => Members

@@ -77,15 +77,28 @@ internal static class AttachmentCauses
         }
 
         (string mend, Advice command) = Shortfall.BringBack(s);
-        (string text, Advice? then) = s.HasEveryWrite
-            ? ($"but {Phrase.And(away)} cannot be used now. The volume can be attached with every " +
-                "acknowledged write; unavailable replicas resync later", Attach(s))
-            : s.Deciding.All(replica => replica.CanAnswer)
-            ? ($"and can be attached, but {MayBeLost}. No other replica could still have them", Attach(s))
-            : ($"and {Phrase.And(away)} cannot be used now. The volume could be attached, but {MayBeLost}. " +
-                $"The unavailable replicas may have them: {mend}", command);
+        (string text, Advice? then) = OutlookOfAttaching(s, away, mend, command);
         yield return Findings.Of(
             FindingCode.DetachedDegraded, Severity.Warning, $"{Where(s)}, {text}.", then);
+    }
+
+    private static (string Text, Advice? Then) OutlookOfAttaching(
+        VolumeSituation s, List<string> away, string mend, Advice command)
+    {
+        if (s.HasEveryWrite)
+        {
+            return ($"but {Phrase.And(away)} cannot be used now. The volume can be attached with every " +
+                "acknowledged write; unavailable replicas resync later", Attach(s));
+        }
+
+        if (s.Deciding.All(replica => replica.CanAnswer))
+        {
+            return ($"and can be attached, but {MayBeLost}. No other replica could still have them",
+                Attach(s));
+        }
+
+        return ($"and {Phrase.And(away)} cannot be used now. The volume could be attached, but " +
+            $"{MayBeLost}. The unavailable replicas may have them: {mend}", command);
     }
 
     private static IEnumerable<Finding> DetachedTooFew(VolumeSituation s)
@@ -126,14 +139,27 @@ internal static class AttachmentCauses
         }
         else
         {
-            string why = !s.IsCurrent ? "the cluster's metadata is unavailable"
-                : !s.HasEveryWrite ? $"{MayBeLost}; the unavailable replicas may have them"
-                : "no active node can be reached";
+            string why = WhyNoTakeOver(s);
             yield return Findings.Of(FindingCode.AttachedSilent, Severity.Critical,
                 what + "Enough replicas answer to attach it elsewhere, but a takeover is unsafe or " +
                 $"impossible now: {why}. First start the daemon on node {s.AttachedNode}.",
                 OperatorCommand.StartDaemon(s.AttachedNode!));
         }
+    }
+
+    private static string WhyNoTakeOver(VolumeSituation s)
+    {
+        if (!s.IsCurrent)
+        {
+            return "the cluster's metadata is unavailable";
+        }
+
+        if (!s.HasEveryWrite)
+        {
+            return $"{MayBeLost}; the unavailable replicas may have them";
+        }
+
+        return "no active node can be reached";
     }
 
     private static IEnumerable<Finding> NotRunning(VolumeSituation s)
@@ -154,8 +180,12 @@ internal static class AttachmentCauses
             s.Node(name) is { Standing: NodeStanding.Cordoned or NodeStanding.Draining } node)
         {
             bool isLeaving = node.Standing == NodeStanding.Draining || node.MaintenanceSince is not null;
-            string how = node.MaintenanceSince is not null ? "is in maintenance"
-                : isLeaving ? "is being drained" : "is cordoned";
+            string how = node switch
+            {
+                { MaintenanceSince: not null } => "is in maintenance",
+                { Standing: NodeStanding.Draining } => "is being drained",
+                _ => "is cordoned",
+            };
             string? target = s.IsCurrent && s.CanRecover ? s.NodeToAttach : null;
             yield return Findings.Of(FindingCode.AttachedOnLeaving,
                 isLeaving ? Severity.Warning : Severity.Note,
@@ -176,9 +206,13 @@ internal static class AttachmentCauses
         bool lacksSocket = wanted?.VhostUser is not null && view?.VhostUser is null;
         if (s.Phase == VolumePhase.Serving && (lacksDevice || lacksNbd || lacksSocket))
         {
-            string what = lacksDevice && lacksNbd ? "neither its device nor its NBD address is"
-                : lacksDevice ? "its device is not" : lacksNbd ? "its NBD address is not"
-                : "its vhost-user socket is not";
+            string what = (lacksDevice, lacksNbd) switch
+            {
+                (true, true) => "neither its device nor its NBD address is",
+                (true, false) => "its device is not",
+                (false, true) => "its NBD address is not",
+                (false, false) => "its vhost-user socket is not",
+            };
             yield return Findings.Of(FindingCode.FrontendMissing, Severity.Warning,
                 $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
                 $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +
@@ -223,7 +257,18 @@ internal static class AttachmentCauses
     private static string Where(VolumeSituation s) => s.IsCurrent ? $"volume {s.Volume} is not attached"
         : $"according to the metadata on node {s.Facts.AskedNode}, volume {s.Volume} is not attached";
 
-    private static Advice Attach(VolumeSituation s) => !s.IsCurrent ? OperatorCommand.Status
-        : s.Facts.Record.Role != SiteRole.Primary ? OperatorCommand.Show(s.Volume)
-        : s.NodeToAttach is { } node ? OperatorCommand.Attach(s, node) : OperatorCommand.ListNodes;
+    private static Advice Attach(VolumeSituation s)
+    {
+        if (!s.IsCurrent)
+        {
+            return OperatorCommand.Status;
+        }
+
+        if (s.Facts.Record.Role != SiteRole.Primary)
+        {
+            return OperatorCommand.Show(s.Volume);
+        }
+
+        return s.NodeToAttach is { } node ? OperatorCommand.Attach(s, node) : OperatorCommand.ListNodes;
+    }
 }

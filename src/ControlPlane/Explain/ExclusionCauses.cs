@@ -36,27 +36,53 @@ internal static class ExclusionCauses
             Blocker.Latched => $" It may not go on with {left}: {Latch}.",
             Blocker.NoMajority =>
                 $" It could go on with {left}, but the metadata has no majority to record that" +
-                (s.Voters.Count < 3 ? "; that takes a third node, which can be a witness."
-                : s.Voters.All(voter => voter.IsReachable) ? "."
-                : $"; it goes on when {Phrase.Or(SilentVoters(s).Select(NodeTitle.Of))} is back."),
+                WayToMajority(s),
             _ => string.Concat(s.Excluded.Where(one => one.IsNodeReachable).Select(one =>
                 $" Replica {one.Id} on node {one.Node} cannot stand in: it is excluded, and may lack " +
                 "acknowledged writes.")),
         };
     }
 
+    private static string WayToMajority(VolumeSituation s)
+    {
+        if (s.Voters.Count < 3)
+        {
+            return "; that takes a third node, which can be a witness.";
+        }
+
+        if (s.Voters.All(voter => voter.IsReachable))
+        {
+            return ".";
+        }
+
+        return $"; it goes on when {Phrase.Or(SilentVoters(s).Select(NodeTitle.Of))} is back.";
+    }
+
     /// <summary>
     /// For a volume whose writes need all its replicas: why it would not go on without one, and the command
     /// that changes that. Null if it would go on, or another finding tells why not.
     /// </summary>
-    public static (string Text, Advice? Command)? WhyNoLoss(VolumeSituation s) =>
-        s.Facts.Record.Degrade == DegradePolicy.Never
-        ? (Prevention(s), s is { IsCurrent: true, Voters.Count: >= 3 }
-            ? OperatorCommand.Degrade(s.Volume) : null)
-        : s.Voters.Count < 3
-        ? ($"Its setting is --degrade auto, but that takes three metadata voters: {AddWitness(s)}.", null)
-        : s.Facts.Record.IsLatched
-        ? ($"Its setting is --degrade auto, but {Latch}.", OperatorCommand.Show(s.Volume)) : null;
+    public static (string Text, Advice? Command)? WhyNoLoss(VolumeSituation s)
+    {
+        if (s.Facts.Record.Degrade == DegradePolicy.Never)
+        {
+            return (Prevention(s), s is { IsCurrent: true, Voters.Count: >= 3 }
+                ? OperatorCommand.Degrade(s.Volume) : null);
+        }
+
+        if (s.Voters.Count < 3)
+        {
+            return ($"Its setting is --degrade auto, but that takes three metadata voters: {AddWitness(s)}.",
+                null);
+        }
+
+        if (s.Facts.Record.IsLatched)
+        {
+            return ($"Its setting is --degrade auto, but {Latch}.", OperatorCommand.Show(s.Volume));
+        }
+
+        return null;
+    }
 
     /// <summary>
     /// Why no writer can begin, if recovered metadata has forgotten an exclusion, and the way out; else null.
@@ -74,25 +100,66 @@ internal static class ExclusionCauses
     public static string Return(VolumeSituation s, ReplicaStanding replica)
     {
         const string Steps = "it is resynced, and returns after 10 s in sync";
-        return replica.NodeView?.MaintenanceSince is not null
-            ? $"it returns after {OperatorCommand.EndMaintenance(replica.Node)}, once it is in sync"
-            : s.Phase == VolumePhase.Detached ? $"when it and enough others answer, {Steps}"
-            : s.Phase != VolumePhase.Serving ? $"when the volume is served again, {Steps}"
-            : replica.Decides ? "it is just leaving the group, or returning to it"
-            : replica.IsInSync ? "it is in sync, and returns when it has been so for 10 s" +
-                (s.IsCurrent ? "" : " and the metadata has a leader")
-            : replica.IsOpen ? "it returns 10 s after its resync has ended" +
-                Phrase.InParentheses(Outlook.Missing(s, replica))
-            : replica.IsNodeReachable ? $"{replica.WhyAway}; when it works again, {Steps}"
-            : $"when its node answers again, {Steps}";
+        if (replica.NodeView?.MaintenanceSince is not null)
+        {
+            return $"it returns after {OperatorCommand.EndMaintenance(replica.Node)}, once it is in sync";
+        }
+
+        if (s.Phase == VolumePhase.Detached)
+        {
+            return $"when it and enough others answer, {Steps}";
+        }
+
+        if (s.Phase != VolumePhase.Serving)
+        {
+            return $"when the volume is served again, {Steps}";
+        }
+
+        if (replica.Decides)
+        {
+            return "it is just leaving the group, or returning to it";
+        }
+
+        if (replica.IsInSync)
+        {
+            return "it is in sync, and returns when it has been so for 10 s" +
+                (s.IsCurrent ? "" : " and the metadata has a leader");
+        }
+
+        if (replica.IsOpen)
+        {
+            return "it returns 10 s after its resync has ended" +
+                Phrase.InParentheses(Outlook.Missing(s, replica));
+        }
+
+        if (replica.IsNodeReachable)
+        {
+            return $"{replica.WhyAway}; when it works again, {Steps}";
+        }
+
+        return $"when its node answers again, {Steps}";
     }
 
     /// <summary>The next step that brings an excluded replica back.</summary>
-    public static Advice CommandFor(VolumeSituation s, ReplicaStanding replica) =>
-        replica.NodeView?.MaintenanceSince is not null ? OperatorCommand.ShowNode(replica.Node)
-        : replica is { IsNodeReachable: false, IsOpen: false } ? OperatorCommand.StartDaemon(replica.Node)
-        : replica is { IsOpen: false, IsUnknown: false } ? OperatorCommand.ShowNode(replica.Node)
-        : OperatorCommand.Show(s.Volume);
+    public static Advice CommandFor(VolumeSituation s, ReplicaStanding replica)
+    {
+        if (replica.NodeView?.MaintenanceSince is not null)
+        {
+            return OperatorCommand.ShowNode(replica.Node);
+        }
+
+        if (replica is { IsNodeReachable: false, IsOpen: false })
+        {
+            return OperatorCommand.StartDaemon(replica.Node);
+        }
+
+        if (replica is { IsOpen: false, IsUnknown: false })
+        {
+            return OperatorCommand.ShowNode(replica.Node);
+        }
+
+        return OperatorCommand.Show(s.Volume);
+    }
 
     private static string Latch =>
         "it excludes no replica until all have been in sync together, because the metadata was recovered " +
@@ -108,10 +175,18 @@ internal static class ExclusionCauses
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? []
         : s.Excluded.Select(replica => Findings.Of(FindingCode.ReplicaExcluded, Severity.Warning,
             $"{replica.Label} is excluded from volume {s.Volume}, and cannot stand in for the other " +
-            $"replicas; {Return(s, replica)}." +
-            (s.NextLoss is null && s.Lone is { } lone ? $" Until then, {Outlook.Alone(s, lone)}."
-            : s.NextLoss is not null && s.Lone is null ? $" Until then, {Outlook.Meanwhile(s)}." : ""),
+            $"replicas; {Return(s, replica)}.{UntilReturn(s)}",
             CommandFor(s, replica)));
+
+    private static string UntilReturn(VolumeSituation s)
+    {
+        if (s.NextLoss is null && s.Lone is { } lone)
+        {
+            return $" Until then, {Outlook.Alone(s, lone)}.";
+        }
+
+        return s.NextLoss is not null && s.Lone is null ? $" Until then, {Outlook.Meanwhile(s)}." : "";
+    }
 
     private static IEnumerable<Finding> CannotDegrade(VolumeSituation s)
     {

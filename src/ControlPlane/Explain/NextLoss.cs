@@ -73,10 +73,14 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
     {
         int inSync = group.Members.Count(other => other != lost && other.IsInSync);
         int serving = group.Members.Count(other => other != lost && other.Serves);
-        return inSync >= group.WriteQuorum ? LossOutcome.GoesOn
-            // Copying needs at least one replica in sync as its source.
-            : inSync > 0 && serving >= group.WriteQuorum ? LossOutcome.GoesOnSlower
-            : LossOutcome.StandsStill;
+        if (inSync >= group.WriteQuorum)
+        {
+            return LossOutcome.GoesOn;
+        }
+
+        // Copying needs at least one replica in sync as its source.
+        bool canCopy = inSync > 0 && serving >= group.WriteQuorum;
+        return canCopy ? LossOutcome.GoesOnSlower : LossOutcome.StandsStill;
     }
 
     // An acknowledged write is on W disks, and on every replica that is in sync.

@@ -58,15 +58,32 @@ internal sealed class NodeAbsence(
 
         bool isGrowing = voters.Length == 2 &&
             nodes.Count(one => one.IsVoter || one.IsReachable) >= VoterPlan.Three;
-        string why = away.Length == 0
-            ? isGrowing ? "it does not have three voters yet" : "it takes three nodes to do without a voter"
-            : Phrase.And(away.Select(one => $"node {one.Name} " + (one.MaintenanceSince is not null
-                ? "is in maintenance" : one.IsReachable ? "runs too old a program" : "does not answer")));
+        string why;
+        if (away.Length > 0)
+        {
+            why = Phrase.And(away.Select(one => $"node {one.Name} {WhyAway(one)}"));
+        }
+        else if (isGrowing)
+        {
+            why = "it does not have three voters yet";
+        }
+        else
+        {
+            why = "it takes three nodes to do without a voter";
+        }
+
         return new Stop(
             new Obstacle("majority", $"the metadata would lose its majority: {why}",
                 OperatorCommand.ListNodes.Line),
             IsUnavoidable: away.Length == 0 && !isGrowing);
     }
+
+    private static string WhyAway(NodeView voter) => voter switch
+    {
+        { MaintenanceSince: not null } => "is in maintenance",
+        { IsReachable: true } => "runs too old a program",
+        _ => "does not answer",
+    };
 
     private Stop? StopOf(VolumeSituation s, NodeView node)
     {
@@ -79,10 +96,9 @@ internal sealed class NodeAbsence(
             if (others.Length - away.Length < group.WriteQuorum)
             {
                 away = [.. away, .. s.Replicas.Where(one => s.Facts.Record.IsExcluded(one.Id))];
-                string why = away.Length == 0 ? $"each write needs all its replicas{WayOutOf(s, others)}"
-                    : Phrase.And(away.Select(one => $"{one.Label} " +
-                        (one.NodeView?.MaintenanceSince is not null ? "is in maintenance"
-                        : one.Decides ? "is not in sync" : "does not vote again yet")));
+                string why = away.Length == 0
+                    ? $"each write needs all its replicas{WayOutOf(s, others)}"
+                    : Phrase.And(away.Select(one => $"{one.Label} {WhyAway(one)}"));
                 return new Stop(
                     new Obstacle("quorum", $"volume {s.Volume} would lose its quorum: {why}",
                         OperatorCommand.Explain(s.Volume).Line),
@@ -93,10 +109,30 @@ internal sealed class NodeAbsence(
         return null;
     }
 
-    private string WayOutOf(VolumeSituation s, ReplicaStanding[] others) =>
-        others.Length == 0 || !nodes.Any(one => one.IsWitness) ? ""
-        : s.Facts.Record.IsLatched ? ", until they have been in sync together"
-        : $" ('qublk volume set {s.Volume} --degrade auto' lets it go on with fewer)";
+    private static string WhyAway(ReplicaStanding replica)
+    {
+        if (replica.NodeView?.MaintenanceSince is not null)
+        {
+            return "is in maintenance";
+        }
+
+        return replica.Decides ? "is not in sync" : "does not vote again yet";
+    }
+
+    private string WayOutOf(VolumeSituation s, ReplicaStanding[] others)
+    {
+        if (others.Length == 0 || !nodes.Any(one => one.IsWitness))
+        {
+            return "";
+        }
+
+        if (s.Facts.Record.IsLatched)
+        {
+            return ", until they have been in sync together";
+        }
+
+        return $" ('qublk volume set {s.Volume} --degrade auto' lets it go on with fewer)";
+    }
 
     // The next writer needs more replicas than the present one if W is less than a majority.
     private static Stop? StopOfWriter(VolumeSituation s, NodeView node)

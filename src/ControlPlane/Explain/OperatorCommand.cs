@@ -102,8 +102,12 @@ internal static class OperatorCommand
     public static Advice TakeOver(string volume, string node, AttachmentRecord? former)
     {
         // A path is valid on every node. The old node's address is not, so use the default socket instead.
-        string nbd = former?.NbdAddress is not { } address ? ""
-            : address.StartsWith('/') ? $" --nbd {Quote(address)}" : " --nbd";
+        string nbd = former?.NbdAddress switch
+        {
+            null => "",
+            ['/', ..] path => $" --nbd {Quote(path)}",
+            _ => " --nbd",
+        };
         string device = former switch
         {
             { VhostUser: { } path } => path == "" ? " --vhost-user" : $" --vhost-user {Quote(path)}",

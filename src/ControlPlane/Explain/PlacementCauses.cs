@@ -16,8 +16,17 @@ internal static class PlacementCauses
             "The replica stays in use until its replacement is in sync. " + (s.HasSpareNode
                 ? "If the drain was interrupted, run it again."
                 : "No other node can take it: add a node to the cluster, then drain again."),
-            !s.IsCurrent ? OperatorCommand.Status
-            : s.HasSpareNode ? OperatorCommand.Drain(replica.Node) : OperatorCommand.CreateToken));
+            DrainCommand(s, replica)));
+
+    private static Advice DrainCommand(VolumeSituation s, ReplicaStanding replica)
+    {
+        if (!s.IsCurrent)
+        {
+            return OperatorCommand.Status;
+        }
+
+        return s.HasSpareNode ? OperatorCommand.Drain(replica.Node) : OperatorCommand.CreateToken;
+    }
 
     private static IEnumerable<Finding> Misplaced(VolumeSituation s) =>
         from replica in s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? [] : s.Replicas
@@ -26,10 +35,23 @@ internal static class PlacementCauses
         select Findings.Of(FindingCode.Misplaced, Severity.Note,
             $"replica {replica.Id} of volume {s.Volume} should leave {replica.Disk!.Title()}, which " +
             (replica.Disk.IsDraining ? "is being drained. " : $"is not of class {wanted}. ") +
-            (!s.HasPlaceFor(replica) ? "No other disk can take it: add one."
-                : replica.Disk.IsDraining ? "If the drain has failed or was refused, run it again."
-                : "The cluster moves it when all replicas are in sync, unless it has snapshots."),
+            HowItMoves(s, replica),
             OperatorCommand.ListDisks);
+
+    private static string HowItMoves(VolumeSituation s, ReplicaStanding replica)
+    {
+        if (!s.HasPlaceFor(replica))
+        {
+            return "No other disk can take it: add one.";
+        }
+
+        if (replica.Disk!.IsDraining)
+        {
+            return "If the drain has failed or was refused, run it again.";
+        }
+
+        return "The cluster moves it when all replicas are in sync, unless it has snapshots.";
+    }
 
     private static IEnumerable<Finding> Cordoned(VolumeSituation s) => Of(s, NodeStanding.Cordoned).Select(
         replica => Findings.Of(FindingCode.NodeCordoned, Severity.Note,
@@ -56,10 +78,21 @@ internal static class PlacementCauses
             string? better = s.NodeForReplica(node => group.Members.All(
                 replica => replica.NodeView?.Domain != node.Domain || node.Domain.Length == 0));
             bool canMove = better is not null && last.IsInSync && s.ReplacementOf(last) == Replacement.Safe;
-            string mend = canMove ? $" Node {better} is in another domain and could hold replica {last.Id}."
-                : better is not null ? $" Node {better} is in another domain; first make sure that all " +
-                    "replicas are in sync."
-                : " No node in another domain can take a replica now.";
+            string mend;
+            if (canMove)
+            {
+                mend = $" Node {better} is in another domain and could hold replica {last.Id}.";
+            }
+            else if (better is not null)
+            {
+                mend = $" Node {better} is in another domain; first make sure that all " +
+                    "replicas are in sync.";
+            }
+            else
+            {
+                mend = " No node in another domain can take a replica now.";
+            }
+
             yield return Findings.Of(FindingCode.SharedDomain, isEnough ? Severity.Note : Severity.Warning,
                 $"{Phrase.And(domain.Select(replica => replica.Label))} of volume {s.Volume} are in one " +
                 $"failure domain, {domain.Key}: if it fails, {left} of {group.Replicas} replicas are left, " +

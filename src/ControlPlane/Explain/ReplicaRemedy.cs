@@ -66,9 +66,17 @@ internal static class ReplicaRemedy
 
         if (s.Phase != VolumePhase.Serving)
         {
-            return s.HasEveryWrite ? "the volume can be attached without it"
-                : s.CanRecover ? "the volume can be attached, perhaps without writes that were not flushed"
-                : "the volume cannot be attached now";
+            if (s.HasEveryWrite)
+            {
+                return "the volume can be attached without it";
+            }
+
+            if (s.CanRecover)
+            {
+                return "the volume can be attached, perhaps without writes that were not flushed";
+            }
+
+            return "the volume cannot be attached now";
         }
 
         return s.CanServe ? $"until it is back in sync, {Outlook.Meanwhile(s)}" : Outlook.Meanwhile(s);
@@ -80,10 +88,20 @@ internal static class ReplicaRemedy
             "acknowledged writes"
             : "It is the only replica, so replacing it would lose all data";
 
-    private static string NotNow(VolumeSituation s) =>
-        !s.IsCurrent ? "It can be replaced only when the metadata is available."
-        : s.Phase != VolumePhase.Serving ? "Whether it can be replaced is known once the volume is served."
-        : "Another change of the volume is in progress: the replica can be replaced only after that.";
+    private static string NotNow(VolumeSituation s)
+    {
+        if (!s.IsCurrent)
+        {
+            return "It can be replaced only when the metadata is available.";
+        }
+
+        if (s.Phase != VolumePhase.Serving)
+        {
+            return "Whether it can be replaced is known once the volume is served.";
+        }
+
+        return "Another change of the volume is in progress: the replica can be replaced only after that.";
+    }
 
     private static Advice NotNowCommand(VolumeSituation s, ReplicaStanding replica) =>
         !s.IsCurrent ? OperatorCommand.Status

@@ -101,10 +101,33 @@ internal sealed class ReplicaStanding
             ReplicaFault.NoSpace => "its disk is full",
             ReplicaFault.StoreDamaged => "its metadata is corrupt",
             ReplicaFault.WrongReplica => "its files belong to another replica",
-            _ => IsResyncing ? "it is resyncing" : IsBehind ? "it is behind"
-                : IsOpen && IsExcluded ? "it is excluded"
-                : IsOpen ? "it is open" : IsUnknown ? "its state is not known" : "it is closed",
+            _ => StateWithoutFault(),
         };
+
+    private string StateWithoutFault()
+    {
+        if (IsResyncing)
+        {
+            return "it is resyncing";
+        }
+
+        if (IsBehind)
+        {
+            return "it is behind";
+        }
+
+        if (IsOpen && IsExcluded)
+        {
+            return "it is excluded";
+        }
+
+        if (IsOpen)
+        {
+            return "it is open";
+        }
+
+        return IsUnknown ? "its state is not known" : "it is closed";
+    }
 
     /// <summary>Its label, and why it is unavailable.</summary>
     public string Away => $"{Label} ({WhyAway})";

@@ -24,16 +24,23 @@ internal static class SharingCauses
         string end = $"If the guest has migrated, run {OperatorCommand.Unshare(s.Volume, source.Node)}; if " +
             $"it stays, run {OperatorCommand.Unshare(s.Volume, destination.Node)}.";
         SharerView? broken = new[] { source, destination }.FirstOrDefault(one => one.Problem is not null);
-        yield return broken is not null
-            ? Findings.Of(FindingCode.SharedWithAbsent, Severity.Warning,
+        if (broken is not null)
+        {
+            yield return Findings.Of(FindingCode.SharedWithAbsent, Severity.Warning,
                 $"{what}, but cannot be used on node {broken.Node}{Phrase.InParentheses(broken.Problem)}. " +
-                $"{end} A node that does not answer needs --force.", OperatorCommand.Show(s.Volume))
-            : s.Facts.Now - sharing.Since > s_usualLimit
-            ? Findings.Of(FindingCode.Shared, Severity.Warning,
+                $"{end} A node that does not answer needs --force.", OperatorCommand.Show(s.Volume));
+        }
+        else if (s.Facts.Now - sharing.Since > s_usualLimit)
+        {
+            yield return Findings.Of(FindingCode.Shared, Severity.Warning,
                 $"{what}, for more than an hour now. A second user on the other node would corrupt its " +
-                $"data. {end}", OperatorCommand.Show(s.Volume))
-            : Findings.Of(FindingCode.Shared, Severity.Note,
+                $"data. {end}", OperatorCommand.Show(s.Volume));
+        }
+        else
+        {
+            yield return Findings.Of(FindingCode.Shared, Severity.Note,
                 $"{what} for a live migration: they take turns as its writer. {end}",
                 OperatorCommand.Show(s.Volume));
+        }
     }
 }

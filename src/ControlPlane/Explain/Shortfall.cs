@@ -86,11 +86,11 @@ internal static class Shortfall
             int there = group.Members.Count(counts);
             if (there < quorum(group))
             {
-                string which = isJoint ? (i == 0 ? "former " : "new ")
-                    : situation.Excluded.Any() ? "remaining " : "";
+                string which = GroupAdjective(situation, isJoint, i);
                 int away = group.Replicas - there;
                 string some = away > quorum(group) - there ? $"{quorum(group) - there} of " : "";
-                string verb = there != 1 ? have : have == "do" ? "does" : "is";
+                string singular = have == "do" ? "does" : "is";
+                string verb = there == 1 ? singular : have;
                 parts.Add((group.Replicas == 1 ? $"its only {which}replica {must} and {NotSo(have)}"
                     : $"{quorum(group)} of its {group.Replicas} {which}replicas {must} and {there} {verb}") +
                     $"; missing: {some}{Away(group, counts)}");
@@ -98,6 +98,16 @@ internal static class Shortfall
         }
 
         return parts.Count == 0 ? "enough replicas are available" : string.Join(", and ", parts);
+    }
+
+    private static string GroupAdjective(VolumeSituation situation, bool isJoint, int index)
+    {
+        if (isJoint)
+        {
+            return index == 0 ? "former " : "new ";
+        }
+
+        return situation.Excluded.Any() ? "remaining " : "";
     }
 
     private static string NotSo(string have) => have == "do" ? "does not" : "is not";

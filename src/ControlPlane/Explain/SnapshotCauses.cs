@@ -17,19 +17,36 @@ internal static class SnapshotCauses
             yield break;
         }
 
-        yield return restore.Problem is not { } problem
-            ? Findings.Of(FindingCode.Restoring, Severity.Warning,
+        if (restore.Problem is not { } problem)
+        {
+            yield return Findings.Of(FindingCode.Restoring, Severity.Warning,
                 $"volume {s.Volume} is getting the contents of snapshot {restore.Title}, and cannot be " +
                 "used before it has all of them. A job does that, and goes on after any interruption.",
-                OperatorCommand.Status)
-            : Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
-                $"volume {s.Volume} has only a part of snapshot {restore.Title}, and cannot be used" +
-                $"{Phrase.InParentheses(problem)}. " + (volume.Filling is not null ? "Delete it."
-                    : restore.Undo is { } undo ? $"Snapshot {s.Volume}@{undo} has its former contents."
-                    : "Roll it back to another snapshot."),
-                volume.Filling is not null ? OperatorCommand.Show(s.Volume)
-                    : restore.Undo is { } name ? OperatorCommand.RollBack(s.Volume, name)
-                    : OperatorCommand.ListSnapshots(s.Volume));
+                OperatorCommand.Status);
+            yield break;
+        }
+
+        (string remedy, Advice command) = RemedyOfRestore(s, volume, restore);
+        yield return Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
+            $"volume {s.Volume} has only a part of snapshot {restore.Title}, and cannot be used" +
+            $"{Phrase.InParentheses(problem)}. {remedy}", command);
+    }
+
+    private static (string Text, Advice Command) RemedyOfRestore(
+        VolumeSituation s, VolumeRecord volume, RestoreRecord restore)
+    {
+        if (volume.Filling is not null)
+        {
+            return ("Delete it.", OperatorCommand.Show(s.Volume));
+        }
+
+        if (restore.Undo is { } undo)
+        {
+            return ($"Snapshot {s.Volume}@{undo} has its former contents.",
+                OperatorCommand.RollBack(s.Volume, undo));
+        }
+
+        return ("Roll it back to another snapshot.", OperatorCommand.ListSnapshots(s.Volume));
     }
 
     private static IEnumerable<Finding> Damaged(VolumeSituation s)

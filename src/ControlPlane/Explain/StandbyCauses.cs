@@ -19,10 +19,7 @@ internal static class StandbyCauses
         string has = standby.AgeSeconds is { } age
             ? $"has the data of {standby.PointAt:u}, which is {Durations.Format((long)age)} old"
             : "has no whole point in time";
-        string why = standby.Problem is { } problem
-            ? $"Its last round failed{Phrase.InParentheses(problem)}, and is tried again."
-            : standby.Point is null ? "It is receiving all data of its source."
-            : "Its rounds take longer than that, or this cluster's metadata has no leader.";
+        string why = WhyBehind(standby);
         if (standby.Fallback is not null)
         {
             why += $" If its source is lost, 'qublk standby promote {s.Volume} --force' returns to what it " +
@@ -30,16 +27,38 @@ internal static class StandbyCauses
         }
 
         string every = $"every {Durations.Format(standby.EverySeconds)}";
-        yield return standby.IsBehind
-            ? Findings.Of(FindingCode.StandbyBehind, Severity.Warning,
+        if (standby.IsBehind)
+        {
+            yield return Findings.Of(FindingCode.StandbyBehind, Severity.Warning,
                 $"standby {s.Volume} {has}, but should follow its source {every}. {why}",
-                OperatorCommand.ListStandbys)
-            : standby.Problem is not null
-            ? Findings.Of(FindingCode.StandbyFailed, Severity.Warning,
-                $"standby {s.Volume} {has}. {why}", OperatorCommand.ListStandbys)
-            : Findings.Of(FindingCode.Standby, Severity.Ok,
+                OperatorCommand.ListStandbys);
+        }
+        else if (standby.Problem is not null)
+        {
+            yield return Findings.Of(FindingCode.StandbyFailed, Severity.Warning,
+                $"standby {s.Volume} {has}. {why}", OperatorCommand.ListStandbys);
+        }
+        else
+        {
+            yield return Findings.Of(FindingCode.Standby, Severity.Ok,
                 $"standby {s.Volume} {has}. It follows its source {every}, and cannot be attached before " +
                 "it is promoted.", null);
+        }
+    }
+
+    private static string WhyBehind(StandbyView standby)
+    {
+        if (standby.Problem is { } problem)
+        {
+            return $"Its last round failed{Phrase.InParentheses(problem)}, and is tried again.";
+        }
+
+        if (standby.Point is null)
+        {
+            return "It is receiving all data of its source.";
+        }
+
+        return "Its rounds take longer than that, or this cluster's metadata has no leader.";
     }
 
     private static IEnumerable<Finding> Diverged(VolumeSituation s)

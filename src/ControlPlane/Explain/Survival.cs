@@ -30,15 +30,40 @@ internal sealed record Survival(Blocker Blocker, IReadOnlyList<ReplicaStanding> 
     /// <param name="lost">A replica that is lost too, with its node; null for none.</param>
     public static Survival Of(VolumeSituation s, ReplicaStanding? lost = null)
     {
-        (GroupStanding group, VolumeRecord volume) = (s.Groups[0], s.Facts.Record);
+        GroupStanding group = s.Groups[0];
         ReplicaStanding[] left = [.. group.Members.Where(one => one != lost && one.CanAnswer)];
-        return new Survival(
-            left.Length < group.RecoveryQuorum ? Blocker.TooFew
-            : left.Count(one => IsWhole(s, one)) < group.RecoveryQuorum ? Blocker.NotWhole
-            : volume.Degrade == DegradePolicy.Never ? Blocker.Never
-            : volume.IsLatched ? Blocker.Latched
-            : !s.IsCurrent || (lost is not null && !HasMajorityWithout(s, lost.Node)) ? Blocker.NoMajority
-            : Blocker.None, left);
+        return new Survival(BlockerOf(s, group, left, lost), left);
+    }
+
+    private static Blocker BlockerOf(
+        VolumeSituation s, GroupStanding group, ReplicaStanding[] left, ReplicaStanding? lost)
+    {
+        if (left.Length < group.RecoveryQuorum)
+        {
+            return Blocker.TooFew;
+        }
+
+        if (left.Count(one => IsWhole(s, one)) < group.RecoveryQuorum)
+        {
+            return Blocker.NotWhole;
+        }
+
+        if (s.Facts.Record.Degrade == DegradePolicy.Never)
+        {
+            return Blocker.Never;
+        }
+
+        if (s.Facts.Record.IsLatched)
+        {
+            return Blocker.Latched;
+        }
+
+        if (!s.IsCurrent || (lost is not null && !HasMajorityWithout(s, lost.Node)))
+        {
+            return Blocker.NoMajority;
+        }
+
+        return Blocker.None;
     }
 
     /// <summary>Whether a replica has all that it has acknowledged, and misses no region.</summary>

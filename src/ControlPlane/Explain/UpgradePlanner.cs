@@ -54,7 +54,7 @@ internal sealed class UpgradePlanner(
         return new RestartView
         {
             Node = node.Name,
-            Role = node.IsLeader ? "leader" : node.IsVoter ? "follower" : "non-voter",
+            Role = RoleOf(node),
             Version = node.Version,
             Level = node.Level,
             IsBehind = cluster.Nodes.Any(other => IsOlder(node, other)),
@@ -62,6 +62,16 @@ internal sealed class UpgradePlanner(
             Obstacles = obstacles,
             Effects = [.. EffectsOf(node, stops)],
         };
+    }
+
+    private static string RoleOf(NodeView node)
+    {
+        if (node.IsLeader)
+        {
+            return "leader";
+        }
+
+        return node.IsVoter ? "follower" : "non-voter";
     }
 
     // No wait would remove it, so it must not block the upgrade for ever; unless writes would fail.
@@ -105,20 +115,41 @@ internal sealed class UpgradePlanner(
     // The first release records no jobs, so its changes show only in the volume.
     private static Obstacle? OfVolume(VolumeSituation s)
     {
-        (string Code, string Text)? found = s.Phase != VolumePhase.Serving
-            ? ("not-served", "is attached, but not served")
-            : s.Facts.Record.IsChanging ? ("change", "is being changed")
-            : s.Replicas.FirstOrDefault(one => one.IsOpen && !one.IsInSync) is { } replica
-            ? ("resync", $"resyncs {replica.Label}{Phrase.InParentheses(Outlook.Missing(s, replica))}")
-            : s.Replicas.FirstOrDefault(
-                one => one is { IsOpen: false, IsNodeReachable: true, Fault: ReplicaFault.None }) is { } back
-            ? ("resync", $"has not opened {back.Label} again")
-            : s.Replicas.FirstOrDefault(one => s.Facts.Record.IsExcluded(one.Id) &&
-                one is { IsInSync: true, NodeView.MaintenanceSince: null }) is { } returning
-            ? ("resync", $"has not taken {returning.Label} back into its group yet")
-            : null;
+        (string Code, string Text)? found = WhyUnsettled(s);
         return found is var (code, text)
             ? new Obstacle(code, $"volume {s.Volume} {text}", OperatorCommand.Explain(s.Volume).Line) : null;
+    }
+
+    private static (string Code, string Text)? WhyUnsettled(VolumeSituation s)
+    {
+        if (s.Phase != VolumePhase.Serving)
+        {
+            return ("not-served", "is attached, but not served");
+        }
+
+        if (s.Facts.Record.IsChanging)
+        {
+            return ("change", "is being changed");
+        }
+
+        if (s.Replicas.FirstOrDefault(one => one.IsOpen && !one.IsInSync) is { } replica)
+        {
+            return ("resync", $"resyncs {replica.Label}{Phrase.InParentheses(Outlook.Missing(s, replica))}");
+        }
+
+        if (s.Replicas.FirstOrDefault(
+            one => one is { IsOpen: false, IsNodeReachable: true, Fault: ReplicaFault.None }) is { } back)
+        {
+            return ("resync", $"has not opened {back.Label} again");
+        }
+
+        if (s.Replicas.FirstOrDefault(one => s.Facts.Record.IsExcluded(one.Id) &&
+            one is { IsInSync: true, NodeView.MaintenanceSince: null }) is { } returning)
+        {
+            return ("resync", $"has not taken {returning.Label} back into its group yet");
+        }
+
+        return null;
     }
 
     private IEnumerable<string> EffectsOf(NodeView node, Stop[] stops)

@@ -47,11 +47,23 @@ internal static class VolumeExplainer
     {
         int replicas = s.Deciding.Count();
         string all = replicas == 1 ? "its one replica is" : $"all of its {replicas} replicas are";
-        string spare = s.Spare > 0 ? $"I/O can survive the loss of {Phrase.Count(s.Spare, "replica")}."
-            : s.NextLoss is { Excludes: true }
-            ? "If one is lost, I/O pauses for a few seconds and goes on without it."
-            : "The loss of any replica would stop its I/O.";
+        string spare = ToleranceOf(s);
         return Findings.Of(FindingCode.Healthy, Severity.Ok,
             $"volume {s.Volume} is served on node {s.AttachedNode}, and {all} in sync. {spare}", null);
+    }
+
+    private static string ToleranceOf(VolumeSituation s)
+    {
+        if (s.Spare > 0)
+        {
+            return $"I/O can survive the loss of {Phrase.Count(s.Spare, "replica")}.";
+        }
+
+        if (s.NextLoss is { Excludes: true })
+        {
+            return "If one is lost, I/O pauses for a few seconds and goes on without it.";
+        }
+
+        return "The loss of any replica would stop its I/O.";
     }
 }

@@ -44,11 +44,21 @@ internal static class VolumeHealth
         _ => Suspended,
     };
 
-    private static string OfServed(VolumeSituation situation) =>
-        !situation.CanServe || situation.Writer is { LacksLease: true } ||
-            situation.Facts.Record.Restore?.Problem is not null ? Suspended
-        : situation.Deciding.Any(replica => !replica.IsInSync || replica.IsDamaged) ||
+    private static string OfServed(VolumeSituation situation)
+    {
+        if (!situation.CanServe || situation.Writer is { LacksLease: true } ||
+            situation.Facts.Record.Restore?.Problem is not null)
+        {
+            return Suspended;
+        }
+
+        if (situation.Deciding.Any(replica => !replica.IsInSync || replica.IsDamaged) ||
             situation.Excluded.Any() || situation.Surplus < 0 ||
-            situation.Writer is { Scrub.BlocksNotRepaired: > 0 } ? Degraded
-        : Healthy;
+            situation.Writer is { Scrub.BlocksNotRepaired: > 0 })
+        {
+            return Degraded;
+        }
+
+        return Healthy;
+    }
 }

@@ -76,16 +76,26 @@ internal sealed class VolumeImpact(VolumeFacts before)
                 then.CanRecover ? "is detached, and could be attached" : CannotAttach);
         }
 
-        return !IsServed ? Stops(before, StandsStill)
-            : then.CanServe
-                ? new(volume, WhatIfOutcome.StaysWritable, then.Spare < 0 ? Slower : "stays writable")
-            : then.Survival.GoesOn && Exclusion(then) is var (without, isAlone)
-                ? new(volume, WhatIfOutcome.StaysWritable,
-                    $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
-                {
-                    IsAlone = isAlone,
-                }
-            : Stops(after, "stops");
+        if (!IsServed)
+        {
+            return Stops(before, StandsStill);
+        }
+
+        if (then.CanServe)
+        {
+            return new(volume, WhatIfOutcome.StaysWritable, then.Spare < 0 ? Slower : "stays writable");
+        }
+
+        if (then.Survival.GoesOn && Exclusion(then) is var (without, isAlone))
+        {
+            return new(volume, WhatIfOutcome.StaysWritable,
+                $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
+            {
+                IsAlone = isAlone,
+            };
+        }
+
+        return Stops(after, "stops");
     }
 
     private static (string Text, bool? IsAlone) Exclusion(VolumeSituation then) =>
@@ -126,21 +136,31 @@ internal sealed class VolumeImpact(VolumeFacts before)
     {
         string volume = after.Record.Name;
         VolumeFateView found = Stops(after, "stops");
-        return forecast.Leader is null
-            ? found with
+        if (forecast.Leader is null)
+        {
+            return found with
             {
                 Text = "stops: the metadata would have no majority, so no node could take it over; that " +
                     "needs two of three voters",
                 Command = OperatorCommand.ListNodes.Line,
-            }
-            : after.Record.Failover == FailoverPolicy.Manual && then.CanRecover
-            ? found with
+            };
+        }
+
+        if (after.Record.Failover == FailoverPolicy.Manual && then.CanRecover)
+        {
+            return found with
             {
                 Text = "stops until an operator takes it over: its failover is manual",
                 Command = OperatorCommand.FailOver(volume).Line,
-            }
-            : forecast.Notes.FirstOrDefault(note => note.Subject == volume) is { } note
-            ? found with { Text = $"stops: {note.Text}" } : found;
+            };
+        }
+
+        if (forecast.Notes.FirstOrDefault(note => note.Subject == volume) is { } note)
+        {
+            return found with { Text = $"stops: {note.Text}" };
+        }
+
+        return found;
     }
 
     private static VolumeFateView Stops(VolumeFacts facts, string how)

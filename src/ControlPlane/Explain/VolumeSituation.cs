@@ -169,14 +169,27 @@ internal sealed class VolumeSituation
             [.. Groups.Where(group => replica.IsExcluded || group.Members.Contains(replica))];
         bool isSettled = Facts.Record.Configuration.Next is null &&
             Facts.Record.InForce == Facts.Record.Configuration.Number;
-        return Phase != VolumePhase.Serving || !IsCurrent || !isSettled || groups.Count == 0
-            ? Replacement.NotNow
-            : groups.Any(group => group.SoundWithout(replica) < group.RecoveryQuorum)
-            ? Replacement.LosesWrites
-            : Facts.Writer?.Scrub is { BlocksNotRepaired: > 0 } || Facts.Record.IsInDoubt()
-            ? Replacement.InDoubt
-            : groups.Any(group => group.SoundWithout(replica) < group.WriteQuorum)
-            ? Replacement.LacksQuorum : Replacement.Safe;
+        if (Phase != VolumePhase.Serving || !IsCurrent || !isSettled || groups.Count == 0)
+        {
+            return Replacement.NotNow;
+        }
+
+        if (groups.Any(group => group.SoundWithout(replica) < group.RecoveryQuorum))
+        {
+            return Replacement.LosesWrites;
+        }
+
+        if (Facts.Writer?.Scrub is { BlocksNotRepaired: > 0 } || Facts.Record.IsInDoubt())
+        {
+            return Replacement.InDoubt;
+        }
+
+        if (groups.Any(group => group.SoundWithout(replica) < group.WriteQuorum))
+        {
+            return Replacement.LacksQuorum;
+        }
+
+        return Replacement.Safe;
     }
 
     /// <summary>
@@ -186,9 +199,23 @@ internal sealed class VolumeSituation
     public ReplicaStanding? FirstToReturn(ReplicaStanding? except = null) => Deciding
         .Where(replica => replica != except &&
             !(Phase == VolumePhase.Serving ? replica.IsInSync : replica.CanAnswer))
-        .OrderBy(replica => !replica.IsNodeReachable ? 0 : replica.IsOpen ? 1
-            : replica.Fault == ReplicaFault.None ? 2 : 3)
+        .OrderBy(ReturnRank)
         .FirstOrDefault();
+
+    private static int ReturnRank(ReplicaStanding replica)
+    {
+        if (!replica.IsNodeReachable)
+        {
+            return 0;
+        }
+
+        if (replica.IsOpen)
+        {
+            return 1;
+        }
+
+        return replica.Fault == ReplicaFault.None ? 2 : 3;
+    }
 
     private bool MayGet(DiskView disk) =>
         disk is { Problem: null, IsDraining: false } &&

@@ -38,14 +38,27 @@ internal static class WriterCauses
     {
         if (s is { Phase: VolumePhase.Beginning, Writer.Stage: PrimaryStage.Failed })
         {
-            string why = s.Writer.Problem is { } problem ? Phrase.OneLine(problem)
-                : s.CanRecover ? "a higher epoch is promised, or a replica became unavailable during startup"
-                : Shortfall.ToBegin(s);
+            string why = WhyFailed(s);
             yield return Findings.Of(FindingCode.WriterFailed, Severity.Critical,
                 $"node {s.AttachedNode} could not begin to serve volume {s.Volume} in epoch " +
                 $"{s.Writer.Epoch}: {why}. It retries automatically; I/O waits, and nothing is lost. Check " +
                 "the daemon's log on that node.", OperatorCommand.Journal(s.AttachedNode!));
         }
+    }
+
+    private static string WhyFailed(VolumeSituation s)
+    {
+        if (s.Writer!.Problem is { } problem)
+        {
+            return Phrase.OneLine(problem);
+        }
+
+        if (s.CanRecover)
+        {
+            return "a higher epoch is promised, or a replica became unavailable during startup";
+        }
+
+        return Shortfall.ToBegin(s);
     }
 
     private static IEnumerable<Finding> Claiming(VolumeSituation s)

@@ -91,14 +91,28 @@ internal sealed class ClusterTrust(
     {
         DateTimeOffset end = new(certificate.NotAfter.ToUniversalTime());
         NodeRecord? known = state().Node(node.Value);
-        return node.Value == 0 ? "its certificate names no node"
-            : known is null ? $"node {node} is not in this cluster, or was removed"
-            : !IsKeyOf(known, certificate)
-            ? $"the key of its certificate does not belong to node {known.Name}, or was revoked"
-            : time.GetUtcNow() > end
-            ? $"the certificate of node {known.Name} has expired on {ClockGap.Text(end)}, by the clock of " +
-            "this node"
-            : null;
+        if (node.Value == 0)
+        {
+            return "its certificate names no node";
+        }
+
+        if (known is null)
+        {
+            return $"node {node} is not in this cluster, or was removed";
+        }
+
+        if (!IsKeyOf(known, certificate))
+        {
+            return $"the key of its certificate does not belong to node {known.Name}, or was revoked";
+        }
+
+        if (time.GetUtcNow() > end)
+        {
+            return $"the certificate of node {known.Name} has expired on {ClockGap.Text(end)}, " +
+                "by the clock of this node";
+        }
+
+        return null;
     }
 
     // Once this node knows that a key is revoked, the keys it introduced are no longer trusted.

@@ -71,7 +71,7 @@ internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identit
             ClusterRules.ProblemOfName(Identity.Name) is null &&
             ClusterRules.ProblemOfAddress(Identity.Address) is null;
         return isSound ? Identity! : throw new CommandException(
-            ExitCode.BadImage, $"{Path.Combine(directory, Name)} is damaged; {NodeDirectory.Remedy}");
+            ExitCode.BadImage, $"{Path.Combine(directory, Name)} is damaged", NodeDirectory.Remedy);
     }
 }
 

@@ -239,11 +239,11 @@ internal sealed class NodeDirectory : IDisposable
         }
         catch (FileNotFoundException)
         {
-            throw new CommandException(ExitCode.BadImage, $"{path} is missing; {Remedy}");
+            throw new CommandException(ExitCode.BadImage, $"{path} is missing", Remedy);
         }
         catch (Exception failure) when (failure is CryptographicException or ArgumentException)
         {
-            throw new CommandException(ExitCode.BadImage, $"{path} is damaged: {failure.Message}; {Remedy}");
+            throw new CommandException(ExitCode.BadImage, $"{path} is damaged: {failure.Message}", Remedy);
         }
     }
 
@@ -267,7 +267,7 @@ internal sealed class NodeDirectory : IDisposable
             if (!isEmptyOwn && !ours.Contains(Path.GetFileName(entry), StringComparer.Ordinal))
             {
                 throw new CommandException(ExitCode.BadImage,
-                    $"{Root} holds {Path.GetFileName(entry)}, and belongs to no node; " +
+                    $"{Root} holds {Path.GetFileName(entry)}, and belongs to no node",
                     "name an empty directory");
             }
         }

@@ -116,8 +116,9 @@ internal sealed class AddressBook(string directory, Func<ClusterState> state)
         }
 
         return read is not null && read.All(IsValid) ? read : throw new CommandException(ExitCode.BadImage,
-            $"{path} is damaged; remove it. If addresses have changed since the nodes joined, start the " +
-            "daemon once with --address and --peers");
+            $"{path} is damaged",
+            "remove it. If addresses have changed since the nodes joined, start the daemon once with " +
+            "--address and --peers");
     }
 
     // A full disk must not stop the daemon. The next exchange with another node tries again.

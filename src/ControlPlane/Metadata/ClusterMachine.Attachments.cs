@@ -31,10 +31,17 @@ internal static partial class ClusterMachine
         }
 
         bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null };
-        return hasFrontend && volume.Unavailability is { } why ? Change.Not(CommandStatus.Refused, why)
-            : hasFrontend && !attach.IsReadOnly && volume.Role == SiteRole.Demoted
-            ? Change.Not(CommandStatus.Refused, StandbyRules.Demoted(volume.Name))
-            : Attach(state, volume, attach);
+        if (hasFrontend && volume.Unavailability is { } why)
+        {
+            return Change.Not(CommandStatus.Refused, why);
+        }
+
+        if (hasFrontend && !attach.IsReadOnly && volume.Role == SiteRole.Demoted)
+        {
+            return Change.Not(CommandStatus.Refused, StandbyRules.Demoted(volume.Name));
+        }
+
+        return Attach(state, volume, attach);
     }
 
     // Gives out epochs, unless the proposer's knowledge of the volume is outdated.
@@ -68,6 +75,16 @@ internal static partial class ClusterMachine
         // Another node ends a sharing. If that is the standby, its clients go on.
         bool isSameNode = now?.Node == attach.Node;
         ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
+        ulong? sharedUpTo = null;
+        if (isSameNode)
+        {
+            sharedUpTo = now!.SharedUpTo;
+        }
+        else if (volume.IsStandbyNode(attach.Node))
+        {
+            sharedUpTo = volume.Epoch;
+        }
+
         return To(state, volume with
         {
             Epoch = epoch + ClusterRules.EpochsAtOnce - 1,
@@ -79,8 +96,7 @@ internal static partial class ClusterMachine
                 Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
                 VhostUser = attach.VhostUser,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
-                SharedUpTo = isSameNode ? now!.SharedUpTo
-                    : volume.IsStandbyNode(attach.Node) ? volume.Epoch : null,
+                SharedUpTo = sharedUpTo,
             },
             Sharing = isSameNode ? volume.Sharing : null,
             Released = volume.Released?.Node == attach.Node && attach.IsDevice ? null : volume.Released,
@@ -95,10 +111,17 @@ internal static partial class ClusterMachine
         }
 
         // A writer that was replaced meanwhile must not detach its successor.
-        return volume.Attachment?.Epoch == detach.Epoch
-            ? To(state, volume with { Attachment = null, Sharing = null })
-            : volume.Attachment is null ? Change.Nothing
-            : Change.Not(CommandStatus.Conflict,
-                $"volume {volume.Name} is attached in epoch {volume.Attachment.Epoch}, not {detach.Epoch}");
+        if (volume.Attachment?.Epoch == detach.Epoch)
+        {
+            return To(state, volume with { Attachment = null, Sharing = null });
+        }
+
+        if (volume.Attachment is null)
+        {
+            return Change.Nothing;
+        }
+
+        return Change.Not(CommandStatus.Conflict,
+            $"volume {volume.Name} is attached in epoch {volume.Attachment.Epoch}, not {detach.Epoch}");
     }
 }

@@ -33,12 +33,25 @@ internal static partial class ClusterMachine
             state, node with { StoredDisks = set.Disks.SequenceEqual(DiskRecord.Usual) ? null : set.Disks });
     }
 
-    private static string? ProblemOf(IReadOnlyList<DiskRecord>? disks) =>
-        disks is null || disks.Contains(null) ? "no disks"
-        : disks.Count > DiskRecord.MaxOfNode ? $"a node has at most {DiskRecord.MaxOfNode} disks"
-        : disks.DistinctBy(disk => disk.Name, StringComparer.Ordinal).Count() < disks.Count
-            ? "two disks have the same name"
-        : disks.Select(ProblemOf).FirstOrDefault(problem => problem is not null);
+    private static string? ProblemOf(IReadOnlyList<DiskRecord>? disks)
+    {
+        if (disks is null || disks.Contains(null))
+        {
+            return "no disks";
+        }
+
+        if (disks.Count > DiskRecord.MaxOfNode)
+        {
+            return $"a node has at most {DiskRecord.MaxOfNode} disks";
+        }
+
+        if (disks.DistinctBy(disk => disk.Name, StringComparer.Ordinal).Count() < disks.Count)
+        {
+            return "two disks have the same name";
+        }
+
+        return disks.Select(ProblemOf).FirstOrDefault(problem => problem is not null);
+    }
 
     private static string? ProblemOf(DiskRecord disk) =>
         ClusterRules.ProblemOfName(disk.Name) ?? DiskRecord.ProblemOfClass(disk.Class) ??

@@ -32,20 +32,39 @@ internal static partial class ClusterMachine
             });
     }
 
-    private static Change Apply(ClusterState state, EndMaintenance end) =>
-        state.Node(end.Node) is not { } node
-        ? Change.Not(CommandStatus.NotFound, $"there is no node {end.Node}")
-        : node.Maintenance is not { } maintenance ? Change.Nothing
-        : WithNode(state, node with
+    private static Change Apply(ClusterState state, EndMaintenance end)
+    {
+        if (state.Node(end.Node) is not { } node)
+        {
+            return Change.Not(CommandStatus.NotFound, $"there is no node {end.Node}");
+        }
+
+        if (node.Maintenance is not { } maintenance)
+        {
+            return Change.Nothing;
+        }
+
+        return WithNode(state, node with
         {
             Standing = maintenance.EndsCordon ? NodeStanding.Active : node.Standing, Maintenance = null,
         });
+    }
 
     // A cordon or drain that an operator orders during the maintenance outlasts it.
-    private static MaintenanceRecord? MaintenanceAfter(NodeRecord node, NodeStanding? ordered) =>
-        ordered is null ? node.Maintenance
-        : ordered == NodeStanding.Removed || node.Maintenance is null ? null
-        : node.Maintenance with { EndsCordon = false };
+    private static MaintenanceRecord? MaintenanceAfter(NodeRecord node, NodeStanding? ordered)
+    {
+        if (ordered is null)
+        {
+            return node.Maintenance;
+        }
+
+        if (ordered == NodeStanding.Removed || node.Maintenance is null)
+        {
+            return null;
+        }
+
+        return node.Maintenance with { EndsCordon = false };
+    }
 
     private static Change WithNode(ClusterState state, NodeRecord node) => Change.To(state with
     {

@@ -4,11 +4,25 @@ namespace Ublk.ControlPlane.Metadata;
 /// <content>Commands for schedules, the results of backups, and the end of a filling.</content>
 internal static partial class ClusterMachine
 {
-    private static Change Apply(ClusterState state, ScheduleSnapshots set) =>
-        Find(state, set.Volume, out VolumeRecord volume) ??
-        (ScheduleRules.ProblemOf(set.Schedule) is { } problem ? Change.Not(CommandStatus.Invalid, problem)
-        : volume.SnapshotSchedule == set.Schedule ? Change.Nothing
-        : To(state, volume with { SnapshotSchedule = set.Schedule }));
+    private static Change Apply(ClusterState state, ScheduleSnapshots set)
+    {
+        if (Find(state, set.Volume, out VolumeRecord volume) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (ScheduleRules.ProblemOf(set.Schedule) is { } problem)
+        {
+            return Change.Not(CommandStatus.Invalid, problem);
+        }
+
+        if (volume.SnapshotSchedule == set.Schedule)
+        {
+            return Change.Nothing;
+        }
+
+        return To(state, volume with { SnapshotSchedule = set.Schedule });
+    }
 
     private static Change Apply(ClusterState state, ScheduleBackups set)
     {
@@ -56,21 +70,47 @@ internal static partial class ClusterMachine
         });
     }
 
-    private static Change Apply(ClusterState state, MoveBackups move) =>
-        move.Former is null ? Change.Not(CommandStatus.Invalid, "invalid schedule")
-        : state.VolumeWithId(move.Owner) is { } volume && volume.BackupSchedule == move.Former
-        ? Apply(state, new ScheduleBackups(volume.Name, move.Former with { Node = move.Node }))
-        : state.Schedules.FirstOrDefault(one => one.Backups == move.Former) is { } named
-        ? Apply(state, new SetSchedule(
-            named.Name, IsOfBackups: true, named with { Backups = move.Former with { Node = move.Node } }))
-        : Change.Not(CommandStatus.Conflict, "the schedule has changed meanwhile");
+    private static Change Apply(ClusterState state, MoveBackups move)
+    {
+        if (move.Former is null)
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid schedule");
+        }
 
-    private static Change? RefusalOf(ClusterState state, BackupScheduleRecord? schedule, string? name) =>
-        schedule is null ? null
-        : (schedule.Name == name ? ScheduleRules.ProblemOf(schedule) : "invalid schedule") is { } problem
-        ? Change.Not(CommandStatus.Invalid, problem)
-        : state.Node(schedule.Node) is null
-        ? Change.Not(CommandStatus.NotFound, $"there is no node {schedule.Node}") : null;
+        if (state.VolumeWithId(move.Owner) is { } volume && volume.BackupSchedule == move.Former)
+        {
+            return Apply(state, new ScheduleBackups(volume.Name, move.Former with { Node = move.Node }));
+        }
+
+        if (state.Schedules.FirstOrDefault(one => one.Backups == move.Former) is { } named)
+        {
+            return Apply(state, new SetSchedule(
+                named.Name, IsOfBackups: true,
+                named with { Backups = move.Former with { Node = move.Node } }));
+        }
+
+        return Change.Not(CommandStatus.Conflict, "the schedule has changed meanwhile");
+    }
+
+    private static Change? RefusalOf(ClusterState state, BackupScheduleRecord? schedule, string? name)
+    {
+        if (schedule is null)
+        {
+            return null;
+        }
+
+        if ((schedule.Name == name ? ScheduleRules.ProblemOf(schedule) : "invalid schedule") is { } problem)
+        {
+            return Change.Not(CommandStatus.Invalid, problem);
+        }
+
+        if (state.Node(schedule.Node) is null)
+        {
+            return Change.Not(CommandStatus.NotFound, $"there is no node {schedule.Node}");
+        }
+
+        return null;
+    }
 
     private static VolumeRecord WithHistory(VolumeRecord volume, string schedule, BackupHistory? history)
     {
@@ -112,12 +152,30 @@ internal static partial class ClusterMachine
         return ReferenceEquals(next, volume) ? Change.Nothing : To(state, next);
     }
 
-    private static Change Apply(ClusterState state, EndFilling end) =>
-        Find(state, end.Volume, end.Id, out VolumeRecord volume) ??
-        (volume.Filling is null ? Change.Nothing
-        : volume.Restore is not null ? Change.Not(CommandStatus.Refused, volume.Incompleteness!)
-            : volume.Standing == VolumeStanding.Ready ? To(state, volume with { Filling = null })
-        : Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume)));
+    private static Change Apply(ClusterState state, EndFilling end)
+    {
+        if (Find(state, end.Volume, end.Id, out VolumeRecord volume) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (volume.Filling is null)
+        {
+            return Change.Nothing;
+        }
+
+        if (volume.Restore is not null)
+        {
+            return Change.Not(CommandStatus.Refused, volume.Incompleteness!);
+        }
+
+        if (volume.Standing == VolumeStanding.Ready)
+        {
+            return To(state, volume with { Filling = null });
+        }
+
+        return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
+    }
 
     private static Change? Find(ClusterState state, string name, string id, out VolumeRecord volume) =>
         Find(state, name, out volume) ?? (volume.Id == id ? null : (Change?)Change.Not(

@@ -43,11 +43,18 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        return SharingRules.ProblemOfUnsharing(state, volume, unshare.Node) is { } problem
-            ? Change.Not(CommandStatus.Refused, problem)
-            : volume.AttachmentOn(unshare.Node) is null ? Change.Nothing
-            : To(state,
-                (volume.IsStandbyNode(unshare.Node) ? volume : Swapped(volume)) with { Sharing = null });
+        if (SharingRules.ProblemOfUnsharing(state, volume, unshare.Node) is { } problem)
+        {
+            return Change.Not(CommandStatus.Refused, problem);
+        }
+
+        if (volume.AttachmentOn(unshare.Node) is null)
+        {
+            return Change.Nothing;
+        }
+
+        return To(state,
+            (volume.IsStandbyNode(unshare.Node) ? volume : Swapped(volume)) with { Sharing = null });
     }
 
     private static Change Apply(ClusterState state, WantTurn want)
@@ -57,17 +64,24 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        return want.Nonce is 0 or > long.MaxValue
-            ? Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range")
-            : volume.Sharing is not { } sharing || sharing.Standby.Node != want.Node
-            ? Change.Not(CommandStatus.Conflict, $"node {want.Node} is no standby of volume {volume.Name}")
-            : To(state, volume with
+        if (want.Nonce is 0 or > long.MaxValue)
+        {
+            return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
+        }
+
+        if (volume.Sharing is not { } sharing || sharing.Standby.Node != want.Node)
+        {
+            return Change.Not(CommandStatus.Conflict,
+                $"node {want.Node} is no standby of volume {volume.Name}");
+        }
+
+        return To(state, volume with
+        {
+            Sharing = sharing with
             {
-                Sharing = sharing with
-                {
-                    IsTurnWanted = true, Standby = sharing.Standby with { Nonce = want.Nonce },
-                },
-            });
+                IsTurnWanted = true, Standby = sharing.Standby with { Nonce = want.Nonce },
+            },
+        });
     }
 
     private static Change Apply(ClusterState state, PassTurn pass) =>

@@ -26,28 +26,54 @@ internal static partial class ClusterMachine
         }
 
         string title = $"{volume.Name}@{snapshot.Name}";
-        return isAdoption ? Added()
-            : volume.Snapshot(snapshot.Name) is not null
-            ? Change.Not(CommandStatus.Exists, $"snapshot {title} exists already; choose another name")
-            : volume.Snapshots.Count() >= SnapshotRecord.MaxOfVolume ||
-                state.Volumes.Sum(one => one.AllSnapshots.Count) >= SnapshotRecord.MaxOfCluster
-            ? Change.Not(CommandStatus.Refused,
+        if (isAdoption)
+        {
+            return Added();
+        }
+
+        if (volume.Snapshot(snapshot.Name) is not null)
+        {
+            return Change.Not(CommandStatus.Exists, $"snapshot {title} exists already; choose another name");
+        }
+
+        if (volume.Snapshots.Count() >= SnapshotRecord.MaxOfVolume ||
+            state.Volumes.Sum(one => one.AllSnapshots.Count) >= SnapshotRecord.MaxOfCluster)
+        {
+            return Change.Not(CommandStatus.Refused,
                 $"snapshot {title} was not taken: a volume has at most {SnapshotRecord.MaxOfVolume} " +
-                $"snapshots, and a cluster {SnapshotRecord.MaxOfCluster}; see 'qublk snapshot list'")
-            : Added();
+                $"snapshots, and a cluster {SnapshotRecord.MaxOfCluster}; see 'qublk snapshot list'");
+        }
+
+        return Added();
 
         Change Added() => WithSnapshots(state, volume, volume.AllSnapshots.Append(snapshot));
     }
 
-    private static Change Apply(ClusterState state, ReportCopies report) =>
-        report is not { Held: not null, Gone: not null } ? Change.Not(CommandStatus.Invalid, "invalid report")
-        : FindById(state, report.Owner, out VolumeRecord volume) ??
-        WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
-            report.Gone.Contains(one.Id, StringComparer.Ordinal)
-                ? one with { Copies = [.. one.Copies.Except([report.Place])] }
-            : report.Held.Contains(one.Id, StringComparer.Ordinal)
-                ? one with { Copies = [.. one.Copies.Union([report.Place])] }
-            : one));
+    private static Change Apply(ClusterState state, ReportCopies report)
+    {
+        if (report is not { Held: not null, Gone: not null })
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid report");
+        }
+
+        return FindById(state, report.Owner, out VolumeRecord volume) ??
+            WithSnapshots(state, volume, volume.AllSnapshots.Select(one => AsReported(one, report)));
+    }
+
+    private static SnapshotRecord AsReported(SnapshotRecord snapshot, ReportCopies report)
+    {
+        if (report.Gone.Contains(snapshot.Id, StringComparer.Ordinal))
+        {
+            return snapshot with { Copies = [.. snapshot.Copies.Except([report.Place])] };
+        }
+
+        if (report.Held.Contains(snapshot.Id, StringComparer.Ordinal))
+        {
+            return snapshot with { Copies = [.. snapshot.Copies.Union([report.Place])] };
+        }
+
+        return snapshot;
+    }
 
     // A replica may be making a copy just now, so each one must confirm the deletion.
     private static Change Apply(ClusterState state, DeleteSnapshot delete) =>
@@ -71,19 +97,38 @@ internal static partial class ClusterMachine
         }
 
         VolumeRecord volume = state.VolumeWithId(rollback.Restore.Source.Volume)!;
-        return volume.Restore?.Id == rollback.Restore.Id ? Change.Nothing
-            : volume.Filling is not null ? Change.Not(CommandStatus.Refused, volume.Incompleteness!)
-            : volume.Role != SiteRole.Primary
-            ? Change.Not(CommandStatus.Refused, volume.Unavailability ?? StandbyRules.Demoted(volume.Name))
-            : volume.Attachment is { IsTemporary: false } ? StillAttached(volume)
-            : volume.Epoch >= rollback.UndoEpoch + ClusterRules.EpochsAtOnce
-            ? Change.Not(CommandStatus.Refused,
+        if (volume.Restore?.Id == rollback.Restore.Id)
+        {
+            return Change.Nothing;
+        }
+
+        if (volume.Filling is not null)
+        {
+            return Change.Not(CommandStatus.Refused, volume.Incompleteness!);
+        }
+
+        if (volume.Role != SiteRole.Primary)
+        {
+            return Change.Not(CommandStatus.Refused,
+                volume.Unavailability ?? StandbyRules.Demoted(volume.Name));
+        }
+
+        if (volume.Attachment is { IsTemporary: false })
+        {
+            return StillAttached(volume);
+        }
+
+        if (volume.Epoch >= rollback.UndoEpoch + ClusterRules.EpochsAtOnce)
+        {
+            return Change.Not(CommandStatus.Refused,
                 $"volume {volume.Name} was attached after the snapshot that was to undo its rollback; " +
-                "repeat the command")
-            : To(state, volume with
-            {
-                Restore = rollback.Restore with { Undo = rollback.Restore.Undo ?? volume.Restore?.Undo },
-            });
+                "repeat the command");
+        }
+
+        return To(state, volume with
+        {
+            Restore = rollback.Restore with { Undo = rollback.Restore.Undo ?? volume.Restore?.Undo },
+        });
     }
 
     private static Change Apply(ClusterState state, EndRestore end) =>
@@ -92,14 +137,26 @@ internal static partial class ClusterMachine
         : To(state, end.Problem is null ? volume with { Restore = null, Filling = null }
             : volume with { Restore = volume.Restore! with { Problem = ScheduleRules.Fitted(end.Problem) } });
 
-    private static Change? RefusalOf(ClusterState state, RestoreRecord? restore) =>
-        restore is not { Title: not null } || !ClusterRules.IsId(restore.Id)
-        ? Change.Not(CommandStatus.Invalid, "invalid restore")
-        : state.VolumeWithId(restore.Source.Volume) is not { Standing: VolumeStanding.Ready } ||
-            state.Snapshot(restore.Source) is not { } snapshot
-        ? Change.Not(CommandStatus.NotFound, $"snapshot {restore.Title} was deleted meanwhile")
-        : snapshot.CopiesIn(state).Any() ? null
-        : Change.Not(CommandStatus.Refused, SnapshotCopies.Lost(restore.Title));
+    private static Change? RefusalOf(ClusterState state, RestoreRecord? restore)
+    {
+        if (restore is not { Title: not null } || !ClusterRules.IsId(restore.Id))
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid restore");
+        }
+
+        if (state.VolumeWithId(restore.Source.Volume) is not { Standing: VolumeStanding.Ready } ||
+            state.Snapshot(restore.Source) is not { } snapshot)
+        {
+            return Change.Not(CommandStatus.NotFound, $"snapshot {restore.Title} was deleted meanwhile");
+        }
+
+        if (snapshot.CopiesIn(state).Any())
+        {
+            return null;
+        }
+
+        return Change.Not(CommandStatus.Refused, SnapshotCopies.Lost(restore.Title));
+    }
 
     private static Change? RefusalToLose(
         ClusterState state, Func<SnapshotKey, bool> isLost, VolumeRecord? except = null) =>

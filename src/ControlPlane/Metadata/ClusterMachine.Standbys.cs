@@ -30,28 +30,54 @@ internal static partial class ClusterMachine
         return state.Standbys.Any(one => one.Id == standby.Id) ? Change.Nothing
             : WithMembers(
                 state, former: null, standby,
-                (volume, _) => volume.Attachment is { IsTemporary: false } ? StillAttached(volume)
-                    : volume is { Standing: VolumeStanding.Ready } and
-                        ({ Role: SiteRole.Demoted } or { Filling: StandbyRules.Filling }) ? null
-                    : Change.Not(CommandStatus.Refused, $"volume {volume.Name} has changed meanwhile"),
+                (volume, _) => RefusalToFollow(volume),
                 (volume, index) => volume with
                 {
                     Role = SiteRole.Standby, Successor = null, Filling = null, Common = begin.Common[index],
                 });
     }
 
-    private static Change Apply(ClusterState state, ChangeStandby change) =>
-        Find(state, change.Standby, change.Version, out StandbyRecord standby) ??
-        (StandbyRules.ProblemOf(change.Policy ?? standby.Policy) is { } problem
-            ? Change.Not(CommandStatus.Invalid, problem)
-        : change.Switches && standby.Point is null ? NoPoint(state, standby)
-        : Change.To(WithStandby(state, standby, standby with
+    private static Change? RefusalToFollow(VolumeRecord volume)
+    {
+        if (volume.Attachment is { IsTemporary: false })
+        {
+            return StillAttached(volume);
+        }
+
+        if (volume is { Standing: VolumeStanding.Ready } and
+            ({ Role: SiteRole.Demoted } or { Filling: StandbyRules.Filling }))
+        {
+            return null;
+        }
+
+        return Change.Not(CommandStatus.Refused, $"volume {volume.Name} has changed meanwhile");
+    }
+
+    private static Change Apply(ClusterState state, ChangeStandby change)
+    {
+        if (Find(state, change.Standby, change.Version, out StandbyRecord standby) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (StandbyRules.ProblemOf(change.Policy ?? standby.Policy) is { } problem)
+        {
+            return Change.Not(CommandStatus.Invalid, problem);
+        }
+
+        if (change.Switches && standby.Point is null)
+        {
+            return NoPoint(state, standby);
+        }
+
+        return Change.To(WithStandby(state, standby, standby with
         {
             Policy = change.Policy ?? standby.Policy,
             Access = change.Access ?? standby.Access,
             IsSwitching = change.Problem is null && (change.Switches || standby.IsSwitching),
             Problem = change.Problem is { } text ? ScheduleRules.Fitted(text) : standby.Problem,
-        })));
+        }));
+    }
 
     // A round that has broken is finished whatever has become of the point: nothing else makes a new one.
     private static Change Apply(ClusterState state, BeginRound begin) =>
@@ -105,15 +131,37 @@ internal static partial class ClusterMachine
 
     private static Change Apply(ClusterState state, DemoteVolumes demote) =>
         ApplyAll(state, demote.Volumes, (now, id) => FindById(now, id, out VolumeRecord volume) ??
-            (volume.Unavailability is { } why ? Change.Not(CommandStatus.Refused, why)
-            : !demote.IsDemoted ? To(now, volume with { Role = SiteRole.Primary, Successor = null })
-            : Demote(now, volume, demote.SuccessorOf(id))));
+            ChangeRole(now, volume, demote, id));
 
-    private static Change Demote(ClusterState state, VolumeRecord volume, string? successor) =>
-        volume.Attachment is { IsTemporary: false, IsReadOnly: false } ? StillAttached(volume)
-        : volume.Role == SiteRole.Demoted && volume.Successor != successor
-        ? Change.Not(CommandStatus.Refused, StandbyRules.DemotedFor(volume.Name, volume.Successor))
-        : To(state, volume with { Role = SiteRole.Demoted, Successor = successor });
+    private static Change ChangeRole(ClusterState state, VolumeRecord volume, DemoteVolumes demote, string id)
+    {
+        if (volume.Unavailability is { } why)
+        {
+            return Change.Not(CommandStatus.Refused, why);
+        }
+
+        if (!demote.IsDemoted)
+        {
+            return To(state, volume with { Role = SiteRole.Primary, Successor = null });
+        }
+
+        return Demote(state, volume, demote.SuccessorOf(id));
+    }
+
+    private static Change Demote(ClusterState state, VolumeRecord volume, string? successor)
+    {
+        if (volume.Attachment is { IsTemporary: false, IsReadOnly: false })
+        {
+            return StillAttached(volume);
+        }
+
+        if (volume.Role == SiteRole.Demoted && volume.Successor != successor)
+        {
+            return Change.Not(CommandStatus.Refused, StandbyRules.DemotedFor(volume.Name, volume.Successor));
+        }
+
+        return To(state, volume with { Role = SiteRole.Demoted, Successor = successor });
+    }
 
     private static Change? RefusalToLosePoint(ClusterState state, VolumeRecord volume, SnapshotKey key) =>
         state.StandbyOf(volume.Id)?.Point is { } point &&

@@ -214,14 +214,7 @@ internal static partial class ClusterMachine
         }
 
         GroupRecord? wanted = configure.Wanted ?? volume.Wanted;
-        string? problem = next is null || next.Number != before.Number + 1 ? "wrong configuration number"
-            : next.SizeBytes < before.SizeBytes ? "a volume does not shrink"
-            : ClusterRules.ProblemOfSize(next.SizeBytes, volume.BlockBytes) ??
-            ProblemOfGroup(volume, next.Group) ??
-            (next.Next is { } group ? ProblemOfGroup(volume, group) : null) ??
-            (wanted is null ? null : ProblemOfGroup(volume, wanted) ??
-                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group is not all wanted")) ??
-            ProblemOfNodes(volume, wanted ?? next.Next);
+        string? problem = ProblemOfConfiguration(volume, before, next, wanted);
         if (problem is not null)
         {
             return Change.Not(CommandStatus.Invalid, problem);
@@ -235,6 +228,27 @@ internal static partial class ClusterMachine
             : Change.Not(CommandStatus.Invalid, "changing the voting replicas needs a joint configuration");
     }
 
+    private static string? ProblemOfConfiguration(
+        VolumeRecord volume, ConfigurationRecord before, ConfigurationRecord? next, GroupRecord? wanted)
+    {
+        if (next is null || next.Number != before.Number + 1)
+        {
+            return "wrong configuration number";
+        }
+
+        if (next.SizeBytes < before.SizeBytes)
+        {
+            return "a volume does not shrink";
+        }
+
+        return ClusterRules.ProblemOfSize(next.SizeBytes, volume.BlockBytes) ??
+            ProblemOfGroup(volume, next.Group) ??
+            (next.Next is { } group ? ProblemOfGroup(volume, group) : null) ??
+            (wanted is null ? null : ProblemOfGroup(volume, wanted) ??
+                (Holds(wanted, next.Next ?? next.Group) ? null : "the new group is not all wanted")) ??
+            ProblemOfNodes(volume, wanted ?? next.Next);
+    }
+
     private static Change Apply(ClusterState state, ConfirmConfiguration confirm)
     {
         if (Find(state, confirm.Volume, out VolumeRecord volume) is { } missing)
@@ -242,11 +256,18 @@ internal static partial class ClusterMachine
             return missing;
         }
 
-        return confirm.Number <= volume.InForce ? Change.Nothing
-            : confirm.Number == volume.Configuration.Number
-            ? To(state, volume with { InForce = confirm.Number })
-            : Change.Not(CommandStatus.Conflict,
-                $"volume {volume.Name} has no configuration {confirm.Number} yet");
+        if (confirm.Number <= volume.InForce)
+        {
+            return Change.Nothing;
+        }
+
+        if (confirm.Number == volume.Configuration.Number)
+        {
+            return To(state, volume with { InForce = confirm.Number });
+        }
+
+        return Change.Not(CommandStatus.Conflict,
+            $"volume {volume.Name} has no configuration {confirm.Number} yet");
     }
 
     private static Change To(ClusterState state, VolumeRecord volume)
@@ -276,11 +297,23 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, "invalid replica identifier");
         }
 
-        return RefusalOf(state, replica.Node, out NodeRecord node) is { } unfit ? unfit
-            : ClusterRules.ProblemOfStanding(node) is { } problem ? Change.Not(CommandStatus.Refused, problem)
-            : others.Any(other => other.Node == replica.Node)
-            ? Change.Not(CommandStatus.Refused, $"node {node.Name} has a replica of this volume already")
-            : RefusalOf(node, replica.Disk ?? DiskRecord.FirstName);
+        if (RefusalOf(state, replica.Node, out NodeRecord node) is { } unfit)
+        {
+            return unfit;
+        }
+
+        if (ClusterRules.ProblemOfStanding(node) is { } problem)
+        {
+            return Change.Not(CommandStatus.Refused, problem);
+        }
+
+        if (others.Any(other => other.Node == replica.Node))
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"node {node.Name} has a replica of this volume already");
+        }
+
+        return RefusalOf(node, replica.Disk ?? DiskRecord.FirstName);
     }
 
     private static string? ProblemOfGroup(VolumeRecord volume, GroupRecord? group)

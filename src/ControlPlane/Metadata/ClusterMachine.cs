@@ -107,11 +107,22 @@ internal static partial class ClusterMachine
                 ? Change.Nothing : Change.Not(CommandStatus.Exists, $"the cluster is {state.Cluster}");
         }
 
-        return !ClusterRules.IsId(make.Cluster) ? Change.Not(CommandStatus.Invalid, "invalid cluster ID")
-            : !IsWhole(make.Authority)
-            ? Change.Not(CommandStatus.Invalid, "incomplete authority")
-            : ProblemOf(make.First) is { } problem ? Change.Not(CommandStatus.Invalid, problem)
-            : Admit(state with { Cluster = make.Cluster, Authority = make.Authority }, make.First);
+        if (!ClusterRules.IsId(make.Cluster))
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid cluster ID");
+        }
+
+        if (!IsWhole(make.Authority))
+        {
+            return Change.Not(CommandStatus.Invalid, "incomplete authority");
+        }
+
+        if (ProblemOf(make.First) is { } problem)
+        {
+            return Change.Not(CommandStatus.Invalid, problem);
+        }
+
+        return Admit(state with { Cluster = make.Cluster, Authority = make.Authority }, make.First);
     }
 
     private static Change Apply(ClusterState state, AddToken add)
@@ -123,11 +134,17 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, "invalid token");
         }
 
-        return state.Tokens.Any(other => other.Id == token.Id)
-            ? Change.Not(CommandStatus.Exists, $"token {token.Id} already exists")
-            : state.Tokens.Count >= ClusterRules.MaxTokens
-            ? Change.Not(CommandStatus.Refused, $"there are {state.Tokens.Count} tokens; revoke some")
-            : Change.To(state with { Tokens = [.. state.Tokens, token] });
+        if (state.Tokens.Any(other => other.Id == token.Id))
+        {
+            return Change.Not(CommandStatus.Exists, $"token {token.Id} already exists");
+        }
+
+        if (state.Tokens.Count >= ClusterRules.MaxTokens)
+        {
+            return Change.Not(CommandStatus.Refused, $"there are {state.Tokens.Count} tokens; revoke some");
+        }
+
+        return Change.To(state with { Tokens = [.. state.Tokens, token] });
     }
 
     private static Change Apply(ClusterState state, RevokeToken revoke) =>
@@ -206,28 +223,59 @@ internal static partial class ClusterMachine
         return WithNode(state, changed);
     }
 
-    private static Change Apply(ClusterState state, ReplaceAuthority replace) =>
-        !IsWhole(replace.Next) ? Change.Not(CommandStatus.Invalid, "incomplete authority")
-        : state.Authority == replace.Next ? Change.Nothing
-        : state.Authority!.CertificatePem != replace.Former
-        ? Change.Not(CommandStatus.Conflict, "the authority was replaced meanwhile")
-        : Change.To(state with { Authority = replace.Next });
+    private static Change Apply(ClusterState state, ReplaceAuthority replace)
+    {
+        if (!IsWhole(replace.Next))
+        {
+            return Change.Not(CommandStatus.Invalid, "incomplete authority");
+        }
 
-    private static Change Apply(ClusterState state, ChangeCluster change) =>
-        ClusterRules.ProblemOfOvercommit(change.Overcommit) is { } problem
-        ? Change.Not(CommandStatus.Invalid, problem)
-        : change.Overcommit == state.Overcommit ? Change.Nothing
-        : Change.To(state with { OvercommitSet = change.Overcommit });
+        if (state.Authority == replace.Next)
+        {
+            return Change.Nothing;
+        }
+
+        if (state.Authority!.CertificatePem != replace.Former)
+        {
+            return Change.Not(CommandStatus.Conflict, "the authority was replaced meanwhile");
+        }
+
+        return Change.To(state with { Authority = replace.Next });
+    }
+
+    private static Change Apply(ClusterState state, ChangeCluster change)
+    {
+        if (ClusterRules.ProblemOfOvercommit(change.Overcommit) is { } problem)
+        {
+            return Change.Not(CommandStatus.Invalid, problem);
+        }
+
+        if (change.Overcommit == state.Overcommit)
+        {
+            return Change.Nothing;
+        }
+
+        return Change.To(state with { OvercommitSet = change.Overcommit });
+    }
 
     private static bool IsWhole(AuthorityRecord? authority) =>
         authority is { CertificatePem.Length: > 0, KeyPem.Length: > 0 };
 
-    private static Change Apply(ClusterState state, SkipRevisions skip) =>
-        skip.Above < state.Revision ? Change.Nothing
-        : skip.Above - state.Revision <= SkipRevisions.Farthest
-            ? Change.To(Latched(state with { Revision = skip.Above }))
-        : Change.Not(CommandStatus.Invalid,
+    private static Change Apply(ClusterState state, SkipRevisions skip)
+    {
+        if (skip.Above < state.Revision)
+        {
+            return Change.Nothing;
+        }
+
+        if (skip.Above - state.Revision <= SkipRevisions.Farthest)
+        {
+            return Change.To(Latched(state with { Revision = skip.Above }));
+        }
+
+        return Change.Not(CommandStatus.Invalid,
             $"revisions above {skip.Above} are too far from the current revision {state.Revision}");
+    }
 
     private static Change Admit(ClusterState state, NodeSpecification node)
     {
@@ -255,18 +303,34 @@ internal static partial class ClusterMachine
     private static Change? Find(ClusterState state, uint id, ulong version, out NodeRecord node)
     {
         node = state.Node(id)!;
-        return node is null ? Change.Not(CommandStatus.NotFound, $"there is no node {id}")
-            : node.Version != version
-            ? Change.Not(CommandStatus.Conflict, $"node {node.Name} has changed meanwhile") : null;
+        if (node is null)
+        {
+            return Change.Not(CommandStatus.NotFound, $"there is no node {id}");
+        }
+
+        if (node.Version != version)
+        {
+            return Change.Not(CommandStatus.Conflict, $"node {node.Name} has changed meanwhile");
+        }
+
+        return null;
     }
 
     // For a node that is to get a replica or a volume.
     private static Change? RefusalOf(ClusterState state, uint id, out NodeRecord node)
     {
         node = state.Node(id)!;
-        return node is null ? Change.Not(CommandStatus.NotFound, $"there is no node {id}")
-            : WitnessRules.ProblemOf(state, node) is { } problem ? Change.Not(CommandStatus.Refused, problem)
-            : null;
+        if (node is null)
+        {
+            return Change.Not(CommandStatus.NotFound, $"there is no node {id}");
+        }
+
+        if (WitnessRules.ProblemOf(state, node) is { } problem)
+        {
+            return Change.Not(CommandStatus.Refused, problem);
+        }
+
+        return null;
     }
 
     // A volume being deleted does not block removal: its replicas disappear with the removed node.

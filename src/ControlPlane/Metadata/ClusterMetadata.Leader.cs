@@ -166,8 +166,12 @@ internal sealed partial class ClusterMetadata
         }
 
         using Limit both = Within(_options.RetryLimit, cancellationToken);
-        Task hurrying = IsVoter && !leader.IsRelayed ? Task.CompletedTask
-            : HurryAsync(revision, leader.Address, both.Token);
+        Task hurrying = Task.CompletedTask;
+        if (!IsVoter || leader.IsRelayed)
+        {
+            hurrying = HurryAsync(revision, leader.Address, both.Token);
+        }
+
         try
         {
             _ = await _newest.ReachedAsync(revision, both.Token);

@@ -61,10 +61,29 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         IsAmong(voters) ? AddressesOf(voters) : _heard.Voters;
 
     /// <summary>The leader's address; null while no leader is known.</summary>
-    public string? Leader => _part is not { } part ? _heard.Leader
-        : part.Log.IsLeader ? _options.Address
-        : part.Log.Leader is { } leader && NodePorts.OfLog(leader) is var address &&
-            address != _options.Address ? address : null;
+    public string? Leader
+    {
+        get
+        {
+            if (_part is not { } part)
+            {
+                return _heard.Leader;
+            }
+
+            if (part.Log.IsLeader)
+            {
+                return _options.Address;
+            }
+
+            if (part.Log.Leader is { } leader && NodePorts.OfLog(leader) is var address &&
+                address != _options.Address)
+            {
+                return address;
+            }
+
+            return null;
+        }
+    }
 
     /// <summary>Completes, without throwing, when the process must exit and be restarted.</summary>
     public Task<Exception> Faulted => _faulted.Task;
@@ -82,8 +101,8 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         {
             string data = Path.GetDirectoryName(options.Directory)!;
             throw new CommandException(ExitCode.BadImage,
-                $"the recovery of the metadata in {options.Directory} was interrupted; repeat it: " +
-                $"qublk metadata recover --data {ShellWord.Quote(data)}");
+                $"the recovery of the metadata in {options.Directory} was interrupted",
+                $"repeat it: qublk metadata recover --data {ShellWord.Quote(data)}");
         }
 
         files.Tidy();

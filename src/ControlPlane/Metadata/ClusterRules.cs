@@ -129,12 +129,21 @@ internal static class ClusterRules
     public static bool IsHash(string? text) => IsHex(text, HashLength);
 
     /// <summary>Why a volume size or block size is invalid; null if both are valid.</summary>
-    public static string? ProblemOfSize(long sizeBytes, int blockBytes) =>
-        blockBytes is not (512 or 4096) ? $"blocks of {blockBytes} bytes are not supported: use 512 or 4096"
-        : sizeBytes <= 0 || sizeBytes % blockBytes != 0 || sizeBytes > StoreFormat.MaxVolumeBytes
-            ? $"a volume of {ByteSize.Exact(sizeBytes)} is invalid: use whole blocks of {blockBytes} " +
-            $"bytes, at most {ByteSize.Exact(StoreFormat.MaxVolumeBytes)}"
-        : null;
+    public static string? ProblemOfSize(long sizeBytes, int blockBytes)
+    {
+        if (blockBytes is not (512 or 4096))
+        {
+            return $"blocks of {blockBytes} bytes are not supported: use 512 or 4096";
+        }
+
+        if (sizeBytes <= 0 || sizeBytes % blockBytes != 0 || sizeBytes > StoreFormat.MaxVolumeBytes)
+        {
+            return $"a volume of {ByteSize.Exact(sizeBytes)} is invalid: use whole blocks of {blockBytes} " +
+                $"bytes, at most {ByteSize.Exact(StoreFormat.MaxVolumeBytes)}";
+        }
+
+        return null;
+    }
 
     /// <summary>Why an overcommit factor is invalid; null if it is valid.</summary>
     public static string? ProblemOfOvercommit(double overcommit) =>
@@ -153,12 +162,21 @@ internal static class ClusterRules
                 $"uncordon {node.Name}");
 
     /// <summary>Why a replica count or W is invalid; null if both are valid.</summary>
-    public static string? ProblemOfQuorum(int replicas, int writeQuorum) =>
-        replicas is < 1 or > QuorumRule.MaxReplicas
-            ? $"a volume cannot have {replicas} replicas: use 1 to {QuorumRule.MaxReplicas}"
-        : writeQuorum < 1 || writeQuorum > replicas
-            ? $"a write quorum of {writeQuorum} is out of range: use 1 to {replicas}, the number of replicas"
-        : null;
+    public static string? ProblemOfQuorum(int replicas, int writeQuorum)
+    {
+        if (replicas is < 1 or > QuorumRule.MaxReplicas)
+        {
+            return $"a volume cannot have {replicas} replicas: use 1 to {QuorumRule.MaxReplicas}";
+        }
+
+        if (writeQuorum < 1 || writeQuorum > replicas)
+        {
+            return $"a write quorum of {writeQuorum} is out of range: " +
+                $"use 1 to {replicas}, the number of replicas";
+        }
+
+        return null;
+    }
 
     /// <summary>Why an NBD address is invalid; null if it is valid or absent.</summary>
     public static string? ProblemOfNbd(string? address) =>

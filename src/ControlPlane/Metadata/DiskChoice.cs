@@ -39,10 +39,15 @@ internal sealed class DiskChoice(
         }
 
         NodeCapacity? room = BestOn(node, leaving);
-        string? problem = room is not null ? room.Value.Obstacle
-            : rooms.Any(one => one.Node == node) ? "has no other disk" : "does not answer";
+        string? problem = room?.Obstacle;
+        if (room is null)
+        {
+            problem = rooms.Any(one => one.Node == node) ? "has no other disk" : "does not answer";
+        }
+
         return problem is null ? room!.Value.Disk : throw new CommandException(ExitCode.Failure,
-            $"node {state.Node(node)?.Name} cannot take the replica: it {problem}; see 'qublk disk list'")
+            $"node {state.Node(node)?.Name} cannot take the replica: it {problem}",
+            "see 'qublk disk list'")
         {
             Reason = Reasons.TooFewNodes,
         };
@@ -63,10 +68,17 @@ internal sealed class DiskChoice(
         NodeCapacity[] ofClass = Array.FindAll(disks, disk => DiskRecord.Suits(disk.Class, diskClass));
         NodeCapacity[] fit = Array.FindAll(
             ofClass, disk => disk.Obstacle is null && disk.LeftBytes(state.Overcommit) >= sizeBytes);
-        return ofClass.Length == 0 ? disks[0] with { Refusal = $"has no disk of class {diskClass}" }
-            : fit.Length > 1
-                ? Placement.Lightest([.. NodeLoad.Of(state, fit).Select(load => load.With(sizeBytes))]).Room
-            : ofClass.OrderBy(disk => disk.Obstacle is not null)
-                .ThenByDescending(disk => disk.LeftBytes(state.Overcommit)).First();
+        if (ofClass.Length == 0)
+        {
+            return disks[0] with { Refusal = $"has no disk of class {diskClass}" };
+        }
+
+        if (fit.Length > 1)
+        {
+            return Placement.Lightest([.. NodeLoad.Of(state, fit).Select(load => load.With(sizeBytes))]).Room;
+        }
+
+        return ofClass.OrderBy(disk => disk.Obstacle is not null)
+            .ThenByDescending(disk => disk.LeftBytes(state.Overcommit)).First();
     }
 }

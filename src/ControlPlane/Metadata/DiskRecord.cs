@@ -30,9 +30,20 @@ internal sealed record DiskRecord(string Name, string? Path)
     /// <summary>Whether a disk's class is the one that a volume wants; null wants any.</summary>
     public static bool Suits(string? diskClass, string? wanted) => wanted is null || diskClass == wanted;
 
-    public static string? ProblemOfClass(string? name) => name is null ? null
-        : name is "any" or "none" ? $"'{name}' cannot be the name of a class"
-        : ClusterRules.ProblemOfName(name);
+    public static string? ProblemOfClass(string? name)
+    {
+        if (name is null)
+        {
+            return null;
+        }
+
+        if (name is "any" or "none")
+        {
+            return $"'{name}' cannot be the name of a class";
+        }
+
+        return ClusterRules.ProblemOfName(name);
+    }
 }
 
 /// <summary>Replaces a node's disks. Requires <see cref="ClusterRules.PoliciesLevel"/>.</summary>

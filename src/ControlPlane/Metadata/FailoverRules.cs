@@ -61,10 +61,20 @@ internal static class FailoverRules
     /// </summary>
     /// <param name="node">The node that would take over.</param>
     /// <param name="nowMs">Unix time in milliseconds.</param>
-    public static string? ProblemOf(VolumeRecord volume, uint node, long nowMs) =>
-        volume.Sharing is not { } sharing ? ProblemOf(volume, nowMs)
-        : volume.Attachment!.Node == node ? $"the turn of volume {volume.Name} has changed meanwhile"
-        : sharing.IsTurnWanted && volume.IsStandbyNode(node) ? null : ProblemOf(volume, nowMs);
+    public static string? ProblemOf(VolumeRecord volume, uint node, long nowMs)
+    {
+        if (volume.Sharing is not { } sharing)
+        {
+            return ProblemOf(volume, nowMs);
+        }
+
+        if (volume.Attachment!.Node == node)
+        {
+            return $"the turn of volume {volume.Name} has changed meanwhile";
+        }
+
+        return sharing.IsTurnWanted && volume.IsStandbyNode(node) ? null : ProblemOf(volume, nowMs);
+    }
 
     /// <summary>The history after one more failover.</summary>
     /// <param name="before">The history; null for none.</param>

@@ -11,16 +11,26 @@ internal static class GoalRules
             node.HasDisk);
 
     /// <exception cref="CommandException">The cluster could never reach it.</exception>
-    public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state) =>
-        ClusterRules.ProblemOfQuorum(goal.Replicas, goal.WriteQuorum) is { } problem
-            ? throw new CommandException(ExitCode.Usage, problem)
-        : goal.Replicas <= NodesOf(state) ? goal
-        : throw new CommandException(ExitCode.Failure,
+    public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state)
+    {
+        if (ClusterRules.ProblemOfQuorum(goal.Replicas, goal.WriteQuorum) is { } problem)
+        {
+            throw new CommandException(ExitCode.Usage, problem);
+        }
+
+        if (goal.Replicas <= NodesOf(state))
+        {
+            return goal;
+        }
+
+        throw new CommandException(ExitCode.Failure,
             $"nothing was changed: {goal.Replicas} replicas need as many nodes, and the cluster has " +
-            $"{NodesOf(state)} for them; ask for fewer, or add a node")
+            $"{NodesOf(state)} for them",
+            "ask for fewer, or add a node")
         {
             Reason = Reasons.TooFewNodes,
         };
+    }
 
     /// <summary>
     /// The fewest replicas that a new volume may begin with: as few as it would go on with.

@@ -22,11 +22,17 @@ internal static class MaintenanceJob
                where one.Volume.Configuration.Group.Replicas.Count(id => id != one.Replica.Id) == 1
                select one.Volume.Name,
         ];
-        string risk = lone.Length > 0
-            ? $"until the maintenance ends, {(lone.Length == 1 ? "volume" : "volumes")} " +
-            $"{string.Join(", ", lone)} {(lone.Length == 1 ? "is" : "are")} on one replica; "
-            : node.IsWitness ? "while it is away, the failure of another voter stops all failovers and " +
-            "exclusions; " : "";
+        string risk = "";
+        if (lone.Length > 0)
+        {
+            risk = $"until the maintenance ends, {(lone.Length == 1 ? "volume" : "volumes")} " +
+                $"{string.Join(", ", lone)} {(lone.Length == 1 ? "is" : "are")} on one replica; ";
+        }
+        else if (node.IsWitness)
+        {
+            risk = "while it is away, the failure of another voter stops all failovers and exclusions; ";
+        }
+
         JobStep[] steps =
         [
             .. JobStep.MovesFrom(state, node.Id),

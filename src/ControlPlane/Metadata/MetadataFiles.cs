@@ -61,8 +61,8 @@ internal sealed class MetadataFiles(string root)
 
         return view is { State: not null, Voters: not null } ? view
             : throw new CommandException(ExitCode.BadImage,
-                $"{ViewPath} is damaged; it is only a copy of the cluster state: remove it, and the node " +
-                "asks the others again");
+                $"{ViewPath} is damaged",
+                "it is only a copy of the cluster state: remove it, and the node asks the others again");
     }
 
     /// <summary>Caches a view.</summary>

@@ -45,8 +45,13 @@ internal static class Placement
                 break;
             }
 
-            NodeLoad best = Lightest(fit.FindAll(load => load.Node == preferred) is [_] wanted ? wanted
-                : apart.Count > 0 ? apart : fit);
+            List<NodeLoad> choice = fit.FindAll(load => load.Node == preferred);
+            if (choice.Count != 1)
+            {
+                choice = apart.Count > 0 ? apart : fit;
+            }
+
+            NodeLoad best = Lightest(choice);
             fit.Remove(best);
             chosen.Add(best.Node);
             domains.Add(DomainOf(state, best.Node));
@@ -64,11 +69,21 @@ internal static class Placement
                 ?? "make another node able to take one, or add a node" +
                 (chosen.Count > 0 ? $"; or ask for fewer with --replicas {taken.Count + chosen.Count}" : ""));
 
-        string WhyNot(NodeRecord node) =>
-            node.IsWitness ? "is a witness"
-            : rooms.All(room => room.Node != node.Id) ? "does not answer"
-            : ProblemOf(state, rooms.First(room => room.Node == node.Id), taken, sizeBytes) ??
-            $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already";
+        string WhyNot(NodeRecord node)
+        {
+            if (node.IsWitness)
+            {
+                return "is a witness";
+            }
+
+            if (rooms.All(room => room.Node != node.Id))
+            {
+                return "does not answer";
+            }
+
+            return ProblemOf(state, rooms.First(room => room.Node == node.Id), taken, sizeBytes) ??
+                $"is in failure domain '{DomainOf(state, node.Id)}', which has a replica already";
+        }
     }
 
     /// <summary>Like <see cref="Choose"/>, for a request that fails without its nodes.</summary>
@@ -125,13 +140,30 @@ internal static class Placement
         ClusterState state, NodeCapacity room, IReadOnlyList<uint> taken, long sizeBytes) =>
         OtherProblemOf(state, room, taken) ?? room.ProblemOf(sizeBytes, state.Overcommit);
 
-    private static string? OtherProblemOf(ClusterState state, NodeCapacity room, IReadOnlyList<uint> taken) =>
-        state.Node(room.Node) is not { } node ? "is not a cluster member"
-        : node.IsWitness ? "is a witness"
-        : node.Maintenance is not null ? "is in maintenance"
-        : node.Standing != NodeStanding.Active ? $"is {node.Standing.ToString().ToLowerInvariant()}"
-        : taken.Contains(node.Id) ? "has a replica already"
-        : room.Obstacle;
+    private static string? OtherProblemOf(ClusterState state, NodeCapacity room, IReadOnlyList<uint> taken)
+    {
+        if (state.Node(room.Node) is not { } node)
+        {
+            return "is not a cluster member";
+        }
+
+        if (node.IsWitness)
+        {
+            return "is a witness";
+        }
+
+        if (node.Maintenance is not null)
+        {
+            return "is in maintenance";
+        }
+
+        if (node.Standing != NodeStanding.Active)
+        {
+            return $"is {node.Standing.ToString().ToLowerInvariant()}";
+        }
+
+        return taken.Contains(node.Id) ? "has a replica already" : room.Obstacle;
+    }
 
     private static string Takers(ClusterState state, List<uint> nodes) => nodes.Count == 0 ? "no node"
         : $"only node{(nodes.Count == 1 ? "" : "s")} " +

@@ -44,12 +44,25 @@ internal static class PolicyRules
         seconds is >= LeastScrubSeconds and <= MostScrubSeconds ? null
             : $"a scrub every {seconds} s is out of range: use {LeastScrubSeconds} s to 366 days";
 
-    private static string? ProblemOf(IoLimits limits) =>
-        limits.Iops is not (0 or (>= LeastIops and <= MostIops))
-            ? $"a limit of {limits.Iops} requests a second is out of range: use {LeastIops} to {MostIops}"
-        : limits.BytesPerSecond is not (0 or (>= LeastBytesPerSecond and <= MostBytesPerSecond))
-            ? $"a limit of {limits.BytesPerSecond} bytes a second is out of range: use " +
-                $"{Sizes.Format(LeastBytesPerSecond)} to {Sizes.Format(MostBytesPerSecond)}"
-        : limits.BurstSeconds is < 0 or > MostBurstSeconds
-            ? $"a burst of {limits.BurstSeconds} s is out of range: use at most {MostBurstSeconds} s" : null;
+    private static string? ProblemOf(IoLimits limits)
+    {
+        if (limits.Iops is not (0 or (>= LeastIops and <= MostIops)))
+        {
+            return $"a limit of {limits.Iops} requests a second is out of range: " +
+                $"use {LeastIops} to {MostIops}";
+        }
+
+        if (limits.BytesPerSecond is not (0 or (>= LeastBytesPerSecond and <= MostBytesPerSecond)))
+        {
+            return $"a limit of {limits.BytesPerSecond} bytes a second is out of range: use " +
+                $"{Sizes.Format(LeastBytesPerSecond)} to {Sizes.Format(MostBytesPerSecond)}";
+        }
+
+        if (limits.BurstSeconds is < 0 or > MostBurstSeconds)
+        {
+            return $"a burst of {limits.BurstSeconds} s is out of range: use at most {MostBurstSeconds} s";
+        }
+
+        return null;
+    }
 }

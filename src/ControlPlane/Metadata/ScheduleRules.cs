@@ -28,12 +28,25 @@ internal static class ScheduleRules
         : $"a schedule keeps 1 to {MaxSnapshots} snapshots in all, for example --hourly 24 --daily 7";
 
     /// <summary>Why a named schedule is invalid, apart from its backups; null if it is valid.</summary>
-    public static string? ProblemOf(ScheduleRecord schedule) =>
-        ClusterRules.ProblemOfName(schedule.Name) ?? ProblemOf(schedule.Snapshots) ??
-        (schedule.Snapshots is null == schedule.Backups is null ? "a schedule is for snapshots or for backups"
-            : schedule is { Volumes: null } or { Volumes: [], Selector: null }
-                ? "name a volume, or give a selector"
-            : schedule.Selector is null ? null : LabelSelector.ProblemOf(schedule.Selector));
+    public static string? ProblemOf(ScheduleRecord schedule)
+    {
+        if ((ClusterRules.ProblemOfName(schedule.Name) ?? ProblemOf(schedule.Snapshots)) is { } problem)
+        {
+            return problem;
+        }
+
+        if (schedule.Snapshots is null == schedule.Backups is null)
+        {
+            return "a schedule is for snapshots or for backups";
+        }
+
+        if (schedule is { Volumes: null } or { Volumes: [], Selector: null })
+        {
+            return "name a volume, or give a selector";
+        }
+
+        return schedule.Selector is null ? null : LabelSelector.ProblemOf(schedule.Selector);
+    }
 
     public static string Unknown(string name, bool isOfBackups) =>
         isOfBackups ? $"there is no backup schedule {name}; see 'qublk backup schedule list'"
@@ -123,8 +136,12 @@ internal static class ScheduleRules
     public static string Fitted(string text)
     {
         string line = string.Concat(text.Select(letter => char.IsControl(letter) ? ' ' : letter)).Trim();
-        return line.Length == 0 ? "no reason was given"
-            : line.Length <= MaxTextLength ? line : $"{line[..(MaxTextLength - 3)]}...";
+        if (line.Length == 0)
+        {
+            return "no reason was given";
+        }
+
+        return line.Length <= MaxTextLength ? line : $"{line[..(MaxTextLength - 3)]}...";
     }
 
     /// <summary>Whether a repository is in an S3 store, not a directory.</summary>

@@ -4,11 +4,16 @@ namespace Ublk.ControlPlane.Metadata;
 internal static class SharingRules
 {
     /// <summary>Why a volume cannot be shared with a node; null if it can, or the node has it.</summary>
-    public static string? ProblemOfSharing(ClusterState state, VolumeRecord volume, NodeRecord node) =>
-        volume.Attachment is not { IsTemporary: false }
-        ? $"volume {volume.Name} is not attached, so there is nothing to share; use: " +
-            $"qublk volume attach {volume.Name} --node {node.Name}"
-        : volume.AttachmentOn(node.Id) is null ? ObstacleOf(state, volume) : null;
+    public static string? ProblemOfSharing(ClusterState state, VolumeRecord volume, NodeRecord node)
+    {
+        if (volume.Attachment is not { IsTemporary: false })
+        {
+            return $"volume {volume.Name} is not attached, so there is nothing to share; use: " +
+                $"qublk volume attach {volume.Name} --node {node.Name}";
+        }
+
+        return volume.AttachmentOn(node.Id) is null ? ObstacleOf(state, volume) : null;
+    }
 
     /// <summary>Why a node cannot leave a sharing; null if it can, or does not have the volume.</summary>
     public static string? ProblemOfUnsharing(ClusterState state, VolumeRecord volume, uint node) =>

@@ -262,6 +262,13 @@ internal sealed record VolumeRecord
     public bool IsStandbyNode(uint node) => Sharing?.Standby.Node == node;
 
     /// <summary>Its frontends on a node, with the turn or without; null if it has none there.</summary>
-    public AttachmentRecord? AttachmentOn(uint node) =>
-        Attachment?.Node == node ? Attachment : IsStandbyNode(node) ? Sharing!.Standby : null;
+    public AttachmentRecord? AttachmentOn(uint node)
+    {
+        if (Attachment?.Node == node)
+        {
+            return Attachment;
+        }
+
+        return IsStandbyNode(node) ? Sharing!.Standby : null;
+    }
 }

@@ -82,21 +82,31 @@ internal sealed class VoterReconciler : IAsyncDisposable
                     $"{lost} is not a voter of the metadata; voters: {string.Join(", ", voters)}");
             }
 
-            if (voters.Count != VoterPlan.Three || lost == _metadata.Address)
+            if (lost == _metadata.Address)
+            {
+                throw new CommandException(
+                    ExitCode.Usage, $"{lost} cannot be replaced: it leads the metadata");
+            }
+
+            if (voters.Count != VoterPlan.Three)
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"{lost} cannot be replaced: " + (lost == _metadata.Address ? "it leads the metadata"
-                        : $"there are {voters.Count} voters, and with one lost there is no majority; on " +
-                        "the surviving voter, stop the daemon and run: qublk metadata recover --data DIR"));
+                    $"{lost} cannot be replaced: there are {voters.Count} voters, and with one lost " +
+                    "there is no majority",
+                    "on the surviving voter, stop the daemon and run: qublk metadata recover --data DIR");
             }
 
             ClusterState state = _metadata.State;
             HashSet<string> reachable = await ReachableAsync(state, cancellationToken);
             IReadOnlyList<string> fit = VoterPlan.Candidates(state, voters, reachable.Contains, _watch);
-            string by = fit.Count > 0 ? fit[0] : reachable.Contains(lost) ? lost
-                : throw new CommandException(ExitCode.Failure,
-                    $"no other node is reachable to replace {lost}; add one, or bring " +
-                    "it back with an empty directory");
+            if (fit.Count == 0 && !reachable.Contains(lost))
+            {
+                throw new CommandException(ExitCode.Failure,
+                    $"no other node is reachable to replace {lost}",
+                    "add one, or bring it back with an empty directory");
+            }
+
+            string by = fit.Count > 0 ? fit[0] : lost;
             await ChangeAsync(new VoterStep(VoterStepKind.Replace, lost, by), cancellationToken);
         }
         finally

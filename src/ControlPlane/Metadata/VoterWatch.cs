@@ -47,8 +47,12 @@ internal sealed class VoterWatch
         foreach (NodeRecord node in state.Nodes.Where(node => node.IsMember))
         {
             NodeSilence silence = silenceOf(node.Id);
-            long limitMs = !isUrgent ? LongMs
-                : silence.IsAnnounced || node.Maintenance is not null ? PlannedMs : ShortMs;
+            long limitMs = LongMs;
+            if (isUrgent)
+            {
+                limitMs = silence.IsAnnounced || node.Maintenance is not null ? PlannedMs : ShortMs;
+            }
+
             if (silence.Ms >= limitMs)
             {
                 string address = VoterPlan.AddressOf(node);

@@ -113,9 +113,17 @@ internal sealed class RaftDirectory : IDisposable
     public static IReadOnlyList<EndPoint> ReadVoters(string path)
     {
         string file = Path.Combine(path, VotersName);
-        return RaftFile.Read(file, RaftFileKind.Voters) is not { } read ? []
-            : VoterSet.Decode(read.Content.Span) is { } voters ? [.. voters.Members]
-            : throw new RaftException(RaftError.Directory, $"{file} is damaged; {Remedy}");
+        if (RaftFile.Read(file, RaftFileKind.Voters) is not { } read)
+        {
+            return [];
+        }
+
+        if (VoterSet.Decode(read.Content.Span) is { } voters)
+        {
+            return [.. voters.Members];
+        }
+
+        throw new RaftException(RaftError.Directory, $"{file} is damaged; {Remedy}");
     }
 
     /// <summary>Whether the identity file exists, which is written last and deleted last.</summary>

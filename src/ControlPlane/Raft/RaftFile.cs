@@ -61,15 +61,40 @@ internal sealed record RaftFile(RaftFileKind Kind, long Index, long Term, ReadOn
     public static RaftFile? Decode(ReadOnlyMemory<byte> bytes, RaftFileKind kind, out string? flaw)
     {
         ReadOnlySpan<byte> head = bytes.Span;
-        flaw = head.Length < HeadBytes || !head[..8].SequenceEqual(Magic) ? "is not a metadata log file"
-            : BinaryPrimitives.ReadUInt32LittleEndian(head[8..]) > Version ? "needs a later version of qublk"
-            : BinaryPrimitives.ReadInt32LittleEndian(head[32..]) != head.Length - HeadBytes ? "is truncated"
-            : BinaryPrimitives.ReadUInt32LittleEndian(head[CrcAt..]) != Checksum(head) ? "is damaged"
-            : BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) != (uint)kind ? "is the wrong kind of file"
-            : null;
+        flaw = FlawOf(head, kind);
         return flaw is not null ? null : new RaftFile(
             kind, BinaryPrimitives.ReadInt64LittleEndian(head[16..]),
             BinaryPrimitives.ReadInt64LittleEndian(head[24..]), bytes[HeadBytes..]);
+    }
+
+    private static string? FlawOf(ReadOnlySpan<byte> head, RaftFileKind kind)
+    {
+        if (head.Length < HeadBytes || !head[..8].SequenceEqual(Magic))
+        {
+            return "is not a metadata log file";
+        }
+
+        if (BinaryPrimitives.ReadUInt32LittleEndian(head[8..]) > Version)
+        {
+            return "needs a later version of qublk";
+        }
+
+        if (BinaryPrimitives.ReadInt32LittleEndian(head[32..]) != head.Length - HeadBytes)
+        {
+            return "is truncated";
+        }
+
+        if (BinaryPrimitives.ReadUInt32LittleEndian(head[CrcAt..]) != Checksum(head))
+        {
+            return "is damaged";
+        }
+
+        if (BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) != (uint)kind)
+        {
+            return "is the wrong kind of file";
+        }
+
+        return null;
     }
 
     /// <summary>Replaces a file atomically.</summary>

@@ -142,14 +142,22 @@ internal sealed partial class RaftLog
         catch (Exception failure) when (failure is not (RaftException or ArgumentException) &&
             !cancellationToken.IsCancellationRequested)
         {
-            throw Explain(failure) ?? (failure is not (NotLeaderException or OperationCanceledException)
-                ? new RaftException(RaftError.Membership, failure.Message, failure)
-                : hasBegun ? RaftException.OutcomeUnknown(failure) : RaftException.NotLeader(Leader));
+            throw Explain(failure) ?? FailureOfChange(failure, hasBegun);
         }
         finally
         {
             _gate.Release();
         }
+    }
+
+    private RaftException FailureOfChange(Exception failure, bool hasBegun)
+    {
+        if (failure is not (NotLeaderException or OperationCanceledException))
+        {
+            return new RaftException(RaftError.Membership, failure.Message, failure);
+        }
+
+        return hasBegun ? RaftException.OutcomeUnknown(failure) : RaftException.NotLeader(Leader);
     }
 
     private async Task AddAsync(EndPoint voter, CancellationToken cancellationToken)

@@ -211,9 +211,19 @@ internal sealed partial class RaftLog : IAsyncDisposable
             Volatile.Write(ref _ownTerm, ((IPersistentState)_wal).Term);
         }
 
-        _followed = isSelf ? null : leader is not null ? new Followed(leader.EndPoint, LostAt: null)
-            : _followed is { LostAt: null } last ? last with { LostAt = _options.Time.GetTimestamp() }
-            : _followed;
+        if (isSelf)
+        {
+            _followed = null;
+        }
+        else if (leader is not null)
+        {
+            _followed = new Followed(leader.EndPoint, LostAt: null);
+        }
+        else if (_followed is { LostAt: null } last)
+        {
+            _followed = last with { LostAt = _options.Time.GetTimestamp() };
+        }
+
         _ = _leaderships.Writer.TryWrite(new RaftLeadership(leader?.EndPoint, isSelf));
     }
 
@@ -280,9 +290,11 @@ internal sealed partial class RaftLog : IAsyncDisposable
     // which each caller reports differently.
     private RaftException? Explain(Exception? failure)
     {
-        Exception? cause = failure is IntegrityException or System.Diagnostics.UnreachableException ? failure
-            : Volatile.Read(ref _isDisposed) == 0 ? _wal.Failure : null;
-        if (cause is not null)
+        if (failure is IntegrityException or System.Diagnostics.UnreachableException)
+        {
+            Fail(failure);
+        }
+        else if (Volatile.Read(ref _isDisposed) == 0 && _wal.Failure is { } cause)
         {
             Fail(cause);
         }

@@ -76,9 +76,14 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
             try
             {
                 Stream stream = StreamOf(await _listener!.AcceptAsync(cancellationToken));
-                var connection = new Connection(new RaftStream(
-                    stream, stream is SslStream secure ? _tls!.AcceptAsync(secure) : Task.CompletedTask,
-                    () => Timeout.InfiniteTimeSpan));
+                Task handshake = Task.CompletedTask;
+                if (stream is SslStream secure)
+                {
+                    handshake = _tls!.AcceptAsync(secure);
+                }
+
+                var connection =
+                    new Connection(new RaftStream(stream, handshake, () => Timeout.InfiniteTimeSpan));
                 _accepted[connection] = connection.Closed;
                 _ = ForgetAsync(connection);
                 return connection;

@@ -32,12 +32,7 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
     public CreateVolumeRequest ToRequest(string? node, VolumeContentSource? source)
     {
         Dictionary<string, string> parameters = kind.Parameters ?? [];
-        string? problem = claim.Spec.Selector is not null ? "a claim with a selector gets no new volume"
-            : claim.Spec.VolumeAttributesClassName is not (null or "")
-            ? "the driver has no VolumeAttributesClass; see 'qublk volume set --help'"
-            : parameters.Keys.Where(VolumeClass.IsForCaller)
-                .FirstOrDefault(key => key is not (FsType or SecretName or SecretSpace)) is { } unknown
-            ? $"the class has the unknown parameter {unknown}" : null;
+        string? problem = ProblemOf(parameters);
         _ = SecretReference();
         return problem is not null ? throw CsiErrors.Invalid(problem) : new CreateVolumeRequest
         {
@@ -51,6 +46,27 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
             AccessibilityRequirements = node is null ? null
                 : new() { Preferred = { new Topology { Segments = { [DriverNames.NodeKey] = node } } } },
         };
+    }
+
+    private string? ProblemOf(Dictionary<string, string> parameters)
+    {
+        if (claim.Spec.Selector is not null)
+        {
+            return "a claim with a selector gets no new volume";
+        }
+
+        if (claim.Spec.VolumeAttributesClassName is not (null or ""))
+        {
+            return "the driver has no VolumeAttributesClass; see 'qublk volume set --help'";
+        }
+
+        if (parameters.Keys.Where(VolumeClass.IsForCaller)
+            .FirstOrDefault(key => key is not (FsType or SecretName or SecretSpace)) is { } unknown)
+        {
+            return $"the class has the unknown parameter {unknown}";
+        }
+
+        return null;
     }
 
     public JsonObject ToPersistentVolume(Volume volume) => new()

@@ -56,8 +56,12 @@ internal sealed record ControllerPlugin(string? Endpoint, string? Release, bool 
             .. HasSidecars ? [] : claims.List(state).Concat(resizes.List(state)).Concat(contents.List()),
         ];
 
-        async Task RequireLeaderAsync(CancellationToken ended) =>
-            _ = (await context.Daemon.CallAsync(ClusterApi.Watch, ended)).HasLeader ? true
-                : throw new CommandException(ExitCode.TimedOut, "its daemon knows no metadata leader");
+        async Task RequireLeaderAsync(CancellationToken ended)
+        {
+            if (!(await context.Daemon.CallAsync(ClusterApi.Watch, ended)).HasLeader)
+            {
+                throw new CommandException(ExitCode.TimedOut, "its daemon knows no metadata leader");
+            }
+        }
     }
 }

@@ -78,7 +78,12 @@ internal sealed class FailoverLoop(ControllerContext context)
             changed = context.Changed;
         }
 
-        await (due.IsCompleted ? await due : Task.CompletedTask);
+        if (due.IsCompleted)
+        {
+            Task first = await due;
+            await first;
+        }
+
         await over.CancelAsync();
     }
 
@@ -120,8 +125,11 @@ internal sealed class FailoverLoop(ControllerContext context)
 
     private async Task EvictAsync(Eviction eviction, CancellationToken ended)
     {
-        await (eviction.Obstacle is null
-            ? _api.DeleteAsync(KubeKind.Pods, eviction.Pod, ended, eviction.IsForced) : Task.CompletedTask);
+        if (eviction.Obstacle is null)
+        {
+            await _api.DeleteAsync(KubeKind.Pods, eviction.Pod, ended, eviction.IsForced);
+        }
+
         string text = eviction.Obstacle is null ? $"{eviction.Cause}; pod {eviction.Pod.Name} is replaced"
             : $"{eviction.Cause}; pod {eviction.Pod.Name} is not replaced, because {eviction.Obstacle}";
         await context.Events.TellAsync(KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended);

@@ -93,22 +93,55 @@ internal sealed class FailoverPlan
         // The scheduler chooses a dead node until its kubelet is missed. No release names that node.
         bool isStranded = _dead.Contains(node) && pod.Status?.Phase == "Pending" && volumes.Length > 0 &&
             !volumes.Any(one => IsOn(one, node));
-        string? cause = released is not null ? $"node {node} was silent, and has lost volume {released.Name}"
-            : isStranded ? $"node {node} is silent, and cannot attach volume {volumes[0].Name}"
-            : failed is not null ? $"the mount of volume {failed.Name} has failed" : null;
+        string? cause = null;
+        if (released is not null)
+        {
+            cause = $"node {node} was silent, and has lost volume {released.Name}";
+        }
+        else if (isStranded)
+        {
+            cause = $"node {node} is silent, and cannot attach volume {volumes[0].Name}";
+        }
+        else if (failed is not null)
+        {
+            cause = $"the mount of volume {failed.Name} has failed";
+        }
+
         bool isForced = isStranded || (isSilent && released is not null);
         return cause is null || (pod.IsDeleted && !isForced) ? null
             : new Eviction(pod, cause, isForced,
                 ObstacleOf(pod, isForced, isForced ? Array.Find(volumes, one => IsOn(one, node)) : null));
     }
 
-    private string? ObstacleOf(Pod pod, bool isForced, VolumeView? held) =>
-        pod.Annotation(OptOut) == "false" ? $"it has the annotation {OptOut}: \"false\""
-        : !pod.IsDeleted && pod.Metadata.OwnerReferences is null or [] ? "no controller would create it again"
-        : isForced && pod.Metadata.OwnerReferences?.Any(owner => owner.Kind == "DaemonSet") == true
-        ? "it belongs to its node"
-        : held is not null ? $"its node still has volume {held.Name}"
-        : isForced && HasForeignVolume(pod) ? "it may still write to a volume of another driver" : null;
+    private string? ObstacleOf(Pod pod, bool isForced, VolumeView? held)
+    {
+        if (pod.Annotation(OptOut) == "false")
+        {
+            return $"it has the annotation {OptOut}: \"false\"";
+        }
+
+        if (!pod.IsDeleted && pod.Metadata.OwnerReferences is null or [])
+        {
+            return "no controller would create it again";
+        }
+
+        if (isForced && pod.Metadata.OwnerReferences?.Any(owner => owner.Kind == "DaemonSet") == true)
+        {
+            return "it belongs to its node";
+        }
+
+        if (held is not null)
+        {
+            return $"its node still has volume {held.Name}";
+        }
+
+        if (isForced && HasForeignVolume(pod))
+        {
+            return "it may still write to a volume of another driver";
+        }
+
+        return null;
+    }
 
     private bool HasForeignVolume(Pod pod) =>
         pod.Claims().Any(claim => !claim.IsReadOnly && _state.VolumeOf(claim.Key)?.Handle is null) ||

@@ -119,9 +119,19 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
             {
                 found ??= (await snapshots.ListAsync(ended)).Where(one => one.ReadyToUse)
                     .ToLookup(one => one.SnapshotId, StringComparer.Ordinal);
-                _ = wasReady == found.Contains(id) ? content
-                    : found.Contains(id) ? await ShowAsync(content, found[id].First(), ended)
-                    : await FailAsync(content, $"snapshot {id} is lost; see 'qublk snapshot list'", ended);
+                if (wasReady == found.Contains(id))
+                {
+                    continue;
+                }
+
+                if (found.Contains(id))
+                {
+                    _ = await ShowAsync(content, found[id].First(), ended);
+                }
+                else
+                {
+                    _ = await FailAsync(content, $"snapshot {id} is lost; see 'qublk snapshot list'", ended);
+                }
             }
         }
     }

@@ -54,10 +54,22 @@ internal sealed class UpgradeController(ControllerContext context, string releas
         Pod? next =
             Array.Find(due, one => one.Restart?.Version is null && one.Pod.Status?.IsReady != true).Pod ??
             Array.Find(due, one => one.Restart?.IsSafe == true).Pod;
-        await (next is null ? Task.CompletedTask : api.DeleteAsync(KubeKind.Pods, next, ended));
-        string text = next is not null ? $"the daemon on node {next.Spec.NodeName} is restarted"
-            : due is [{ Restart.Obstacles: [var first, ..] }, ..] ? $"{first.Text}; see '{first.Command}'"
-            : "a daemon is restarted when the new node plugin runs beside it, and so has pulled the image";
+        string text;
+        if (next is not null)
+        {
+            await api.DeleteAsync(KubeKind.Pods, next, ended);
+            text = $"the daemon on node {next.Spec.NodeName} is restarted";
+        }
+        else if (due is [{ Restart.Obstacles: [var first, ..] }, ..])
+        {
+            text = $"{first.Text}; see '{first.Command}'";
+        }
+        else
+        {
+            text = "a daemon is restarted when the new node plugin runs beside it, " +
+                "and so has pulled the image";
+        }
+
         string reason = next is null ? "UpgradeWaits" : "Upgrading";
         await context.Events.TellAsync(KubeKind.DaemonSets, set, reason, text, ended, isWarning: false);
     }

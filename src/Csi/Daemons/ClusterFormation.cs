@@ -120,8 +120,10 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         }
         finally
         {
-            await (spare is null
-                ? Task.CompletedTask : daemon.CallAsync(TokenApi.RevokeToken.For(spare.Id), ended));
+            if (spare is not null)
+            {
+                await daemon.CallAsync(TokenApi.RevokeToken.For(spare.Id), ended);
+            }
         }
     }
 }

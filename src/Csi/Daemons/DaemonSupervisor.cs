@@ -45,7 +45,7 @@ internal static class DaemonSupervisor
 
             if ((ExitCode)daemon.ExitCode is ExitCode.Usage or ExitCode.NoPermission or ExitCode.BadImage)
             {
-                throw new CommandException((ExitCode)daemon.ExitCode, "the daemon cannot run; see above");
+                throw new CommandException((ExitCode)daemon.ExitCode, "the daemon cannot run", "see above");
             }
 
             log.Said($"the daemon has ended with exit code {daemon.ExitCode}");

@@ -34,7 +34,8 @@ internal sealed class KubeClient : IDisposable
             !int.TryParse(Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_PORT"), null, out int port))
         {
             throw new CommandException(ExitCode.NotFound,
-                "this command runs in a pod with a service account; install the Helm chart, which starts it");
+                "this command runs in a pod with a service account",
+                "install the Helm chart, which starts it");
         }
 
         var trust = new X509ChainPolicy

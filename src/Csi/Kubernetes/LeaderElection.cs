@@ -47,7 +47,11 @@ internal sealed class LeaderElection(
                 }
             }
 
-            await (working.IsCanceled ? Task.CompletedTask : working);
+            if (!working.IsCanceled)
+            {
+                await working;
+            }
+
             log.Said("this controller leads no more");
         }
     }

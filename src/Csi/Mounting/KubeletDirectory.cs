@@ -21,7 +21,7 @@ internal sealed class KubeletDirectory(string? root)
         if (root is not null && !Directory.Exists($"{root}/pods"))
         {
             throw new CommandException(ExitCode.NotFound,
-                $"{root} is not the kubelet's directory, because {root}/pods is missing; {GeneralAdvice}");
+                $"{root} is not the kubelet's directory, because {root}/pods is missing", GeneralAdvice);
         }
     }
 

@@ -31,8 +31,15 @@ internal sealed class LuksMapping(string volume, SystemPrograms programs)
 
     public Task GrowAsync() => programs.RunAsync(["cryptsetup", "resize", _name]);
 
-    public Task CloseAsync() =>
-        Path.Exists(Device) ? programs.RunAsync(["cryptsetup", "close", _name]) : Task.CompletedTask;
+    public Task CloseAsync()
+    {
+        if (Path.Exists(Device))
+        {
+            return programs.RunAsync(["cryptsetup", "close", _name]);
+        }
+
+        return Task.CompletedTask;
+    }
 
     public string KeyIn(IReadOnlyDictionary<string, string> secrets) =>
         secrets.GetValueOrDefault(KeyName) is { Length: > 0 } key ? key

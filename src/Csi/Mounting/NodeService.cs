@@ -146,9 +146,16 @@ internal sealed class NodeService : Protocol.Node.NodeBase
                 throw CsiErrors.Fail(StatusCode.NotFound, $"volume {volume.Name} is not at {path}");
             }
 
-            await (_stager.LuksOf(volume)?.GrowAsync() ?? Task.CompletedTask);
-            await (mount is not null && Directory.Exists(path)
-                ? _stager.GrowAsync(mount, device) : Task.CompletedTask);
+            if (_stager.LuksOf(volume) is { } luks)
+            {
+                await luks.GrowAsync();
+            }
+
+            if (mount is not null && Directory.Exists(path))
+            {
+                await _stager.GrowAsync(mount, device);
+            }
+
             return new NodeExpandVolumeResponse { CapacityBytes = volume.SizeBytes };
         });
     }
@@ -199,9 +206,11 @@ internal sealed class NodeService : Protocol.Node.NodeBase
     {
         if (Mount.At(target) is { } published && VolumeStager.Shows(published, device))
         {
-            _ = published.IsReadOnly == (isReadOnly || Mount.At(staged)?.IsReadOnly == true) ? published
-                : throw CsiErrors.Fail(
-                    StatusCode.AlreadyExists, $"{target} has the volume with other options");
+            if (published.IsReadOnly != (isReadOnly || Mount.At(staged)?.IsReadOnly == true))
+            {
+                throw CsiErrors.Fail(StatusCode.AlreadyExists, $"{target} has the volume with other options");
+            }
+
             return;
         }
 

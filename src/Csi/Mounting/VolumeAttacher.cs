@@ -55,10 +55,16 @@ internal sealed class VolumeAttacher(AdminClient daemon, string node, TimeProvid
             try
             {
                 VolumeView volume = await daemon.VolumeAsync(name, ended);
-                _ = SharerOf(volume) is not null
-                    ? await daemon.CallAsync(VolumeApi.UnshareVolume.For(name), new(node), ended)
-                    : await daemon.CallAsync(
+                if (SharerOf(volume) is not null)
+                {
+                    _ = await daemon.CallAsync(VolumeApi.UnshareVolume.For(name), new(node), ended);
+                }
+                else
+                {
+                    _ = await daemon.CallAsync(
                         VolumeApi.DetachVolume.For(name), new() { Holder = node }, ended);
+                }
+
                 return;
             }
             catch (CommandException gone) when (
@@ -78,19 +84,38 @@ internal sealed class VolumeAttacher(AdminClient daemon, string node, TimeProvid
     private static string? HolderOf(VolumeView volume) =>
         volume.Attachment is { Requested: { } asked } held && asked.HasFrontends() ? held.Node : null;
 
-    private SharerView? SharerOf(VolumeView volume) => volume.Sharing is not { } both ? null
-        : both.Source.Node == node ? both.Source : both.Destination.Node == node ? both.Destination : null;
+    private SharerView? SharerOf(VolumeView volume)
+    {
+        if (volume.Sharing is not { } both)
+        {
+            return null;
+        }
+
+        if (both.Source.Node == node)
+        {
+            return both.Source;
+        }
+
+        return both.Destination.Node == node ? both.Destination : null;
+    }
 
     // Null if there is nothing to do but wait.
     private async Task<VolumeView?> TryAsync(VolumeView volume, bool isShared, CancellationToken ended)
     {
         try
         {
-            return HolderOf(volume) is null
-                ? await daemon.CallAsync(
-                    VolumeApi.AttachVolume.For(volume.Name), new() { Ublk = true }, ended)
-                : isShared && !IsHere(volume) && volume.Sharing is null
-                ? await daemon.CallAsync(VolumeApi.ShareVolume.For(volume.Name), new(node), ended) : null;
+            if (HolderOf(volume) is null)
+            {
+                return await daemon.CallAsync(
+                    VolumeApi.AttachVolume.For(volume.Name), new() { Ublk = true }, ended);
+            }
+
+            if (isShared && !IsHere(volume) && volume.Sharing is null)
+            {
+                return await daemon.CallAsync(VolumeApi.ShareVolume.For(volume.Name), new(node), ended);
+            }
+
+            return null;
         }
         catch (CommandException taken) when (taken.Reason == Reasons.Attached)
         {

@@ -15,8 +15,20 @@ internal sealed class VolumeStager(
     AdminClient daemon, VolumeAttacher attacher, SystemPrograms programs, ILogger log)
 {
     /// <summary>The device that a volume's users get; null if the volume has none on this node.</summary>
-    public string? DeviceOf(VolumeView volume) => attacher.DeviceOf(volume) is not { } device ? null
-        : LuksOf(volume) is not { } luks ? device : luks.IsOver(device) ? luks.Device : null;
+    public string? DeviceOf(VolumeView volume)
+    {
+        if (attacher.DeviceOf(volume) is not { } device)
+        {
+            return null;
+        }
+
+        if (LuksOf(volume) is not { } luks)
+        {
+            return device;
+        }
+
+        return luks.IsOver(device) ? luks.Device : null;
+    }
 
     public LuksMapping? LuksOf(VolumeView volume) =>
         volume.Label(DriverNames.EncryptionLabel) is null ? null : new(volume.Name, programs);
@@ -82,18 +94,34 @@ internal sealed class VolumeStager(
         await Mount.RemoveAsync(path, programs);
 
         // A permit that is claimed and not used would later format what an operator has written meanwhile.
-        _ = volume.Label(DriverNames.UnformattedLabel) is null ? null : luks?.KeyIn(secrets);
+        if (volume.Label(DriverNames.UnformattedLabel) is not null)
+        {
+            _ = luks?.KeyIn(secrets);
+        }
+
         if (await FormatPermit.ClaimAsync(daemon, volume, ended) is { } permit)
         {
             await FormatAsync(raw, luks, use, secrets);
-            await (pinned.Sync() is < 0 and int error ? throw new SystemCallException($"flush {raw}", error)
-                : permit.EndAsync(ended));
+            if (pinned.Sync() is < 0 and int error)
+            {
+                throw new SystemCallException($"flush {raw}", error);
+            }
+
+            await permit.EndAsync(ended);
             log.Said(
                 $"volume {volume.Name} is prepared for its first use, as {use.Filesystem ?? "raw blocks"}");
         }
 
-        await (luks?.OpenAsync(raw, secrets) ?? Task.CompletedTask);
-        await (use.Filesystem is null ? Task.CompletedTask : MountAsync(volume.Name, device, path, use));
+        if (luks is not null)
+        {
+            await luks.OpenAsync(raw, secrets);
+        }
+
+        if (use.Filesystem is not null)
+        {
+            await MountAsync(volume.Name, device, path, use);
+        }
+
         return device;
     }
 
@@ -138,7 +166,10 @@ internal sealed class VolumeStager(
         try
         {
             // A restore may be larger than its snapshot.
-            await (mount.IsReadOnly ? Task.CompletedTask : GrowAsync(mount, device));
+            if (!mount.IsReadOnly)
+            {
+                await GrowAsync(mount, device);
+            }
         }
         catch (RpcException failure)
         {

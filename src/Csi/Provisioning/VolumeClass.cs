@@ -82,9 +82,7 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
                        (Template.Class is null || room.Class == Template.Class))
                    .Select(room => Math.Max(0, room.LeftBytes(cluster.Overcommit))).ToArray(),
         ];
-        int replicas = Template.Nodes.Count > 0 ? Template.Nodes.Count
-            : Template.Replicas > 0 ? Template.Replicas
-            : Math.Clamp(nodes.Length, 1, ClusterRules.UsualReplicas);
+        int replicas = ReplicasAmong(nodes.Length);
         int needed = Template.AllowsDegraded == true
             ? ReplicaGoal.Of(replicas, Template.WriteQuorum).WriteQuorum : replicas;
         long largest = rooms.Select(disks => disks.DefaultIfEmpty().Max()).OrderDescending()
@@ -95,5 +93,20 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
                 ? 0 : Math.Max(largest, rooms.Sum(disks => disks.Sum()) / replicas),
             MaximumVolumeSize = Math.Min(largest, StoreFormat.MaxVolumeBytes),
         };
+    }
+
+    private int ReplicasAmong(int nodes)
+    {
+        if (Template.Nodes.Count > 0)
+        {
+            return Template.Nodes.Count;
+        }
+
+        if (Template.Replicas > 0)
+        {
+            return Template.Replicas;
+        }
+
+        return Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
     }
 }

@@ -97,16 +97,32 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
     {
         string kept = string.Join(
             ", ", from one in snapshots where one.Volume == volume.Name && !one.IsScheduled select one.Name);
-        string? problem = volume.Label(DriverNames.RequestLabel) is null
-            ? $"the driver has not made it; to delete it: qublk volume delete {volume.Name}"
-            : kept != "" ? $"its snapshots would go with it; it is deleted after the last of them: {kept}"
-            : volume.Attachment is { Requested.Ublk: true } on ? $"node {on.Node} has not unmounted it yet"
-            : null;
+        string? problem = ObstacleToDeletion(volume, kept);
         if (problem is not null)
         {
             throw CsiErrors.Fail(
                 StatusCode.FailedPrecondition, $"volume {volume.Name} stays, because {problem}");
         }
+    }
+
+    private static string? ObstacleToDeletion(VolumeView volume, string kept)
+    {
+        if (volume.Label(DriverNames.RequestLabel) is null)
+        {
+            return $"the driver has not made it; to delete it: qublk volume delete {volume.Name}";
+        }
+
+        if (kept != "")
+        {
+            return $"its snapshots would go with it; it is deleted after the last of them: {kept}";
+        }
+
+        if (volume.Attachment is { Requested.Ublk: true } on)
+        {
+            return $"node {on.Node} has not unmounted it yet";
+        }
+
+        return null;
     }
 
     private static VolumeRequest With(VolumeRequest request, string label, string? value) =>
@@ -214,9 +230,16 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
         return volume;
     }
 
-    private Task DeleteCloneSnapshotAsync(string? source, string clone, CancellationToken ended) =>
-        source is null ? Task.CompletedTask : CsiErrors.IfExistsAsync(
+    private Task DeleteCloneSnapshotAsync(string? source, string clone, CancellationToken ended)
+    {
+        if (source is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return CsiErrors.IfExistsAsync(
             () => daemon.CallAsync(SnapshotApi.DeleteSnapshot.For(source, CloneSnapshotOf(clone)), ended));
+    }
 
     // A change of no label asks the metadata leader, whereas a plain read may be answered from an old copy.
     private Task<VolumeView> ReadAsync(string name, CancellationToken ended) => daemon.CallAsync(
