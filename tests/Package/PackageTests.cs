@@ -17,10 +17,9 @@ public sealed class PackageTests(BuiltPackages packages) : IClassFixture<BuiltPa
     public async Task OnThisHost(string name) =>
         await Script.RunAsync($"tests/Package/host/{name}.sh", await packages.PathAsync());
 
-    // It compiles the program once more, so it has a step of its own.
+    // It builds a whole release, and compiles the program once more for that, so it has a step of its own.
     [Fact]
-    public async Task ForArm64() =>
-        await Script.RunAsync("tests/Package/arm64.sh", await packages.PathAsync());
+    public async Task ForArm64() => await Script.RunAsync("tests/Package/arm64.sh");
 
     [Theory]
     [MemberData(nameof(Scripts), "root")]

@@ -1,16 +1,51 @@
 # shellcheck shell=bash
-# The packages for arm64 are made on any host, and differ from the others only in the program.
+# eng/release builds a whole release. Its packages for arm64 differ from the others only in the program.
 # shellcheck source=tests/Package/host.sh
 . tests/Package/host.sh
 
-choice=(--arch arm64)
-[[ -z ${QUBLK_ARM64_BINARY:-} ]] || choice=(--binary "$QUBLK_ARM64_BINARY")
-eng/package --fast "${choice[@]}" --output "$work"
-lint "$work"/*_arm64.deb
-same arm64 "$(dpkg-deb --field "$work"/*.deb Architecture)"
-same aarch64 "$(rpm --dbpath "$work/db" --query --package --queryformat '%{ARCH}' "$work"/*_arm64.rpm)"
+need_history
+[[ $(uname -m) == x86_64 ]] || skip 'only an amd64 host compiles for both processors'
+release=$work/release
+options=(--fast --output "$release")
+[[ -z ${QUBLK_BINARY:-} ]] || options+=(--binary "$QUBLK_BINARY")
+[[ -z ${QUBLK_ARM64_BINARY:-} ]] || options+=(--binary "$QUBLK_ARM64_BINARY")
+eng/release "${options[@]}"
 
-dpkg-deb --extract "$work"/*.deb "$work/arm64"
-dpkg-deb --extract "$built"/new/*.deb "$work/host"
+version=$(dpkg-deb --field "$release"/*_amd64.deb Version)
+[[ $version == "$(grep -oP '<Version>\K[^<]+' Directory.Build.props)"+* ]]
+nuget=${version%.g*}
+printf '%s\n' qublk_"$version"_{amd64,arm64}.{deb,rpm,tar.gz,oci.tar} \
+    qublk-csi_"$version"_{amd64,arm64}.oci.tar "qublk-proxmox_${version}_all.deb" "qublk-$version.tgz" \
+    Ublk.{Client,Uring,Wire}."${nuget/+/.}".{nupkg,snupkg} qublk-seccomp.json | sort >"$work/expected"
+find "$release" -mindepth 1 ! -name SHA256SUMS -printf '%P\n' | sort | diff "$work/expected" -
+(cd "$release" && sha256sum --check SHA256SUMS) | sed 's/: OK$//' | sort | diff "$work/expected" -
+says 0 'alert:' tar --extract --to-stdout --file "$release"/*.tgz qublk/qublk.rules.yml
+
+lint "$release"/*_arm64.deb
+same arm64 "$(dpkg-deb --field "$release"/*_arm64.deb Architecture)"
+same aarch64 "$(rpm --dbpath "$work/db" --query --package --queryformat '%{ARCH}' "$release"/*_arm64.rpm)"
+
+dpkg-deb --extract "$release"/*_arm64.deb "$work/arm64"
+dpkg-deb --extract "$release"/*_amd64.deb "$work/amd64"
 says 0 AArch64 readelf --file-header "$work/arm64/usr/bin/qublk"
-diff --recursive --no-dereference --exclude=bin "$work/host" "$work/arm64"
+diff --recursive --no-dereference --exclude=bin "$work/amd64" "$work/arm64"
+
+again() { eng/release --output "$release" --binary="$work"/{amd64,arm64}/usr/bin/qublk "$@"; }
+
+# A run that is refused deletes nothing.
+says 0 Usage again --help
+says 2 'unknown option' again deb
+says 2 'needs a value' again --version
+says 2 'use three numbers' again --version 0.4
+says 2 'is not a directory' again --output "$work/expected"
+says 2 'two programs for amd64' again --binary /bin/true
+says 5 'no file' again --binary "$work/missing"
+touch "$release/notes"
+says 6 'notes is not part of a release' again
+rm "$release/notes"
+(cd "$release" && sha256sum --check --quiet SHA256SUMS)
+
+# A build that fails leaves neither the earlier release nor a part of the new one.
+install -D /bin/false "$work/broken/helm"
+PATH=$work/broken:$PATH says 1 'building the Helm chart failed' again
+same '' "$(ls -A "$release")"

@@ -6,7 +6,7 @@
 . eng/lib/prereq.sh
 
 # shellcheck disable=SC2034 # the scripts use them
-built=$1 program=${QUBLK_BINARY:-$PWD/artifacts/qublk/qublk}
+built=${1:-} program=${QUBLK_BINARY:-$PWD/artifacts/qublk/qublk}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

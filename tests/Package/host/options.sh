@@ -15,6 +15,7 @@ says 5 'no file' package --binary "$work/missing"
 says 7 'no native program' package --binary README.md
 says 7 'is not qublk' package --binary /bin/true
 says 2 'leave out --arch' package --binary "$program" --arch amd64 --arch arm64
+says 2 'two programs' package --binary "$program" --binary "$program"
 SOURCE_DATE_EPOCH=today says 2 'seconds since 1970' package --binary "$program"
 same '' "$(find "$work" -type f)"
 
