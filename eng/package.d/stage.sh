@@ -40,7 +40,7 @@ stage_manual() {
         package_gzip "$directory/${words// /-}.8.gz"
     while read -r command; do
         stage_manual "$@" "$command"
-    done < <(sed -nE '/^Commands:/,/^$/s/^  ([a-z][a-z0-9-]*).*/\1/p' <<<"$help")
+    done < <(sed -nE '/^(Commands|[A-Z].* commands):$/,/^$/s/^  ([a-z][a-z0-9-]*).*/\1/p' <<<"$help")
 }
 
 # stage_documents DIRECTORY
@@ -52,8 +52,21 @@ stage_documents() {
     # The documents link to these files by their places in the checkout.
     mkdir "$1/deploy"
     ln -s ../../../qublk/{prometheus,grafana} ../examples/{libvirt,backup} "$1/deploy"
+    stage_source_links "$1"
     package_changelog qublk "$version" "$(program_commit)" | package_gzip "$1/changelog.gz"
     stage_notices | package_gzip "$1/dotnet-notices.txt.gz"
+}
+
+# stage_source_links DIRECTORY: a link to a file that only the checkout has becomes text that names the file.
+stage_source_links() {
+    local links page link
+    links=$(grep -roP --include='*.md' '\]\(\K[\w./@-]+(?=[)#])' "$1")
+    while IFS=: read -r page link; do
+        [[ ! -e ${page%/*}/$link ]] || continue
+        # A missing page of the manual is a mistake, which must stay visible to the tests.
+        [[ $(realpath -m --relative-to "$1" "${page%/*}/$link") != docs/* ]] || continue
+        sed -i -zE "s|\[([^][]*)\]\($link(#[^)]*)?\)|\1 (\`${link##*../}\` in the source code)|g" "$page"
+    done <<<"$links"
 }
 
 # The notices for the code of others in the .NET runtime, which is linked into the program.

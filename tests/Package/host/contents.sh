@@ -27,7 +27,7 @@ QUBLK_SOCKET=$work/no-daemon check_pages
 same "$pages" "$(find man -type f | wc -l)"
 says 0 'Permission denied' zcat man/man8/qublk.8.gz
 
-grep -rIoP '\]\(\K(\.\./)*(deploy|docs)/[^)#]+' doc/qublk | while IFS=: read -r file link; do
+grep -roP --include='*.md' '\]\(\K[\w./@-]+(?=[)#])' doc/qublk | while IFS=: read -r file link; do
     [[ -e ${file%/*}/$link ]] || fail "$file links to $link, which the package lacks"
 done
 
