@@ -11,25 +11,28 @@ socket_of() { if (($1 == 1)); then echo /run/qublk/admin.sock; else echo "/run/n
 # on NODE ARGUMENT...
 on() { QUBLK_SOCKET=$(socket_of "$1") qublk "${@:2}"; }
 
-# Starts the command of the installed unit.
+# start_node NODE [PROGRAM]: starts the command of the installed unit, or another program with its arguments.
 start_node() {
     local command options=()
     read -ra command < <(sed -n 's/^ExecStart=//p' /usr{,/local}/lib/systemd/system/qublk.service 2>/dev/null)
     (($1 == 1)) || options=(--data "/srv/node$1" --run "/run/node$1")
-    "${command[@]}" "${options[@]}" >"/tmp/node$1.log" 2>&1 &
+    "${2:-${command[0]}}" "${command[@]:1}" "${options[@]}" >"/tmp/node$1.log" 2>&1 &
     daemons[$1]=$!
     eventually grep -q 'is ready' "/tmp/node$1.log"
 }
 
+# stop_node NODE [CODE]: the daemon must exit with 0, or with that code.
 stop_node() {
     kill "${daemons[$1]}"
-    wait "${daemons[$1]}"
+    wait "${daemons[$1]}" || same "${2:-0}" $?
     rm "/tmp/node$1.log"
 }
 
+# form_cluster [PROGRAM]
+# shellcheck disable=SC2120 # the argument is optional
 form_cluster() {
     local node token
-    for node in 1 2 3; do start_node "$node"; done
+    for node in 1 2 3; do start_node "$node" "${1:-}"; done
     same '' "$(tail -q -n +2 /proc/net/{tcp,udp}{,6} 2>/dev/null)"
     on 1 node init --name n1 --address 127.0.0.1:7450
     token=$(on 1 token create --uses 2 --json | grep -oP '"token": *"\K[^"]+')

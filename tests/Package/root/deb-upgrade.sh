@@ -6,7 +6,10 @@
 dpkg --install /packages/old/*.deb
 [[ $(qublk --version) == *+20cedc1* ]]
 echo '{ "window": "16M" }' | tee /tmp/settings >/etc/qublk/qublk.json
-form_cluster
+# Unlike a native program, this build of the first release opens its own path again whenever it first needs a
+# library. It would crash once dpkg has put another program there, so its daemons run a copy.
+install -D /usr/bin/qublk /tmp/first/qublk
+form_cluster /tmp/first/qublk
 write_volume
 
 record_systemctl
@@ -36,7 +39,8 @@ dpkg --install /packages/old/*.deb
 dpkg --install /packages/new/*.deb
 
 for node in 1 2 3; do
-    stop_node "$node"
+    # The first release exits with 143 if stopping takes more than two seconds, as it may on a busy host.
+    stop_node "$node" 143
     start_node "$node"
     cmp "/proc/${daemons[node]}/exe" /usr/bin/qublk
     check_volume 1
