@@ -7,7 +7,7 @@ internal static class ProgramVersion
 {
     private const int CommitDigits = 9;
 
-    /// <summary>Its version and the beginning of its commit, as in 0.1.0+67b12ca12.</summary>
+    /// <summary>Its version and the beginning of its commit, as in 0.4.0+67b12ca12.</summary>
     public static string Text { get; } = Short(typeof(ProgramVersion).Assembly
         .GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "unknown");
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Text;
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Tests.Unit.Tidy;
 using Xunit;
@@ -37,6 +38,14 @@ public sealed class CommandLevelTests
             Enumerable.Range(1, ClusterRules.Level), Ability.All.Select(one => one.Level).Distinct());
         string page = File.ReadAllText(Repository.Full("docs/reference/compatibility.md"));
         Assert.All(Ability.All, one => Assert.Contains($"| {one.Level} | `{one.Name}` |", page));
+    }
+
+    [Fact]
+    public void TheManualHasTheLevelOfThisRelease()
+    {
+        string release = Version.Parse(ProgramVersion.Text.Split('+')[0]).ToString(2);
+        string page = File.ReadAllText(Repository.Full("docs/reference/compatibility.md"));
+        Assert.Contains($"\n| {release} | {ClusterRules.Level} |", page);
     }
 
     [Fact]
