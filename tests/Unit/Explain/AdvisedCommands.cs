@@ -7,6 +7,9 @@ namespace Ublk.Tests.Unit.Explain;
 /// <summary>Finds the commands that texts advise, and gives them to the program's parser.</summary>
 internal static partial class AdvisedCommands
 {
+    /// <summary>The value that words in capitals get. It is a valid number, size, path and id.</summary>
+    public const string Filler = "00000000000000000000000000000001";
+
     private const string Hole = @"\{[^{}\n]*\}";
     private const string Literal = $$"""(?:\$"(?<text>(?:\\.|{{Hole}}|[^"\\\n])*)"|{{Plain}})""";
     private const string Plain = "\"(?<text>(?:\\\\.|[^\"\\\\\\n])*)\"";
@@ -15,12 +18,11 @@ internal static partial class AdvisedCommands
 
     /// <summary>The parser's complaints; empty if there are none. Words in capitals get a value.</summary>
     public static string ComplaintsOf(string command) => s_complaints.GetOrAdd(command, static line =>
-    {
-        // This is a valid number, size, path and id.
-        string filled = Capitals().Replace(line, $"{1:x32}");
-        string[] words = [.. Word().Matches(filled).Skip(1).Select(word => word.Value.Trim('\''))];
-        return string.Join("; ", QublkCommand.Instance.Check(words));
-    });
+        string.Join("; ", Check(Word().Matches(line).Skip(1).Select(word => word.Value.Trim('\'')))));
+
+    /// <summary>Like <see cref="ComplaintsOf"/>, for the words after the program's name.</summary>
+    public static IReadOnlyList<string> Check(IEnumerable<string> arguments) =>
+        QublkCommand.Instance.Check([.. arguments.Select(word => Capitals().Replace(word, Filler))]);
 
     /// <summary>The commands in a text. Each ends at a quote or punctuation mark.</summary>
     public static IEnumerable<string> InText(string text) =>
