@@ -221,8 +221,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
                 throw new CommandException(ExitCode.Busy,
                     $"device {id} waits for the mirror that {shared} belongs to",
                     $"remove it with 'qublk local detach {id}', or take it over with " +
-                    $"'qublk local recover {id}' or: qublk local mirror --take-over " +
-                    string.Join(' ', known.Images.Select(ShellWord.Quote)));
+                    $"'qublk local recover {id}' or: qublk local mirror " +
+                    $"--take-over {string.Join(' ', known.Images.Select(ShellWord.Quote))}");
             }
         }
 
